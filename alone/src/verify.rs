@@ -106,6 +106,7 @@ pub async fn run(
     let mut bad: Option<(Verdict, Instant)> = None;
     let mut answered = Instant::now();
     loop {
+        let (previous, looked) = (session.record.redundancy.clone(), Time::new(Timestamp::now()));
         let passed = session.pass().await.map_err(alone)?;
         let verdict = judge_pass(&passed.condition, &session.record, args.keep_waiting);
         if passed.condition.reason != Reason::NotObserved {
@@ -138,6 +139,8 @@ pub async fn run(
             ));
         }
         let pause = if passed.acted { SOON.min(every) } else { every };
+        let due = proof::next_look(previous.as_ref(), session.record.redundancy.as_ref(), looked, timings);
+        let pause = due.map_or(pause, |due| due.min(pause));
         tokio::time::sleep(left(args).map_or(pause, |left| left.min(pause))).await;
     }
 }

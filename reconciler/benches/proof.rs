@@ -1,4 +1,5 @@
-//! What one decision of the proof costs at three sizes of a site, in processor time (`make bench`).
+//! What one decision of the proof costs at three sizes of a site, in processor time, and where the time of a whole proof
+//! goes (`make bench`).
 //!
 //! The site is the executable model of Garage in the middle of its blocks stage; a step is what a pass decides from one
 //! observation.
@@ -9,8 +10,28 @@ mod clock;
 mod scanning;
 
 use criterion::{BenchmarkId, SamplingMode, Throughput};
+use holdfast_crds::status::Phase;
+use holdfast_reconciler::proof::{SiteRole, Spent};
+use holdfast_reconciler::sim::timed::Looks;
+use holdfast_reconciler::sim::{Garage, GarageVersion, World};
+
+/// Of a site with next to nothing in it, and of one whose scans take up to ten minutes.
+fn whole_proofs() {
+    println!("seconds of a simulated proof\nnodes  scans up to {}  at a fixed pace", Spent::HEADING);
+    for (slowness, nodes) in [0, 599].into_iter().flat_map(|slowness| [3, 12, 30].map(|n| (slowness, n))) {
+        let [due, steady] = [Looks::WhenDue, Looks::Steady].map(|looks| {
+            let mut world = World::new(Garage::new(7, GarageVersion::V250, nodes, 0), SiteRole::Unset);
+            world.garage.slowness = slowness;
+            let spent = world.timed_proof(looks).unwrap();
+            assert_eq!(world.phase(), Phase::Verified);
+            spent
+        });
+        println!("{nodes:>5} {:>12} {due} {:>16}", slowness + 1, steady.in_all().as_secs());
+    }
+}
 
 fn main() {
+    whole_proofs();
     let mut criterion = clock::criterion();
     let mut group = criterion.benchmark_group("a step of the proof");
     group.sampling_mode(SamplingMode::Flat);

@@ -12,6 +12,8 @@ mod garages;
 mod long_queue;
 #[path = "alone/refused.rs"]
 mod refused;
+#[path = "alone/sizes.rs"]
+mod sizes;
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Output, Stdio};
@@ -81,6 +83,7 @@ fn main() -> ExitCode {
         lost_blocks_come_back_on_the_newest_garage,
         a_purged_block_takes_an_object_with_it_that_was_written_anew,
         long_queue::a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it,
+        sizes::sites_of_three_sizes_are_proven_with_one_scan_of_each_node,
     ];
     trials.extend(long.into_iter().map(|trial| trial.with_ignored_flag(true)));
     let conclusion = libtest_mimic::run(&arguments, trials);

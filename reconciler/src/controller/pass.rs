@@ -116,6 +116,8 @@ pub(super) async fn run(
 struct Decided {
     pools: pool::PoolStep,
     proof: proof::Step,
+    /// When a wait of the proof ends.
+    proof_due: Option<Duration>,
     service: service::ServiceStep,
     /// Whether the API server has judged what the service would write. Until then its record and its condition stay as they are.
     is_judged: bool,
@@ -152,6 +154,7 @@ async fn decide(
     site.busy = memory.barred(now).or(site.busy);
     let settings = proof::Settings { timings: shared.timings() };
     let proof = proof::step(&site, &observation.garage, previous, Time::new(now), &settings);
+    let proof_due = proof::next_look(previous, proof.redundancy.as_ref(), Time::new(now), &settings.timings);
 
     let input = service::Input {
         observation,
@@ -199,7 +202,7 @@ async fn decide(
     parts.name_places(&places);
     memory.pool.seen.clone_from(&pools.seen);
     memory.pool.requests.clone_from(&pools.requests);
-    Ok(Decided { pools, proof, service, is_judged, disruption, rollout, parts, places })
+    Ok(Decided { pools, proof, proof_due, service, is_judged, disruption, rollout, parts, places })
 }
 
 /// Does what was decided, after it was written, and says whether anything was done. Where a newer status was found instead of ours, only
@@ -237,13 +240,16 @@ impl Decided {
     fn next(&self, acted: bool) -> Next {
         let pools_ready = self.parts.conditions.get(ConditionType::NodeLocalPoolsReady.as_str());
         let verification = self.proof.redundancy.as_ref().and_then(|r| r.verification.as_ref());
-        let proving = verification.is_some_and(|v| v.phase.is_active() || v.phase == Phase::Partial);
+        let is_active = verification.is_some_and(|v| v.phase.is_active());
+        let proving = is_active || verification.is_some_and(|v| v.phase == Phase::Partial);
+        let within = |time: Duration| Next::Active(self.proof_due.map_or(time, |due| due.min(time)));
         if acted || !self.is_judged {
-            Next::Active(AFTER_ACTION)
+            within(AFTER_ACTION)
         } else if let Some(after) = self.service.wake_after {
-            Next::Active(after)
+            // A hold that stands looks seldom, and may wait for just this proof.
+            within(if is_active { after.min(ACTIVE) } else { after })
         } else if proving || !pools_ready.is_none_or(Condition::is_true) {
-            Next::Active(ACTIVE)
+            within(ACTIVE)
         } else {
             let wakes = [
                 self.pools.wake_after.map(jiff::SignedDuration::unsigned_abs),

@@ -12,6 +12,7 @@ pub mod observe;
 pub mod pools;
 pub mod rng;
 pub mod schedule;
+pub mod timed;
 pub mod world;
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ mod alone;
 mod federation;
 mod launches;
 mod losses;
+mod next_look;
 mod start;
 mod status;
 mod sweep;

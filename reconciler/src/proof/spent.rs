@@ -1,0 +1,61 @@
+//! Where the time of a proof goes, told from its status: the same for the model of Garage and for a real one.
+
+use std::fmt;
+use std::time::Duration;
+
+use holdfast_crds::status::{NodeStage, Phase, Redundancy};
+
+/// The time of one proof, by what it waited for. Shown, it is a row of seconds below [`Self::HEADING`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Spent {
+    /// Tables repairs, until the first clean look.
+    pub tables: Duration,
+    /// From there to the second one (P7).
+    pub gaps: Duration,
+    /// Blocks repairs, until their findings are handed over (P8).
+    pub blocks: Duration,
+    /// The rests after them (P9).
+    pub rests: Duration,
+    /// The quiet period (P14).
+    pub quiet: Duration,
+    /// Everything else, such as a node that was put off.
+    pub other: Duration,
+}
+
+impl Spent {
+    /// The names of the columns.
+    pub const HEADING: &str = " tables    gaps  blocks   rests   quiet   other  in all";
+
+    /// Counts a time during which this status stood.
+    pub fn add(&mut self, status: Option<&Redundancy>, time: Duration) {
+        let verification = status.and_then(|status| status.verification.as_ref());
+        let evidence = verification.and_then(|v| v.evidence.as_ref());
+        let part = match evidence.and_then(|e| Some((e.node_stage?, e.idle_since))) {
+            Some((NodeStage::Tables, None)) => &mut self.tables,
+            Some((NodeStage::Tables, Some(_))) => &mut self.gaps,
+            Some((NodeStage::Blocks, _)) => &mut self.blocks,
+            Some((NodeStage::Pause, _)) => &mut self.rests,
+            None if verification.is_some_and(|v| v.phase == Phase::Settling) => &mut self.quiet,
+            None => &mut self.other,
+        };
+        *part += time;
+    }
+
+    /// All of it.
+    pub fn in_all(&self) -> Duration {
+        self.parts().iter().sum()
+    }
+
+    const fn parts(&self) -> [Duration; 6] {
+        [self.tables, self.gaps, self.blocks, self.rests, self.quiet, self.other]
+    }
+}
+
+impl fmt::Display for Spent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for part in self.parts() {
+            write!(f, "{:>7.0} ", part.as_secs_f64())?;
+        }
+        write!(f, "{:>7.0}", self.in_all().as_secs_f64())
+    }
+}

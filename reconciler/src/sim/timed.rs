@@ -1,0 +1,46 @@
+//! A whole proof of a calm site in the model's time, with passes as often as the controller makes them.
+
+use std::time::Duration;
+
+use holdfast_crds::status::Phase;
+
+use super::invariants::{self, Broken};
+use super::world::{World, time};
+use crate::proof::{self, Spent};
+
+/// Between two passes, and after one that launched a repair.
+const EVERY: Duration = Duration::from_secs(5);
+const AFTER_LAUNCH: Duration = Duration::from_secs(2);
+/// A proof that takes longer is left where it is.
+const LONGEST: Duration = Duration::from_secs(24 * 3600);
+
+/// When passes come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Looks {
+    /// At a fixed pace alone.
+    Steady,
+    /// Also when a wait ends (P23).
+    WhenDue,
+}
+
+impl World {
+    /// Asks for a proof and runs it to its end.
+    pub fn timed_proof(&mut self, looks: Looks) -> Result<Spent, Broken> {
+        self.request("timed");
+        let mut spent = Spent::default();
+        loop {
+            let previous = self.stored.clone();
+            let step = self.calm()?;
+            if self.phase() == Phase::Verified || spent.in_all() > LONGEST {
+                return Ok(spent);
+            }
+            let steady = if step.actions.is_empty() { EVERY } else { AFTER_LAUNCH };
+            let now = time(self.garage.now);
+            let due = proof::next_look(previous.as_ref(), self.stored.as_ref(), now, &self.settings.timings);
+            let pause = due.filter(|_| looks == Looks::WhenDue).map_or(steady, |due| due.min(steady));
+            spent.add(self.stored.as_ref(), pause);
+            self.garage.advance(pause.as_secs().cast_signed());
+            invariants::check_garage(self)?;
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! Where the time of a proof goes at three sizes of a real site: the product itself, with its own waiting times.
+
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use futures::future::try_join_all;
+use holdfast_crds::status::Redundancy;
+use holdfast_reconciler::proof::Spent;
+use holdfast_tests::bed::{assets, product_program};
+use tokio::process::Command;
+
+use crate::garages::{Error, TOKEN};
+use crate::{Ground, evidence};
+
+const SIZES: [usize; 3] = [3, 12, 30];
+/// How often the evidence is read.
+const EVERY: Duration = Duration::from_millis(250);
+
+pub async fn sites_of_three_sizes_are_proven_with_one_scan_of_each_node() -> Result<(), Error> {
+    let mut grounds = Vec::new();
+    for nodes in SIZES {
+        grounds.push(Ground::new(assets::GARAGE, nodes).await?);
+    }
+    println!("\nseconds of a proof on Garage {}\nnodes {}", assets::GARAGE, Spent::HEADING);
+    // Beside each other, since they mostly wait.
+    try_join_all(grounds.into_iter().map(prove)).await.map(drop)
+}
+
+async fn prove(ground: Ground) -> Result<(), Error> {
+    let (state, log) = (ground.state("state.json"), ground.state("verify.log"));
+    let mut verify = Command::new(product_program())
+        .args(["verify", "--nodes", &ground.garages.addresses(), "--config", "/dev/null", "--timeout", "90m"])
+        .arg("--state")
+        .arg(&state)
+        .env_clear()
+        .env("GARAGE_ADMIN_TOKEN", TOKEN)
+        .stdout(Stdio::null())
+        .stderr(std::fs::File::create(&log)?)
+        .kill_on_drop(true)
+        .spawn()?;
+    let mut spent = Spent::default();
+    while verify.try_wait()?.is_none() {
+        let since = Instant::now();
+        let status: Option<Redundancy> = serde_json::from_value(evidence(&state)["redundancy"].take())?;
+        tokio::time::sleep(EVERY).await;
+        spent.add(status.as_ref(), since.elapsed());
+    }
+    assert!(verify.wait().await?.success(), "{}", std::fs::read_to_string(log)?);
+    let nodes = ground.garages.nodes.len();
+    println!("{nodes:>5} {spent}");
+    assert_eq!(ground.repairs().await?, vec![1; nodes]);
+    Ok(())
+}
