@@ -3,11 +3,13 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::bed::Bed;
 use crate::error::{Error, Result};
-use crate::site::{Site, condition};
+use crate::site::{ASKED_EVERY, Site, condition};
+use crate::times::sleep;
 
 /// Requests a proof.
 pub const VERIFY: &str = "garage.rajsingh.info/verify-redundancy";
@@ -41,6 +43,53 @@ impl Site {
             bed.disks.mark(node, &path)?;
         }
         Ok(())
+    }
+
+    /// Waits until a condition names the request that replaces a member's `old` identity, and makes it until it is answered.
+    pub async fn replace_when_asked(&self, bed: &Bed, node: &str, old: &str, within: Duration) -> Result<()> {
+        let request = format!("{}/{node}/{old}", self.pools[0].name);
+        let wanted = format!("{REPLACE}={request}");
+        self.wait(bed, "the annotation to set named", within, |object| {
+            let said = object["status"]["conditions"].to_string();
+            if said.contains(&wanted) { Ok(()) } else { Err(said) }
+        })
+        .await?;
+        self.annotate(bed, REPLACE, Some(&request)).await?;
+        self.wait_reason(bed, "NodeLocalIdentityReplaced", "Replaced", within).await?;
+        self.annotate(bed, REPLACE, None).await.map(drop)
+    }
+
+    /// `resync-worker-count` and `resync-tranquility` of Garage on a Node.
+    pub async fn resync_settings(&self, bed: &Bed, node: &str) -> Result<[u32; 2]> {
+        let member = self.member(bed, node).await?;
+        let answer = self.tell(&member, "GetWorkerVariable?node=self", json!({"variable": null})).await?;
+        let variables = answer["success"].as_object().and_then(|nodes| nodes.values().next());
+        let number = |name: &str| {
+            let number = variables.and_then(|variables| variables[name].as_str()?.parse().ok());
+            number.ok_or_else(|| Error::other(format!("no {name} in {answer}")))
+        };
+        Ok([number("resync-worker-count")?, number("resync-tranquility")?])
+    }
+
+    /// Waits until Garage on a Node has these settings. While it starts it has none to show.
+    pub async fn wait_resync_settings(
+        &self,
+        bed: &Bed,
+        node: &str,
+        wanted: [u32; 2],
+        within: Duration,
+    ) -> Result<()> {
+        let deadline = Instant::now() + within;
+        loop {
+            let seen = self.resync_settings(bed, node).await;
+            if seen.as_ref().is_ok_and(|seen| *seen == wanted) {
+                return Ok(());
+            }
+            if Instant::now() > deadline {
+                return Err(Error::other(format!("{wanted:?} was not set: {seen:?}")));
+            }
+            sleep(ASKED_EVERY).await;
+        }
     }
 
     /// The identity that the GarageNode of a Node has in its status.

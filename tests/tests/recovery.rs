@@ -1,8 +1,9 @@
-//! How long a site is one failure away from an outage: a disk is taken out, replaced and filled again, for a minute at the pace of
-//! Garage's own settings and then as the product fills it. `make suite NAME=recovery` runs it and prints the figures; nothing here is
+//! How long a site is one failure away from an outage: a member starts with empty disks and gets every block again, once as the
+//! product fills it and once with Garage's own settings. `make suite NAME=recovery` runs it and prints the figures; nothing here is
 //! asserted about time.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+use std::fmt;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use futures::future::{try_join, try_join_all};
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::load::{Load, Store};
-use holdfast_tests::service::{HOLD, REPLACE};
+use holdfast_tests::service::HOLD;
 use holdfast_tests::site::{Member, Site};
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::{Error, test};
@@ -20,9 +21,11 @@ use tokio::time::{Instant, sleep};
 
 const STEP: Duration = Duration::from_secs(600);
 const MIB: usize = 1 << 20;
+const WRITERS: u32 = 8;
 const NODE: &str = "kn-3";
 /// Garage looks for a block two of these after its reference came. As with its own 300 s, a replacement has settled by then.
-const RPC_TIMEOUT: Duration = Duration::from_secs(45);
+const RPC_TIMEOUT: Duration = Duration::from_secs(30);
+const FIXED_WAIT: Duration = RPC_TIMEOUT.saturating_mul(2);
 /// Clients at once, and how long each waits between two requests.
 const CLIENTS: usize = 4;
 const PAUSE: Duration = Duration::from_millis(20);
@@ -30,13 +33,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 const OF_CLIENTS: u32 = 1;
 /// How long they are watched before a disk is touched.
 const BEFORE: Duration = Duration::from_secs(20);
-/// How long the disk is filled with Garage's own settings. All references of its blocks have come by then, some half a minute after the
-/// first: with few blocks that is what a refill waits for.
-const OWN_PACE: Duration = Duration::from_secs(60);
-/// With fewer blocks a pace says nothing: they are counted once a second.
-const ENOUGH: u32 = 300;
-/// By then the product has seen that it may fill the disk faster, and Garage works so.
-const CHANGED: Duration = Duration::from_secs(10);
+/// How often the files are counted, which is work too.
+const COUNTED_EVERY: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
     let options = bed::Options { optimized_garage: true, ..bed::Options::default() };
@@ -45,7 +43,9 @@ fn main() -> ExitCode {
 
 /// Blocks of 1 MiB on each disk.
 fn blocks() -> u32 {
-    std::env::var("BLOCKS").ok().and_then(|blocks| blocks.parse().ok()).unwrap_or(4000)
+    let asked =
+        std::env::var("BLOCKS").map_or(4000, |blocks| blocks.parse::<u32>().expect("BLOCKS is no number"));
+    asked.max(1).next_multiple_of(WRITERS)
 }
 
 async fn a_disk_is_replaced_and_filled_again(bed: Arc<Bed>) -> TestResult {
@@ -56,9 +56,9 @@ async fn a_disk_is_replaced_and_filled_again(bed: Arc<Bed>) -> TestResult {
     site.stand(&bed).await?;
     let members = site.members(&bed).await?;
     let load = Load::new(Arc::new(site.store(&members, "recovery").await?));
-    let each = u64::from(blocks().div_ceil(8));
-    try_join_all((0..8).map(|_| load.write(each, MIB))).await?;
-    site.verify(&bed, "full", 2 * STEP).await?;
+    let each = u64::from(blocks() / WRITERS);
+    let written = try_join_all((0..WRITERS).map(|_| load.write(each, MIB)));
+    try_join(written, site.verify(&bed, "full", 2 * STEP)).await?;
 
     let store = load.store();
     let rest: Vec<_> = members.iter().filter(|member| member.node != NODE).map(Member::s3).collect();
@@ -66,90 +66,114 @@ async fn a_disk_is_replaced_and_filled_again(bed: Arc<Bed>) -> TestResult {
     let clients = Clients::begin(store);
     sleep(BEFORE).await;
     let before = clients.p99();
-    refill_speed(&bed, &site, "Off").await?;
+    let settings = site.resync_settings(&bed, NODE).await?;
 
-    let old = site.identity(&bed, NODE).await?;
     let begun = Instant::now();
     site.annotate(&bed, HOLD, Some(&format!("fast/{NODE}"))).await?;
     site.wait_reason(&bed, "NodeLocalOutOfService", "SafeToService", STEP).await?;
-    let held = begun.elapsed();
-
-    let begun = Instant::now();
-    site.swap_disks(&bed, NODE)?;
-    let replaced = async {
-        site.annotate(&bed, HOLD, None).await?;
-        site.wait_reason(&bed, "NodeLocalOutOfService", "DifferentIdentity", STEP).await?;
-        site.annotate(&bed, REPLACE, Some(&format!("fast/{NODE}/{old}"))).await?;
-        site.wait_reason(&bed, "NodeLocalIdentityReplaced", "Replaced", STEP).await?;
-        Ok::<_, Error>(begun.elapsed())
-    };
-    // The first blocks may come before the replacement has settled.
-    let (settled, first) = try_join(replaced, files(&bed, &site, OF_CLIENTS + 1)).await?;
-
-    let watched = Watched::begin(&bed, &site, &clients)?;
-    sleep(OWN_PACE).await;
-    let own = watched.end(count(&bed, &site)?)?;
-
-    refill_speed(&bed, &site, "Fast").await?;
-    sleep(CHANGED).await;
-    let watched = Watched::begin(&bed, &site, &clients)?;
-    files(&bed, &site, OF_CLIENTS + blocks()).await?;
-    let fast = watched.end(OF_CLIENTS + blocks())?;
-
     println!(
-        "\nGarage {}, short waits of the proof: safe to service {:.1} s after it was asked, the replacement settled {:.1} s after the \
-        swap, its first block came after {:.1} s (Garage looks for none before two RPC timeouts, here {} s)",
+        "\nGarage {}, {} blocks of 1 MiB; hold to safe: {:.1?}; p99 of clients before: {before:.0?}\n{}",
         assets::GARAGE,
-        held.as_secs_f64(),
-        settled.as_secs_f64(),
-        (first - begun).as_secs_f64(),
-        2 * RPC_TIMEOUT.as_secs(),
+        blocks(),
+        begun.elapsed(),
+        Refilled::HEADING,
     );
+    let fast = refill(&bed, &site, &clients, site.annotate(&bed, HOLD, None)).await?;
+    println!("Fast   {fast}");
+    site.wait_resync_settings(&bed, NODE, settings, STEP).await?;
+
+    // Without a hold, which would need another proof and ends before the time counts.
+    refill_speed(&bed, &site, "Off").await?;
+    let pod = site.member(&bed, NODE).await?.pod;
+    let restart = ["-n", &site.namespace, "delete", "pod", &pod, "--wait=false"];
+    let own = refill(&bed, &site, &clients, bed.kubectl(&restart)).await?;
+    println!("Off    {own}");
+    assert_eq!(site.resync_settings(&bed, NODE).await?, settings);
     println!(
-        "refill   blocks of 1 MiB in a second  {} blocks take  p99 of clients (before: {before:.1?})",
-        blocks()
+        "without Garage's fixed wait whole {:.1} times sooner ({:.1} from the first block on); p99 of clients {:.1} times that before \
+        ({:.1} times that with Off); settings as before",
+        own.without_the_wait().div_duration_f64(fast.without_the_wait()),
+        own.filling.div_duration_f64(fast.filling),
+        fast.p99.div_duration_f64(before),
+        fast.p99.div_duration_f64(own.p99),
     );
-    for (speed, pace) in [("Off", &own), ("Fast", &fast)] {
-        println!(
-            "{speed:<8} {:>27.1} {:>13.0} s {:>13.1?}",
-            pace.in_a_second,
-            f64::from(blocks()) / pace.in_a_second,
-            pace.p99
-        );
-    }
-    println!("filled {:.1} times sooner than with Garage's own settings", fast.in_a_second / own.in_a_second);
     Ok(())
 }
 
-/// How soon blocks came, and how clients fared meanwhile.
-struct Pace {
-    in_a_second: f64,
-    /// The slowest of a hundred requests.
+/// What one refill took.
+struct Refilled {
+    /// From the swap of the disks until the replacement has settled.
+    settled: Duration,
+    /// From the start of the member until every block lies on its disk.
+    whole: Duration,
+    /// The last part of that, from the first block on.
+    filling: Duration,
+    /// The slowest of a hundred requests in that part.
     p99: Duration,
 }
 
-/// Since when the blocks on the new disk are counted, and how many there were.
-struct Watched<'a> {
-    clients: &'a Clients,
-    since: Instant,
-    there: u32,
+impl Refilled {
+    const HEADING: &str =
+        "speed  swap to settled  start to whole  fixed wait  without it  first to last block  p99 of clients";
+
+    fn without_the_wait(&self) -> Duration {
+        self.whole.saturating_sub(FIXED_WAIT)
+    }
 }
 
-impl<'a> Watched<'a> {
-    fn begin(bed: &Bed, site: &Site, clients: &'a Clients) -> Result<Self, Error> {
-        clients.forget();
-        Ok(Self { clients, since: Instant::now(), there: count(bed, site)? })
+impl fmt::Display for Refilled {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Self { settled, whole, filling, p99 }, without) = (self, self.without_the_wait());
+        write!(
+            f,
+            "{settled:>15.1?} {whole:>15.1?} {FIXED_WAIT:>11.0?} {without:>11.1?} {filling:>20.1?} {p99:>15.0?}"
+        )
     }
+}
 
-    fn end(self, there: u32) -> Result<Pace, Error> {
-        let came = there.checked_sub(self.there).filter(|came| *came >= ENOUGH);
-        let came = came
-            .ok_or_else(|| Error::other("too few blocks were left to tell a pace: ask for more by BLOCKS"))?;
-        Ok(Pace {
-            in_a_second: f64::from(came) / self.since.elapsed().as_secs_f64(),
-            p99: self.clients.p99(),
-        })
+/// Swaps the member's disks, has it `start`, and replaces its identity as soon as that is asked for.
+async fn refill(
+    bed: &Bed,
+    site: &Site,
+    clients: &Clients,
+    start: impl Future<Output = Result<String, Error>>,
+) -> Result<Refilled, Error> {
+    let old = site.identity(bed, NODE).await?;
+    let swapped = Instant::now();
+    site.swap_disks(bed, NODE)?;
+    start.await?;
+    let replaced = async {
+        site.replace_when_asked(bed, NODE, &old, STEP).await?;
+        Ok(swapped.elapsed())
+    };
+    // The first blocks may come before the replacement has settled.
+    let filled = async {
+        let started = start_of_garage(bed, site).await?;
+        let first = files(bed, site, OF_CLIENTS + 1).await?;
+        clients.forget();
+        let last = files(bed, site, OF_CLIENTS + blocks()).await?;
+        Ok::<_, Error>((last - started, last - first, clients.p99()))
+    };
+    let (settled, (whole, filling, p99)) = try_join(replaced, filled).await?;
+    let names = |node| -> Result<Vec<_>, Error> {
+        let blocks = bed.disks.blocks(node, &site.pools[0].data())?;
+        Ok(blocks.iter().map(|block| block.file_stem().unwrap().to_owned()).collect())
+    };
+    assert!(names(NODE)? == names("kn-1")?, "the new disk has other blocks than one that stayed");
+    Ok(Refilled { settled, whole, filling, p99 })
+}
+
+/// The first thing that Garage does with an empty disk is to make itself an identity.
+async fn start_of_garage(bed: &Bed, site: &Site) -> Result<Instant, Error> {
+    let key = bed.disks.path(NODE, &site.pools[0].metadata()).join("node_key");
+    let deadline = Instant::now() + STEP;
+    while !key.exists() {
+        if Instant::now() > deadline {
+            return Err(Error::other(format!("Garage did not start on {NODE}")));
+        }
+        sleep(Duration::from_millis(100)).await;
     }
+    Ok(Instant::now())
 }
 
 async fn refill_speed(bed: &Bed, site: &Site, speed: &str) -> Result<(), Error> {
@@ -166,7 +190,7 @@ fn count(bed: &Bed, site: &Site) -> Result<u32, Error> {
 
 /// When so many blocks lie there.
 async fn files(bed: &Bed, site: &Site, wanted: u32) -> Result<Instant, Error> {
-    let deadline = Instant::now() + STEP;
+    let deadline = Instant::now() + 2 * STEP;
     loop {
         let there = count(bed, site)?;
         if there >= wanted {
@@ -175,8 +199,7 @@ async fn files(bed: &Bed, site: &Site, wanted: u32) -> Result<Instant, Error> {
         if Instant::now() > deadline {
             return Err(Error::other(format!("{there} of {wanted} blocks\n{}", bed.state().await)));
         }
-        // To count them is work too.
-        sleep(Duration::from_secs(1)).await;
+        sleep(COUNTED_EVERY).await;
     }
 }
 

@@ -8,8 +8,7 @@ use std::time::Duration;
 use futures::future::try_join_all;
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::load::Load;
-use holdfast_tests::service::REPLACE;
-use holdfast_tests::site::{ASKED_EVERY, Site, condition};
+use holdfast_tests::site::Site;
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, test};
@@ -23,8 +22,8 @@ const OBJECTS: u64 = 800;
 const WRITERS: u64 = 8;
 
 /// `resync-worker-count` and `resync-tranquility`, as Garage has them by itself and as a refill sets them.
-const OWN: [&str; 2] = ["1", "2"];
-const FAST: [&str; 2] = ["8", "0"];
+const OWN: [u32; 2] = [1, 2];
+const FAST: [u32; 2] = [8, 0];
 
 fn main() -> ExitCode {
     suite::run(
@@ -58,45 +57,12 @@ async fn lose_disks(bed: &Bed, site: &Site, node: &str) -> TestResult {
     machine.power_off().await;
     site.swap_disks(bed, node)?;
     machine.power_on();
-    let wanted = format!("{REPLACE}=fast/{node}/{old}");
-    site.wait(bed, "the annotation to set named", STEP, |object| {
-        let ready = condition(object, "NodeLocalPoolsReady");
-        if ready["message"].to_string().contains(&wanted) { Ok(()) } else { Err(ready.to_string()) }
-    })
-    .await?;
-    site.annotate(bed, REPLACE, Some(&format!("fast/{node}/{old}"))).await?;
-    site.wait_reason(bed, "NodeLocalIdentityReplaced", "Replaced", STEP).await?;
-    site.annotate(bed, REPLACE, None).await?;
-    Ok(())
-}
-
-async fn settings(bed: &Bed, site: &Site, node: &str) -> Result<[String; 2], Error> {
-    let member = site.member(bed, node).await?;
-    let answer = site.tell(&member, "GetWorkerVariable?node=self", json!({"variable": null})).await?;
-    let variables = answer["success"].as_object().and_then(|nodes| nodes.values().next()).cloned();
-    let variables = variables.ok_or_else(|| Error::other(format!("no variables in {answer}")))?;
-    Ok(["resync-worker-count", "resync-tranquility"]
-        .map(|name| variables[name].as_str().unwrap_or_default().to_owned()))
-}
-
-/// Waits until Garage on a Node has these settings. While it starts it has none to show.
-async fn wait_settings(bed: &Bed, site: &Site, node: &str, wanted: [&str; 2]) -> Result<(), Error> {
-    let deadline = Instant::now() + STEP;
-    loop {
-        let seen = settings(bed, site, node).await;
-        if seen.as_ref().is_ok_and(|seen| *seen == wanted) {
-            return Ok(());
-        }
-        if Instant::now() > deadline {
-            return Err(Error::other(format!("{wanted:?} was not set: {seen:?}\n{}", bed.state().await)));
-        }
-        sleep(ASKED_EVERY).await;
-    }
+    Ok(site.replace_when_asked(bed, node, &old, STEP).await?)
 }
 
 /// Everything is on the new disk, and nothing is left of the refill.
 async fn whole_and_as_before(bed: &Bed, site: &Site, node: &str) -> TestResult {
-    wait_settings(bed, site, node, OWN).await?;
+    site.wait_resync_settings(bed, node, OWN, STEP).await?;
     let blocks = bed.disks.blocks(node, &site.pools[0].data())?.len();
     assert!(blocks as u64 >= OBJECTS, "{blocks} blocks of {OBJECTS} objects, and the settings are as before");
     let deadline = Instant::now() + STEP;
@@ -117,7 +83,7 @@ async fn a_member_without_its_blocks_gets_them_fast_although_the_leader_is_kille
 ) -> TestResult {
     let site = standing(&bed).await?;
     lose_disks(&bed, &site, "kn-3").await?;
-    wait_settings(&bed, &site, "kn-3", FAST).await?;
+    site.wait_resync_settings(&bed, "kn-3", FAST, STEP).await?;
     bed.signal_leader(Signal::SIGKILL).await?;
     whole_and_as_before(&bed, &site, "kn-3").await
 }
@@ -127,7 +93,7 @@ async fn a_member_without_its_blocks_gets_them_fast_although_its_garage_is_kille
 ) -> TestResult {
     let site = standing(&bed).await?;
     lose_disks(&bed, &site, "kn-2").await?;
-    wait_settings(&bed, &site, "kn-2", FAST).await?;
+    site.wait_resync_settings(&bed, "kn-2", FAST, STEP).await?;
     bed.signal(&site.namespace, &site.member(&bed, "kn-2").await?, Signal::SIGKILL)?;
     whole_and_as_before(&bed, &site, "kn-2").await
 }
