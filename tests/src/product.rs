@@ -2,16 +2,20 @@
 
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::sync::Arc;
+use std::time::Duration;
 
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 use serde_json::Value;
+use tokio::time::Instant;
 
 use crate::agent::Agent;
 use crate::bed::Bed;
 use crate::error::{Doing as _, Error, Result};
+use crate::site::Site;
+use crate::times::sleep;
 
 /// The namespace that [`Bed::install`] installs into; also the release's name.
 pub const NAMESPACE: &str = "garage-holdfast";
@@ -25,6 +29,18 @@ pub struct Replica {
 }
 
 impl Bed {
+    /// Installs the product where no test before did, on machines of its own: what happens to a storage machine must not happen to
+    /// it as well.
+    pub async fn stand(&self) -> Result<()> {
+        if !self.replicas().await?.is_empty() {
+            return Ok(());
+        }
+        for node in ["infra-1", "infra-2"] {
+            self.add_node(node, &[("bed/role", "infra")]).await?;
+        }
+        self.install(&["nodeSelector.bed/role=infra"]).await.map(drop)
+    }
+
     /// The replicas whose Pods are bound to a Node.
     pub async fn replicas(&self) -> Result<Vec<Replica>> {
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), NAMESPACE);
@@ -58,10 +74,56 @@ impl Bed {
     pub async fn kill_leaders(&self, mark: u64, times: u32) -> Result<()> {
         let (mut killed, mut seen) = (0, 0);
         while killed < times {
-            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+            tokio::time::sleep(Duration::from_millis(50)).await;
             let writes = self.product_writes_since(mark)?.len();
             if writes > seen && self.signal_leader(nix::sys::signal::Signal::SIGKILL).await.is_ok() {
                 (seen, killed) = (writes, killed + 1);
+            }
+        }
+        Ok(())
+    }
+
+    /// Wakes the replica that leads until it has looked at a site three times in a row and changed nothing but a status.
+    pub async fn wait_at_rest(&self, site: &Site, within: Duration) -> Result<()> {
+        let deadline = Instant::now() + within;
+        let pause = async |waited_for: &str| {
+            sleep(Duration::from_millis(500)).await;
+            let late = || Error::other(format!("waited {within:?} for {waited_for}"));
+            if Instant::now() < deadline { Ok(()) } else { Err(late()) }
+        };
+        while let Err(nobody) = self.leader().await {
+            pause(&format!("a leader: {nobody}")).await?;
+        }
+        let begins_a_pass = |event: &Value| {
+            let object = &event["objectRef"];
+            is_products_own(event)
+                && event["verb"] == "get"
+                && object["resource"] == "garageclusters"
+                && object["name"] == site.name.as_str()
+        };
+        // A pass has ended when the next one begins.
+        let mut begun = 0;
+        while begun <= 3 {
+            let mark = self.audit_mark()?;
+            let label = format!("bed/touched={mark}");
+            self.kubectl(&[
+                "-n",
+                &site.namespace,
+                "label",
+                "--overwrite",
+                "garagecluster",
+                &site.name,
+                &label,
+            ])
+            .await?;
+            while !self.audited_since(mark)?.iter().any(begins_a_pass) {
+                pause("a pass").await?;
+            }
+            let writes = self.product_writes_since(mark)?;
+            begun += 1;
+            if let Some((write, _)) = writes.iter().find(|(write, _)| !write.contains("/status ")) {
+                begun = 0;
+                pause(&format!("an end of the product's writes, such as {write}")).await?;
             }
         }
         Ok(())

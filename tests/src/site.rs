@@ -207,10 +207,7 @@ impl Site {
         if self.get(&bed.client).await.is_ok() {
             return Ok(());
         }
-        for node in ["infra-1", "infra-2"] {
-            bed.add_node(node, &[("bed/role", "infra")]).await?;
-        }
-        bed.install(&["nodeSelector.bed/role=infra"]).await?;
+        bed.stand().await?;
         self.bring_up(bed).await
     }
 

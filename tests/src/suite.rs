@@ -36,7 +36,7 @@ const NO_BED: &str = "HOLDFAST_NO_BED";
 const PART: &str = "HOLDFAST_PART";
 /// No test of the bed takes longer; one that hangs must not hang the suite.
 const LIMIT: Duration = Duration::from_secs(1200);
-/// With the product's own waiting times.
+/// With the product's own waiting times, and where whole disks are filled to measure it.
 const LONG_LIMIT: Duration = Duration::from_secs(3600);
 
 /// One test of a suite.
@@ -62,10 +62,34 @@ pub fn run(suite: &str, options: &bed::Options, tests: Vec<Test>) -> ExitCode {
     run_side_by_side(suite, options, 1, tests)
 }
 
+/// The same for tests of which each goes on where the one before ended: one that is asked for by name runs after those before it.
+pub fn run_story(suite: &str, options: &bed::Options, mut tests: Vec<Test>) -> ExitCode {
+    let mut arguments = Arguments::from_args();
+    let names: Vec<_> = tests.iter().map(|test| test.name).collect();
+    tests.truncate(needed(&names, &arguments));
+    arguments.filter = None;
+    run_with(suite, options, 1, tests, arguments)
+}
+
+/// How many tests of a story lead up to the last one that is asked for, with it.
+fn needed(names: &[&str], arguments: &Arguments) -> usize {
+    let is_asked = |name: &&str| !arguments.is_filtered_out(&Trial::test(*name, || Ok(())));
+    names.iter().rposition(is_asked).map_or(0, |last| last + 1)
+}
+
 /// The same for tests that leave each other alone (each has a site of its own): at most so many run at once.
 pub fn run_side_by_side(suite: &str, options: &bed::Options, at_once: usize, tests: Vec<Test>) -> ExitCode {
     let tests = part(tests, std::env::var(PART).ok().as_deref());
-    let mut arguments = Arguments::from_args();
+    run_with(suite, options, at_once, tests, Arguments::from_args())
+}
+
+fn run_with(
+    suite: &str,
+    options: &bed::Options,
+    at_once: usize,
+    tests: Vec<Test>,
+    mut arguments: Arguments,
+) -> ExitCode {
     arguments.test_threads = Some(arguments.test_threads.map_or(at_once, |given| given.min(at_once)));
     if arguments.list {
         let trials = tests.into_iter().map(|test| Trial::test(test.name, || Ok(()))).collect();
@@ -124,7 +148,7 @@ fn run_one(
     times: &Arc<Times>,
     test: Test,
 ) -> Result<(), Failed> {
-    let limit = if options.real_times { LONG_LIMIT } else { LIMIT };
+    let limit = if options.real_times || options.optimized_garage { LONG_LIMIT } else { LIMIT };
     runtime.block_on(async {
         let bed = bed
             .get_or_init(|| async move {
@@ -163,7 +187,18 @@ fn panic_text(error: tokio::task::JoinError) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::part;
+    use super::{Arguments, needed, part};
+
+    #[test]
+    fn a_test_of_a_story_runs_after_those_before_it() {
+        let story = ["a_site_comes_up", "a_disk_is_swapped", "all_is_there"];
+        for (words, wanted) in
+            [("", 3), ("disk", 2), ("a_", 2), ("site", 1), ("disk --exact", 0), ("nothing", 0)]
+        {
+            let arguments = Arguments::from_iter(["suite"].into_iter().chain(words.split_whitespace()));
+            assert_eq!(needed(&story, &arguments), wanted, "{words}");
+        }
+    }
 
     #[test]
     fn the_parts_of_a_suite_are_all_of_it() {

@@ -38,7 +38,7 @@ use holdfast_tests::suite;
 use holdfast_tests::{admission_cases, bed, test};
 
 fn main() -> ExitCode {
-    suite::run(
+    suite::run_story(
         "admission",
         &bed::Options::default(),
         vec![

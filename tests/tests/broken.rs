@@ -52,14 +52,7 @@ async fn standing(
     garage: &str,
     spec: &Value,
 ) -> Result<(Site, Load), Box<dyn std::error::Error + Send + Sync>> {
-    let install = async {
-        for node in ["infra-1", "infra-2"] {
-            bed.add_node(node, &[("bed/role", "infra")]).await?;
-        }
-        bed.install(&["nodeSelector.bed/role=infra"]).await?;
-        Ok::<(), Error>(())
-    };
-    Box::pin(INSTALLED.get_or_try_init(|| install)).await?;
+    Box::pin(INSTALLED.get_or_try_init(|| bed.stand())).await?;
     let mut site = Site::new(garage);
     (site.namespace, site.name) = (format!("objects-{number}"), format!("site-{number}"));
     let members = spec["replication"]["factor"].as_u64().unwrap_or(3);

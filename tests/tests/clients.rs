@@ -31,7 +31,7 @@ const HEARD: Duration = Duration::from_secs(2);
 const OBJECT: &str = "known-40000";
 
 fn main() -> ExitCode {
-    suite::run(
+    suite::run_story(
         "clients",
         &bed::Options::default(),
         vec![
@@ -160,10 +160,7 @@ fn site(number: usize, garage: &str) -> Site {
 async fn every_endpoint_serves_through_a_hold_a_swap_and_a_refill_on_the_newest_and_the_oldest_garage(
     bed: Arc<Bed>,
 ) -> TestResult {
-    for node in ["infra-1", "infra-2"] {
-        bed.add_node(node, &[("bed/role", "infra")]).await?;
-    }
-    bed.install(&["nodeSelector.bed/role=infra"]).await?;
+    bed.stand().await?;
     let sites = [assets::GARAGE, assets::OLDEST_GARAGE].into_iter().enumerate();
     let both = sites.map(|(number, garage)| {
         let bed = bed.clone();

@@ -27,7 +27,7 @@ const PROOF: Duration = Duration::from_secs(800);
 const REPLICATED: &str = "FullyReplicated";
 
 fn main() -> ExitCode {
-    suite::run(
+    suite::run_story(
         "federation",
         &bed::Options::default(),
         vec![

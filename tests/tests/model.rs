@@ -127,10 +127,7 @@ impl Pair {
         let mut site = Site::new(assets::GARAGE);
         site.spec = json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": format!("{RPC_TIMEOUT}s")}});
         if bed.replicas().await?.is_empty() {
-            for node in ["infra-1", "infra-2"] {
-                bed.add_node(node, &[("bed/role", "infra")]).await?;
-            }
-            bed.install(&["nodeSelector.bed/role=infra"]).await?;
+            bed.stand().await?;
             site.bring_up(bed).await?;
         }
         site.wait_up(bed).await?;

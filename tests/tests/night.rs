@@ -55,10 +55,7 @@ async fn type_in(
 }
 
 async fn a_damaged_database_is_serviced_at_night_and_every_object_reads_back(bed: Arc<Bed>) -> TestResult {
-    for node in ["infra-1", "infra-2"] {
-        bed.add_node(node, &[("bed/role", "infra")]).await?;
-    }
-    bed.install(&["nodeSelector.bed/role=infra"]).await?;
+    bed.stand().await?;
     let site = site();
     site.bring_up(&bed).await?;
     let members = site.members(&bed).await?;

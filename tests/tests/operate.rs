@@ -30,7 +30,7 @@ const CRD: &str = "garageclusters.garage.rajsingh.info";
 const NODE: &str = "kn-3";
 
 fn main() -> ExitCode {
-    suite::run(
+    suite::run_story(
         "operate",
         &bed::Options::default(),
         vec![
@@ -258,15 +258,6 @@ async fn standing(bed: &Bed, site: &Site) -> Result<Standing, Error> {
     })
 }
 
-/// Changes a label of the site and gives the product that runs now the time for two passes.
-async fn seen_by_the_product(bed: &Bed, site: &Site, value: &str) -> TestResult {
-    let label = format!("bed/touched={value}");
-    bed.kubectl(&["-n", &site.namespace, "label", "--overwrite", "garagecluster", &site.name, &label])
-        .await?;
-    holdfast_tests::times::sleep(Duration::from_secs(45)).await;
-    Ok(())
-}
-
 async fn an_upgrade_and_a_rollback_start_no_repair_and_void_nothing(bed: Arc<Bed>) -> TestResult {
     let site = site();
     let before = standing(&bed, &site).await?;
@@ -275,13 +266,13 @@ async fn an_upgrade_and_a_rollback_start_no_repair_and_void_nothing(bed: Arc<Bed
     bed.install(&["log.level=debug"]).await?;
     let upgraded: BTreeSet<String> = bed.replicas().await?.into_iter().map(|replica| replica.pod).collect();
     assert!(pods.is_disjoint(&upgraded), "the upgrade changed no Pod: {pods:?}");
-    seen_by_the_product(&bed, &site, "upgraded").await?;
+    bed.wait_at_rest(&site, STEP).await?;
     assert_eq!(standing(&bed, &site).await?, before);
 
     bed.helm(&["rollback", NAMESPACE, "1", "--namespace", NAMESPACE, "--wait", "--timeout", "3m"]).await?;
     let again: BTreeSet<String> = bed.replicas().await?.into_iter().map(|replica| replica.pod).collect();
     assert!(upgraded.is_disjoint(&again), "the rollback changed no Pod: {upgraded:?}");
-    seen_by_the_product(&bed, &site, "rolled-back").await?;
+    bed.wait_at_rest(&site, STEP).await?;
     assert_eq!(standing(&bed, &site).await?, before);
     // Both webhooks answer with the authority that they had.
     let old = bed
@@ -349,7 +340,7 @@ async fn after_an_uninstall_garage_runs_on_and_a_new_installation_takes_up_the_s
     says(&old.unwrap_err().to_string(), &["conversion webhook"]);
 
     bed.install(&[]).await?;
-    seen_by_the_product(&bed, &site, "reinstalled").await?;
+    bed.wait_at_rest(&site, STEP).await?;
     assert_eq!(standing(&bed, &site).await?, before);
     bed.kubectl(&["-n", "objects", "get", "garageclusters.v1beta1.garage.rajsingh.info", "site-a"]).await?;
     Ok(())
@@ -418,7 +409,7 @@ async fn every_permission_is_used_and_nothing_else_is_needed(bed: Arc<Bed>) -> T
         json!({"updateStrategy": {"type": "OnDelete"}, "network": {"rpcTimeout": "11s"}}),
     ] {
         patch("garagecluster", &site.name, json!({"spec": change})).await?;
-        holdfast_tests::times::sleep(Duration::from_secs(20)).await;
+        bed.wait_at_rest(&site, STEP).await?;
     }
     // The old configuration goes when nobody mounts it any more, and Pods are replaced when they are deleted.
     let pods = "garage.rajsingh.info/cluster=site-a";

@@ -107,11 +107,7 @@ async fn refill(
 }
 
 async fn a_hold_without_a_proof_waits_and_touches_nothing(bed: Arc<Bed>) -> TestResult {
-    // The product's own machines: what happens to a storage machine must not happen to it as well.
-    for node in ["infra-1", "infra-2"] {
-        bed.add_node(node, &[("bed/role", "infra")]).await?;
-    }
-    bed.install(&["nodeSelector.bed/role=infra"]).await?;
+    bed.stand().await?;
     let site = site();
     site.bring_up(&bed).await?;
     let before = activation(&bed, "kn-3").await?;
@@ -244,6 +240,9 @@ async fn blocks_that_vanished_from_one_disk_are_found_by_the_proof_and_only_then
 
 async fn a_restarted_member_voids_what_was_proven_and_starts_nothing(bed: Arc<Bed>) -> TestResult {
     let site = standing(&bed).await?;
+    if condition(&site.get(&bed.client).await?.data, "FullyReplicated")["status"] != "True" {
+        site.verify(&bed, "before-the-restart", PROOF).await?;
+    }
     let member = site.member(&bed, "kn-2").await?;
     bed.kubectl(&["-n", &site.namespace, "delete", "pod", &member.pod]).await?;
     site.wait_reason(&bed, "FullyReplicated", "NotVerified", 3 * MINUTE).await?;

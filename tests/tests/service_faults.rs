@@ -30,7 +30,7 @@ const OFF: &str = "node.kubernetes.io/out-of-service";
 static WRITTEN: OnceLock<Load> = OnceLock::new();
 
 fn main() -> ExitCode {
-    suite::run(
+    suite::run_story(
         "service_faults",
         &bed::Options::default(),
         vec![
@@ -83,10 +83,7 @@ async fn unconfirmed(bed: &Bed, site: &Site, pod: &str) -> TestResult {
 async fn a_machine_that_lost_its_power_in_a_hold_is_safe_only_when_its_end_is_certain(
     bed: Arc<Bed>,
 ) -> TestResult {
-    for node in ["infra-1", "infra-2"] {
-        bed.add_node(node, &[("bed/role", "infra")]).await?;
-    }
-    bed.install(&["nodeSelector.bed/role=infra"]).await?;
+    bed.stand().await?;
     let site = site();
     site.bring_up(&bed).await?;
     let load = Load::new(Arc::new(site.store(&site.members(&bed).await?, "before").await?));

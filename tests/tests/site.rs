@@ -57,11 +57,7 @@ fn site() -> Site {
 }
 
 async fn the_chart_installs_and_two_replicas_serve(bed: Arc<Bed>) -> TestResult {
-    // The product's own machines: what happens to a storage machine must not happen to it as well.
-    for node in ["infra-1", "infra-2"] {
-        bed.add_node(node, &[("bed/role", "infra")]).await?;
-    }
-    bed.install(&["nodeSelector.bed/role=infra"]).await?;
+    bed.stand().await?;
     assert_eq!(bed.replicas().await?.len(), 2);
     Ok(())
 }
@@ -115,6 +111,7 @@ async fn the_schema_refuses_a_status_that_cannot_be(bed: &Bed) -> TestResult {
 }
 
 async fn the_schema_refuses_bad_values(bed: Arc<Bed>) -> TestResult {
+    bed.stand().await?;
     let mut base = site();
     "default".clone_into(&mut base.namespace);
     let bad_spec = [
@@ -150,6 +147,7 @@ async fn the_schema_refuses_bad_values(bed: Arc<Bed>) -> TestResult {
 }
 
 async fn a_site_comes_up_although_the_reconciler_is_killed_all_the_time(bed: Arc<Bed>) -> TestResult {
+    bed.stand().await?;
     let site = site();
     site.prepare(&bed).await?;
     let mark = bed.audit_mark()?;
@@ -173,6 +171,7 @@ async fn a_site_comes_up_although_the_reconciler_is_killed_all_the_time(bed: Arc
 
 async fn kubectl_shows_the_site_in_columns(bed: Arc<Bed>) -> TestResult {
     let site = site();
+    site.stand(&bed).await?;
     site.wait(&bed, "the counts of the site", TWO_PASSES, |object| {
         let nodes = &object["status"]["redundancy"]["storageNodes"];
         if nodes["total"] == 3 && nodes["local"] == 3 { Ok(()) } else { Err(nodes.to_string()) }
@@ -195,6 +194,7 @@ async fn kubectl_shows_the_site_in_columns(bed: Arc<Bed>) -> TestResult {
 }
 
 async fn a_site_of_the_oldest_garage_comes_up(bed: Arc<Bed>) -> TestResult {
+    bed.stand().await?;
     assets::garage(assets::OLDEST_GARAGE)?;
     let mut old = site();
     old.image = garage_image(assets::OLDEST_GARAGE);
@@ -212,6 +212,7 @@ async fn a_site_of_the_oldest_garage_comes_up(bed: Arc<Bed>) -> TestResult {
 
 async fn a_pod_with_another_address_is_reconnected(bed: Arc<Bed>) -> TestResult {
     let site = site();
+    site.stand(&bed).await?;
     let before = site.member(&bed, "kn-2").await?;
     bed.kubectl(&["-n", &site.namespace, "delete", "pod", &before.pod]).await?;
     let deadline = Instant::now() + 4 * MINUTE;
@@ -278,6 +279,7 @@ async fn a_node_with_its_link_down_shows_as_down_and_recovers(bed: Arc<Bed>) -> 
 
 async fn a_disk_that_is_not_mounted_never_starts_garage_and_is_named(bed: Arc<Bed>) -> TestResult {
     let site = site();
+    site.stand(&bed).await?;
     let data = site.pools[0].data();
     let machine = bed.agent("kn-3")?;
     machine.power_off().await;
@@ -346,6 +348,7 @@ async fn an_api_server_that_goes_away_for_a_while_changes_nothing(bed: Arc<Bed>)
 }
 
 async fn bad_input_has_one_clear_condition_and_changes_nothing(bed: Arc<Bed>) -> TestResult {
+    bed.stand().await?;
     for node in ["kn-4", "kn-5", "kn-6"] {
         bed.add_node(node, &[("bed/spare", "")]).await?;
     }
@@ -392,6 +395,7 @@ async fn bad_input_has_one_clear_condition_and_changes_nothing(bed: Arc<Bed>) ->
 
 async fn an_idle_site_is_not_written(bed: Arc<Bed>) -> TestResult {
     let site = site();
+    site.stand(&bed).await?;
     site.wait_condition(&bed, "NodeLocalPoolsReady", "True", TWO_PASSES).await?;
     // The last queues run empty (2 x rpcTimeout after the last write) before it is idle.
     site.wait(&bed, "queues that are empty", TWO_PASSES, |object| {

@@ -17,7 +17,7 @@ use serde_json::json;
 const PROOF: Duration = Duration::from_secs(600);
 
 fn main() -> ExitCode {
-    suite::run(
+    suite::run_story(
         "traffic",
         &bed::Options::default(),
         vec![
@@ -33,10 +33,7 @@ fn main() -> ExitCode {
 async fn a_site_that_is_written_to_all_the_time_is_proven_on_the_newest_and_the_oldest_garage(
     bed: Arc<Bed>,
 ) -> TestResult {
-    for node in ["infra-1", "infra-2"] {
-        bed.add_node(node, &[("bed/role", "infra")]).await?;
-    }
-    bed.install(&["nodeSelector.bed/role=infra"]).await?;
+    bed.stand().await?;
     let one = async |number: usize, garage: &str| -> TestResult {
         let site = site(number, garage);
         site.bring_up(&bed).await?;

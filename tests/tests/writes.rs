@@ -24,7 +24,7 @@ const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const REPLICATED: &str = "FullyReplicated";
 
 fn main() -> ExitCode {
-    suite::run(
+    suite::run_story(
         "writes",
         &bed::Options::default(),
         vec![
@@ -42,10 +42,7 @@ fn site() -> Site {
 
 /// The data disk of kn-3 turns read-only, which health does not show, and a hold of kn-1 is asked for at once.
 async fn a_member_is_not_taken_out_of_service_while_another_misses_writes(bed: Arc<Bed>) -> TestResult {
-    for node in ["infra-1", "infra-2"] {
-        bed.add_node(node, &[("bed/role", "infra")]).await?;
-    }
-    bed.install(&["nodeSelector.bed/role=infra"]).await?;
+    bed.stand().await?;
     let site = site();
     site.bring_up(&bed).await?;
     let members = site.members(&bed).await?;
