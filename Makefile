@@ -59,6 +59,9 @@ fuzz: ## fuzz conversion, annotations, reviews and manifests, SECONDS each (600)
 	@cd tests/fuzz && for target in conversion annotations reviews manifests; do \
 	  cargo +nightly fuzz run $$target -- -max_total_time=$(or $(SECONDS),600) || exit 1; done
 
+# Both packages each time: for one alone every dependency is built again, with other features.
+BENCH := cargo bench --locked --package holdfast-crds --package holdfast-reconciler --features holdfast-reconciler/simulation
+
 .PHONY: bench
 bench: ## what admission, conversion, the proof and whole passes cost: medians and ratios to a controller-runtime webhook; how soon a new disk is full again; AGAINST=https://HOST:PORT: to another one that runs here, with its CONVERT_PATH and ADMIT_PATH
 	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench && image/build.sh "$$out" && \
@@ -70,10 +73,10 @@ bench: ## what admission, conversion, the proof and whole passes cost: medians a
 	  said=$$(cargo test --locked --workspace --test startup -- --nocapture | grep medians) && echo "$$said" && \
 	  sed -E 's/.* ([0-9]+) starts: ready after (.*), (.*) MB idle/{"starts": \1, "readyAfter": "\2", "idleMegabytes": \3}/' \
 	    <<<"$$said" >"$$out/startup.json"
-	@cargo bench --locked --package holdfast-crds --bench conversion -- --quiet
-	@cargo bench --locked --package holdfast-reconciler --features simulation --bench proof -- --quiet
+	@$(BENCH) --bench conversion --bench proof --bench passes --no-run
+	@$(BENCH) --bench conversion --bench proof -- --quiet
 	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench && \
-	  cargo bench --locked --package holdfast-reconciler --features simulation --bench passes -- \
+	  $(BENCH) --bench passes -- \
 	    --rounds $(or $(ROUNDS),3) --json "$$out/passes.json"
 	@tests/assets.sh bench && cargo build --locked --workspace --bins --test recovery && \
 	  HOLDFAST_PROGRAM=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench/garage-holdfast cargo test --locked --workspace --test recovery -- --nocapture
@@ -84,8 +87,9 @@ soak: assets ## MINUTES (60) of disruptions by SEED (1), the proof on failing di
 	@cargo build --locked --workspace --bins --tests
 	@$${CARGO_TARGET_DIR:-target}/debug/holdfast-bed soak --minutes $(or $(MINUTES),60) --seed $(or $(SEED),1)
 	cargo test --locked --workspace --test bed --test proof --test federation --test rolls --test broken
-	cargo test --locked --workspace --test alone --test outside -- --include-ignored --skip a_queue_of_millions
+	cargo test --locked --workspace --test alone --test outside -- --include-ignored --skip a_queue_of_millions --skip three_sizes
 	cargo test --locked --workspace --test alone -- --ignored a_queue_of_millions
+	cargo test --locked --workspace --test alone -- --ignored three_sizes
 	HOLDFAST_GARAGE=2.0.0 cargo test --locked --workspace --test proof
 	cargo test --locked --workspace --features holdfast-tests/simulation --test model
 	HOLDFAST_REAL_TIMES=1 cargo test --locked --workspace --test proof

@@ -15,10 +15,10 @@ target=$(realpath -m "${CARGO_TARGET_DIR:-target}")/guided
 
 # For a named target, so that nothing that only builds is profiled. The benchmark is built each time: a profile fits only
 # what has the same features.
-build() { # build FLAG...: sets programs[NAME]
+build() { # build COMPILER-FLAG [CARGO-ARGUMENT...]: sets programs[NAME]
   local said name program
-  said=$(RUSTFLAGS="${RUSTFLAGS:-} $*" ${CARGO_BUILD:-cargo build} --release --locked --target "$host" --target-dir "$target" \
-    --package garage-holdfast --package holdfast-webhook --bins --bench serving --message-format=json-render-diagnostics)
+  said=$(RUSTFLAGS="${RUSTFLAGS:-} $1" ${CARGO_BUILD:-cargo build} --release --locked --target "$host" --target-dir "$target" \
+    --package garage-holdfast --package holdfast-webhook "${@:2}" --bench serving --message-format=json-render-diagnostics)
   # As cargo tells: what it finds built already is not the newest of its files.
   while read -r name program; do programs[$name]=$program; done < <(
     sed -nE 's|.*"name":"(garage-holdfast\|kubectl-holdfast\|serving)".*"executable":"([^"]+)".*|\1 \2|p' <<<"$said")
@@ -34,16 +34,20 @@ if [ -z "${PLAIN:-}" ] && [ ! -x "$tools/llvm-profdata" ]; then
   fi
 fi
 
-flags=()
+guide=
 if [ -z "${PLAIN:-}" ]; then
   profile=$target/profile
-  rm -rf "$profile"
   build "-Cprofile-generate=$profile"
-  # Its figures are those of an instrumented build.
-  "${programs[serving]}" 3 --rounds 1 >/dev/null
-  "$tools/llvm-profdata" merge -o "$profile.profdata" "$profile"
-  flags=("-Cprofile-use=$profile.profdata")
+  # A new profile has everything built anew, so that of unchanged webhooks is kept.
+  if [ ! "$profile.profdata" -nt "${programs[serving]}" ]; then
+    rm -rf "$profile"
+    # Its figures are those of an instrumented build.
+    "${programs[serving]}" 3 --rounds 1 >/dev/null
+    "$tools/llvm-profdata" merge -o "$profile.merging" "$profile"
+    mv "$profile.merging" "$profile.profdata"
+  fi
+  guide=-Cprofile-use=$profile.profdata
 fi
-build "${flags[@]}"
+build "$guide" --bins
 install -m 755 "${programs[garage-holdfast]}" "${programs[kubectl-holdfast]}" "${programs[serving]}" "$out"
 mv "$out/$(basename "${programs[serving]}")" "$out/serving"

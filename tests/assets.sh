@@ -145,10 +145,11 @@ run_ticking() { # run_ticking NAME COMMAND...
   if [ "$rc" != 0 ]; then echo "assets: building $name failed ($rc); the end of $log:" >&2; tail -30 "$log" >&2; exit 1; fi
 }
 
-go_build() { # go_build MODULE-DIR OUT PACKAGE BINARY [LINKER-FLAGS [TAGS]]
+go_build() { # go_build MODULE-DIR OUT PACKAGE BINARY [LINKER-FLAGS [TAGS [COMPILER-FLAGS]]]
   # In caches of its own: what a control plane leaves in them is 12 GB that nothing here needs again.
-  (cd "$1" && GOCACHE="$go_caches/build" GOMODCACHE="$go_caches/modules" CGO_ENABLED=0 \
-    GOFLAGS='-mod=readonly -modcacherw' GOTOOLCHAIN=local go build -trimpath ${6:+-tags "$6"} -ldflags "-s -w ${5:-}" -o "$2/$4" "$3")
+  # The compiler looks for its garbage less often, which is else a good part of its time.
+  (cd "$1" && GOGC=600 GOMEMLIMIT=2GiB GOCACHE="$go_caches/build" GOMODCACHE="$go_caches/modules" CGO_ENABLED=0 \
+    GOFLAGS='-mod=readonly -modcacherw' GOTOOLCHAIN=local go build -trimpath ${7:+-gcflags "all=$7"} ${6:+-tags "$6"} -ldflags "-s -w ${5:-}" -o "$2/$4" "$3")
 }
 
 controlplane() { # controlplane VERSION MODULE-DIR BINARY...
@@ -175,8 +176,9 @@ prometheus() {
     # What is there already is kept: a test may run it now.
     if [ -e "$root/$asset/.whole" ] && [ -x "$root/$asset/$name" ]; then continue; fi
     say "building $name $prometheus_version"
-    # Without the service discoveries of clouds, which are most of it, and without the pages for browsers.
-    run_ticking "$asset" go_build "$here/prometheus" "$out" "github.com/prometheus/prometheus/cmd/$name" "$name" "" remove_all_sd
+    # Without the service discoveries of clouds, which are most of it, and without the pages for browsers. It runs for
+    # seconds, so it is not optimized.
+    run_ticking "$asset" go_build "$here/prometheus" "$out" "github.com/prometheus/prometheus/cmd/$name" "$name" "" remove_all_sd "-N -l -dwarf=false"
   done
   if [ ! -e "$root/$asset/.whole" ]; then whole "$asset" "$out"; return; fi
   mv "$out"/* "$root/$asset/"
@@ -186,9 +188,11 @@ prometheus() {
 
 # The crate's binary of the same name, in OUT. The environment of an outer cargo must not leak in.
 install_crate() { # install_crate CRATE VERSION OUT OPTIMIZATION [CARGO-ARGUMENT...]
-  local crate=$1 version=$2 out=$3 optimization=$4; shift 4
+  local crate=$1 version=$2 out=$3 optimization=$4 lto=off; shift 4
+  # With "off" nothing is inlined between the units of one crate either, which no release is built with.
+  [ "$optimization" != 3 ] || lto=thin
   run_ticking "$crate-$version" env -u CARGO_TARGET_DIR -u RUSTFLAGS -u CARGO_ENCODED_RUSTFLAGS \
-    CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_DEBUG=0 CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 \
+    CARGO_PROFILE_RELEASE_LTO="$lto" CARGO_PROFILE_RELEASE_DEBUG=0 CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 \
     CARGO_PROFILE_RELEASE_OPT_LEVEL="$optimization" \
     cargo install "$crate" --version "$version" --locked "$@" --root "$out/install" --target-dir "$out/target"
   mv "$out/install/bin/$crate" "$out/$crate"
