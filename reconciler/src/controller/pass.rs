@@ -240,14 +240,12 @@ impl Decided {
     fn next(&self, acted: bool) -> Next {
         let pools_ready = self.parts.conditions.get(ConditionType::NodeLocalPoolsReady.as_str());
         let verification = self.proof.redundancy.as_ref().and_then(|r| r.verification.as_ref());
-        let is_active = verification.is_some_and(|v| v.phase.is_active());
-        let proving = is_active || verification.is_some_and(|v| v.phase == Phase::Partial);
+        let proving = verification.is_some_and(|v| v.phase.is_active() || v.phase == Phase::Partial);
         let within = |time: Duration| Next::Active(self.proof_due.map_or(time, |due| due.min(time)));
         if acted || !self.is_judged {
             within(AFTER_ACTION)
         } else if let Some(after) = self.service.wake_after {
-            // A hold that stands looks seldom, and may wait for just this proof.
-            within(if is_active { after.min(ACTIVE) } else { after })
+            within(after)
         } else if proving || !pools_ready.is_none_or(Condition::is_true) {
             within(ACTIVE)
         } else {

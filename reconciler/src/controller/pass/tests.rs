@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use axum::Router;
 use axum::body::Bytes;
@@ -14,7 +13,7 @@ use base64::Engine as _;
 use kube::runtime::reflector::ObjectRef;
 use serde_json::{Value, json};
 
-use super::super::{Error, Metrics, Requeue, Settings, Shared, reconcile_one};
+use super::super::{Error, Metrics, Settings, Shared, reconcile_one};
 use crate::caches::Index;
 use crate::caches::ended::Ended;
 use crate::garage::{Deadlines, Http};
@@ -485,18 +484,5 @@ async fn the_api_servers_clock_comes_with_the_cluster() {
         let live = super::read::live(&shared.client, "objects", "site-a").await.unwrap().unwrap();
         let apart = live.answered_at.unwrap().as_second() - jiff::Timestamp::now().as_second();
         assert!((apart - ahead).abs() <= 2, "{apart}");
-    }
-}
-
-#[tokio::test]
-async fn a_hold_that_stands_does_not_slow_a_proof_down() {
-    for (phase, seconds) in [("Verified", 10), ("Settling", 5)] {
-        let mut status = all_true();
-        status["redundancy"]["verification"]["phase"] = phase.into();
-        let server = server(cluster("a", &json!({HOLD: "fast/kn-1"}), &status));
-        let shared = shared(&server, false).await;
-        pass(&shared, &server).await.unwrap();
-        let next = reconcile_one(ObjectRef::new("site-a").within("objects"), shared).await.unwrap();
-        assert_eq!(next, Requeue::requeue(Duration::from_secs(seconds)), "{phase}");
     }
 }
