@@ -86,7 +86,7 @@ soak: assets ## MINUTES (60) of disruptions by SEED (1), the proof on failing di
 	@command -v sqlite3 >/dev/null || { echo "soak: 'sqlite3' is missing: install it (Debian: apt-get install sqlite3)"; exit 1; }
 	@cargo build --locked --workspace --bins --tests
 	@$${CARGO_TARGET_DIR:-target}/debug/holdfast-bed soak --minutes $(or $(MINUTES),60) --seed $(or $(SEED),1)
-	cargo test --locked --workspace --test bed --test proof --test federation --test rolls --test broken
+	cargo test --locked --workspace --test bed --test soak --test proof --test federation --test rolls --test broken
 	cargo test --locked --workspace --test alone --test outside -- --include-ignored --skip a_queue_of_millions --skip three_sizes
 	cargo test --locked --workspace --test alone -- --ignored a_queue_of_millions
 	cargo test --locked --workspace --test alone -- --ignored three_sizes

@@ -10,9 +10,11 @@ cd "$(dirname "$0")/.."
 logs=$(mktemp -d)
 aside=
 trap '[ -z "$aside" ] || kill -- "-$aside" 2>/dev/null; rm -rf "$logs"' EXIT
-# The longest first, so that none runs alone at the end; `service:1/2` is the first half of that suite's tests.
-suites=(night site service:2/2 operate service_faults soak admission service:1/2 traffic clients writes refill flux alone agent)
-at_once=5
+# The longest first, so that none runs alone at the end, and those apart that keep a processor busy: `traffic`, `clients`, `admission`.
+# `service:1/2` is the first half of that suite's tests.
+suites=(night site service:2/2 operate service_faults traffic service:1/2 writes clients refill flux admission alone agent)
+# The tests without a bed count as one.
+at_once=6
 # Every program and every test of one but `model`, which `make soak` builds with the model of Garage in it.
 all=(--bins --test '[!m]*' --test 'me*')
 # A run that is red is so again: `cargo test` alone and the fuzz targets look at new cases.
@@ -66,18 +68,27 @@ count() { cat "$logs"/*.log | grep -oE '^test result: .*' | grep -oE "[0-9]+ $1"
 without_a_bed() {
   quietly 'tests without a bed' env HOLDFAST_NO_BED=1 cargo test --workspace --locked --no-fail-fast "${all[@]}"
 }
+# Of this session among the others, as `nice` counts it. Where the kernel does not weigh sessions, `nice` itself does it.
+weight() { { echo "$1" >/proc/self/autogroup; } 2>/dev/null; }
 # What computes, beside the suites: in the order in which a mistake is likeliest to show.
 computing() {
-  quietly 'lints' cargo clippy --workspace --all-targets --locked -- -D warnings
-  quietly 'unit and property tests, simulation' tests/simulation.sh 50000 # `make soak` simulates a million
+  weight 19
+  quietly 'lints' nice -n 19 cargo clippy --workspace --all-targets --locked -- -D warnings
+  # shellcheck source=tests/optimized.bash
+  source tests/optimized.bash
+  local benchmarks=(--bench conversion --bench proof --bench serving --bench passes)
+  quietly 'the optimized build' nice -n 19 cargo test "${optimized[@]}" --lib "${benchmarks[@]}" --no-run
+  # These wait for answers with deadlines, which the least weight misses on a full machine.
+  weight 5
+  quietly 'unit and property tests' tests/simulation.sh 50000 tests
+  quietly 'benchmarks, in short' cargo test "${optimized[@]}" "${benchmarks[@]}" -- --test
+  weight 19
+  quietly 'simulation' nice -n 19 tests/simulation.sh 50000 long # `make soak` simulates a million
   if command -v valgrind >/dev/null; then
-    quietly 'instructions' tests/instructions.sh
+    quietly 'instructions' nice -n 19 tests/instructions.sh
   else
     echo 'valgrind is missing: instructions are not counted'
   fi
-  # shellcheck source=tests/optimized.bash
-  source tests/optimized.bash
-  quietly 'benchmarks, in short' cargo test "${optimized[@]}" --bench conversion --bench proof --bench serving --bench passes -- --test
 }
 
 touch "$logs/failed" "$logs/failed suites" "$logs/times"
@@ -91,15 +102,13 @@ if step 'the product' cargo build --locked --workspace "${all[@]}"; then
   done < <(cargo test --workspace --locked --no-run --message-format=json "${all[@]}" 2>/dev/null |
     sed -nE 's|.*/tests/Cargo\.toml","target":\{"kind":\["test"\][^}]*"name":"([a-z_]+)".*"executable":"([^"]+)".*|\1 \2|p')
 
-  # In a session of its own, with the least weight that the scheduler gives: it must not starve a control plane.
+  # In a session of its own, which has a weight of its own: it must not starve a control plane.
   export logs
-  export -f computing quietly took fail
+  export -f computing weight quietly took fail
   without_a_bed &
-  setsid bash -c '
-    { echo 19 >/proc/self/autogroup; } 2>/dev/null; renice -n 19 $$ >/dev/null
-    computing' &
+  declare -A running=([$!]='without a bed')
+  setsid bash -c computing &
   aside=$!
-  declare -A running=()
   for name in "${suites[@]}"; do
     if [ "${#running[@]}" = "$at_once" ]; then
       wait -n -p ended "${!running[@]}"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The tests of the libraries, optimized, with all that takes too long otherwise: the whole sweeps of faults, every order of
 # events of the models, SCHEDULES simulated schedules (100000), and every seeded bug caught.
-# Usage: tests/simulation.sh [SCHEDULES]
+# Usage: tests/simulation.sh [SCHEDULES [PART]]    PART is `tests`, or `long` for those that `cargo test` ignores; else both
 #
 # It prints the schedules that ran in a second of processor time: it runs beside the bed, with the least weight.
 set -euo pipefail
@@ -14,6 +14,6 @@ begun=$SECONDS
 cargo test "${optimized[@]}" --lib --no-run
 echo "built in $((SECONDS - begun)) s"
 begun=$SECONDS
-cargo test "${optimized[@]}" --lib --no-fail-fast
-cargo test "${optimized[@]}" --lib --no-fail-fast -- --ignored --nocapture
+[ "${2:-}" = long ] || cargo test "${optimized[@]}" --lib --no-fail-fast
+[ "${2:-}" = tests ] || cargo test "${optimized[@]}" --lib --no-fail-fast -- --ignored --nocapture
 echo "ran in $((SECONDS - begun)) s"
