@@ -39,14 +39,15 @@ if [ -z "${PLAIN:-}" ]; then
   profile=$target/profile
   build "-Cprofile-generate=$profile"
   # A new profile has everything built anew, so that of unchanged webhooks is kept.
-  if [ ! "$profile.profdata" -nt "${programs[serving]}" ]; then
+  merged=$profile-$(cat "${programs[serving]}" image/build.sh | sha256sum | cut -c 1-16).profdata
+  if [ ! -e "$merged" ]; then
     rm -rf "$profile"
     # Its figures are those of an instrumented build.
     "${programs[serving]}" 3 --rounds 1 >/dev/null
     "$tools/llvm-profdata" merge -o "$profile.merging" "$profile"
-    mv "$profile.merging" "$profile.profdata"
+    mv "$profile.merging" "$merged"
   fi
-  guide=-Cprofile-use=$profile.profdata
+  guide=-Cprofile-use=$merged
 fi
 build "$guide" --bins
 install -m 755 "${programs[garage-holdfast]}" "${programs[kubectl-holdfast]}" "${programs[serving]}" "$out"

@@ -107,7 +107,7 @@ needs_go=
 # shellcheck disable=SC2086 # lists of words
 [ "${1:-}" = try ] || plan_controlplane "$kube_version" $controlplane_commands
 if [ "${1:-}" = bench ]; then
-  plan_garage "${garage_versions%% *}-optimized" 720
+  plan_garage "${garage_versions%% *}-release" 720
 elif [ "${1:-}" = demo ] || [ "${1:-}" = try ]; then
   plan_garage "${2:-${garage_versions%% *}}"
 else
@@ -199,7 +199,7 @@ install_crate() { # install_crate CRATE VERSION OUT OPTIMIZATION [CARGO-ARGUMENT
   rm -rf "$out/target" "$out/install"
 }
 
-garage() { # garage VERSION[-optimized]
+garage() { # garage VERSION[-release]
   local version=${1%-*} out; out=$(begin "garage-$1")
   if existing_garage "$version"; then
     say "garage $1: taking \$GARAGE_BIN"; ln -s "$GARAGE_BIN" "$out/garage"

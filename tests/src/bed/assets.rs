@@ -39,7 +39,7 @@ pub fn garage(version: &str) -> Result<PathBuf> {
 
 /// [`GARAGE`], optimized as a whole; built by `tests/assets.sh bench`.
 pub fn optimized_garage() -> Result<PathBuf> {
-    whole(&format!("garage-{GARAGE}-optimized"), "garage").map_err(|error| match error {
+    whole(&format!("garage-{GARAGE}-release"), "garage").map_err(|error| match error {
         Error::NoAsset(path) => Error::other(format!(
             "{} is missing: run `tests/assets.sh bench` (once, about 12 minutes)",
             path.display()
