@@ -102,7 +102,7 @@ impl Bed {
                 && object["name"] == site.name.as_str()
         };
         // A pass has ended when the next one begins.
-        let mut begun = 0;
+        let (mut begun, mut quiet_since) = (0, self.audit_mark()?);
         while begun <= 3 {
             let mark = self.audit_mark()?;
             let label = format!("bed/touched={mark}");
@@ -119,10 +119,10 @@ impl Bed {
             while !self.audited_since(mark)?.iter().any(begins_a_pass) {
                 pause("a pass").await?;
             }
-            let writes = self.product_writes_since(mark)?;
+            let writes = self.product_writes_since(quiet_since)?;
             begun += 1;
             if let Some((write, _)) = writes.iter().find(|(write, _)| !write.contains("/status ")) {
-                begun = 0;
+                (begun, quiet_since) = (0, self.audit_mark()?);
                 pause(&format!("an end of the product's writes, such as {write}")).await?;
             }
         }

@@ -23,7 +23,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const MIB: u64 = 1 << 20;
 
 fn main() -> ExitCode {
-    suite::run(
+    suite::run_story(
         "bed",
         &bed::Options::default(),
         vec![

@@ -102,7 +102,7 @@ async fn a_disk_is_replaced_and_filled_again(bed: Arc<Bed>) -> TestResult {
 
 /// What one refill took.
 struct Refilled {
-    /// From the swap of the disks until the replacement has settled.
+    /// From the swap of the disks until the replacement has settled; without a hold the old Pod ends meanwhile.
     settled: Duration,
     /// From the start of the member until every block lies on its disk.
     whole: Duration,

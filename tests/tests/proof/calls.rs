@@ -97,9 +97,19 @@ pub async fn every_kind_of_admin_call_of_a_proof_may_fail_before_or_after_it_was
     let repairs = async {
         ground
             .site
-            .wait(&bed, "the blocks round", PROOF, |object| {
+            .wait(&bed, "the end of the tables round", PROOF, |object| {
                 let verification = verification(object);
-                if verification["phase"] == "ScanningBlocks" { Ok(()) } else { Err(verification.to_string()) }
+                // The first blocks launch follows its phase within a second; the last tables launch is answered a whole gap before.
+                let evidence = &verification["evidence"];
+                let count = |list: &str| evidence[list].as_array().map_or(0, Vec::len);
+                let is_last = count("tablesDoneNodeIds") == 2
+                    && count("tablesRecheckNodeIds") == 0
+                    && evidence["peerDownSeen"] != true;
+                if is_last && evidence["idleSince"].is_string() || verification["phase"] == "ScanningBlocks" {
+                    Ok(())
+                } else {
+                    Err(verification.to_string())
+                }
             })
             .await?;
         at(0).inject(LAUNCH, Some(1), Fault::CutAfterProcessed);
