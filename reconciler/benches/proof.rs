@@ -15,18 +15,18 @@ use holdfast_reconciler::proof::{SiteRole, Spent};
 use holdfast_reconciler::sim::timed::Looks;
 use holdfast_reconciler::sim::{Garage, GarageVersion, World};
 
-/// Of a site with next to nothing in it, and of one whose scans take up to ten minutes.
+/// Of sites whose repairs take a second, so that all else is the proof's own waiting.
 fn whole_proofs() {
-    println!("seconds of a simulated proof\nnodes  scans up to {}  at a fixed pace", Spent::HEADING);
-    for (slowness, nodes) in [0, 599].into_iter().flat_map(|slowness| [3, 12, 30].map(|n| (slowness, n))) {
+    println!("seconds of a simulated proof\nnodes {}  at a fixed pace", Spent::HEADING);
+    for nodes in [3, 12, 30] {
         let [due, steady] = [Looks::WhenDue, Looks::Steady].map(|looks| {
             let mut world = World::new(Garage::new(7, GarageVersion::V250, nodes, 0), SiteRole::Unset);
-            world.garage.slowness = slowness;
+            world.garage.slowness = 0;
             let spent = world.timed_proof(looks).unwrap();
             assert_eq!(world.phase(), Phase::Verified);
             spent
         });
-        println!("{nodes:>5} {:>12} {due} {:>16}", slowness + 1, steady.in_all().as_secs());
+        println!("{nodes:>5} {due} {:>16}", steady.in_all().as_secs());
     }
 }
 
