@@ -3,27 +3,39 @@
 
 use std::fmt::Write as _;
 use std::future::Future;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 tokio::task_local! {
-    static WAITED: Arc<AtomicU64>;
+    static WAITED: Arc<Mutex<Vec<Range<Instant>>>>;
 }
 
 /// Awaits something and counts it as a wait of the test that runs.
 pub async fn waiting<T>(what: impl Future<Output = T>) -> T {
     let begun = Instant::now();
     let result = what.await;
-    let passed = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
     // Outside of a test nobody asks.
-    let _ = WAITED.try_with(|waited| waited.fetch_add(passed, Ordering::Relaxed));
+    let _ = WAITED
+        .try_with(|waited| waited.lock().unwrap_or_else(PoisonError::into_inner).push(begun..Instant::now()));
     result
 }
 
 /// A pause, counted as a wait.
 pub async fn sleep(time: Duration) {
     waiting(tokio::time::sleep(time)).await;
+}
+
+/// For how long any of these waits lasted: a test of two sites waits for both at once.
+fn covered(waits: &mut [Range<Instant>]) -> Duration {
+    waits.sort_by_key(|wait| wait.start);
+    let (mut sum, mut counted_until) = (Duration::ZERO, None);
+    for wait in waits {
+        let from = counted_until.map_or(wait.start, |until| wait.start.max(until));
+        sum += wait.end.saturating_duration_since(from);
+        counted_until = Some(wait.end.max(from));
+    }
+    sum
 }
 
 /// What each test of a suite took.
@@ -33,9 +45,9 @@ pub struct Times(Mutex<Vec<(String, Duration, Duration)>>);
 impl Times {
     /// Runs a test, or what stands for one, and keeps what it took.
     pub async fn of<T>(&self, name: &str, test: impl Future<Output = T>) -> T {
-        let (begun, waited) = (Instant::now(), Arc::new(AtomicU64::new(0)));
+        let (begun, waited) = (Instant::now(), Arc::new(Mutex::default()));
         let result = WAITED.scope(waited.clone(), test).await;
-        let waited = Duration::from_millis(waited.load(Ordering::Relaxed));
+        let waited = covered(&mut waited.lock().unwrap_or_else(PoisonError::into_inner));
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         kept.push((name.to_owned(), begun.elapsed(), waited));
         result
@@ -56,6 +68,14 @@ impl Times {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[test]
+    fn waits_at_the_same_time_count_once() {
+        let begun = Instant::now();
+        let at = |seconds| begun + Duration::from_secs(seconds);
+        let mut waits = [at(2)..at(3), at(0)..at(5), at(4)..at(7), at(10)..at(11)];
+        assert_eq!(covered(&mut waits), Duration::from_secs(8));
+    }
 
     #[tokio::test]
     async fn a_wait_is_counted_for_the_test_that_waits() {
