@@ -17,8 +17,9 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 const STEP: Duration = Duration::from_secs(300);
-/// Each has a block of its own. For few blocks nothing is changed.
-const OBJECTS: u64 = 800;
+/// Each has a block of its own. For few blocks nothing is changed, and Garage's own pace brings some hundreds while a
+/// busy machine settles the replacement.
+const OBJECTS: u64 = 1200;
 const WRITERS: u64 = 8;
 
 /// `resync-worker-count` and `resync-tranquility`, as Garage has them by itself and as a refill sets them.

@@ -16,7 +16,7 @@ use super::membership::Members;
 use super::site::Site;
 use super::{Input, PoolStep};
 use crate::act::Action;
-use crate::observe::{Core, GarageView, KubernetesView, Requests, judge};
+use crate::observe::{BlockErrors, Core, GarageView, KubernetesView, Requests, judge};
 
 const WORKERS: &str = "resync-worker-count";
 /// How many times as long as it worked a worker pauses.
@@ -26,6 +26,8 @@ const TRANQUILITY: &str = "resync-tranquility";
 const FEW: u64 = 500;
 /// A member lacks many blocks when it has so many times as many to look for as its peers.
 const FAR: u64 = 4;
+/// A block that failed so often was tried for an hour, and no speed brings it.
+const TRIES: u64 = 7;
 /// So many seconds a speed stays before the next higher one is tried.
 const CALM: i64 = 600;
 /// So many requests tell how clients fare.
@@ -51,6 +53,13 @@ struct Left {
     blocks: u64,
     /// None of them is due.
     idle: bool,
+    /// Some failed and may come at the next try, or it is not known that none does.
+    retries: bool,
+}
+
+/// Whether each block in error is either not needed or was tried long enough. A Garage that starts fails all that are due (G50).
+fn none_will_come(errors: &BlockErrors) -> bool {
+    errors.listed && errors.some.iter().all(|block| block.error_count >= TRIES)
 }
 
 /// How a member stands among its peers.
@@ -83,7 +92,9 @@ impl<'a> Checks<'a> {
             let failed = judge::counted_errors(workers).unwrap_or(0);
             let idle =
                 of("Block resync worker").all(|worker| worker.state == crate::observe::WorkerState::Idle);
-            Some(Left { blocks: queue.saturating_add(deferred).saturating_sub(failed), idle })
+            let retries = failed > 0
+                && !matches!(garage.block_errors.get(&id), Some(Ok(errors)) if none_will_come(errors));
+            Some(Left { blocks: queue.saturating_add(deferred).saturating_sub(failed), idle, retries })
         };
         let left = judge::storage_nodes(core).filter_map(|id| Some((id, left(id)?))).collect();
         Some(Self { core, left })
@@ -102,7 +113,7 @@ impl<'a> Checks<'a> {
             .min()?;
         Some(if own.blocks > usual.saturating_mul(FAR).saturating_add(FEW) {
             Standing::Behind
-        } else if own.idle && own.blocks <= usual.saturating_mul(2) {
+        } else if own.idle && !own.retries && own.blocks <= usual.saturating_mul(2) {
             Standing::Whole
         } else {
             Standing::Between

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::world::{World, id, now};
 use crate::act::{Action, Kind};
-use crate::observe::{Observation, Requests};
+use crate::observe::{BlockError, BlockErrors, Observation, Requests, Silence};
 use crate::pool::{Input, PoolStep, step};
 
 const MEMBER: u8 = 0x33;
@@ -219,6 +219,32 @@ fn a_refill_goes_down_at_once_when_clients_suffer_and_up_after_ten_minutes() {
     assert_eq!(site.pass(595, [100, 70, 0]), ["1", "2"]);
     assert_eq!(site.pass(5, [100, 70, 0]), ["2", "1"]);
     assert_eq!(site.pass(5, [100, 90, 0]), ["2", "1"]);
+}
+
+#[test]
+fn blocks_that_failed_while_a_garage_started_keep_its_refill_going_and_lost_ones_do_not() {
+    let listed = |refcount, error_count| {
+        let mut errors = BlockErrors { listed: true, ..BlockErrors::counted(0) };
+        let hash = "0f".repeat(32);
+        errors.add(BlockError { hash, refcount, error_count, last_try_secs_ago: 1, next_try_in_secs: 59 });
+        Ok(errors)
+    };
+    for (errors, ends) in [
+        (listed(1, 1), false),
+        (listed(1, 6), false),
+        (listed(1, 7), true),
+        (listed(0, 1), true),
+        (Ok(BlockErrors::counted(2000)), false),
+        (Err(Silence::TimedOut), false),
+    ] {
+        let mut site = Watched { world: site(2000), before: BTreeMap::new(), at: now() };
+        assert_eq!(site.pass(5, [0; 3]), ["8", "0"]);
+        let mut observation = site.world.observe();
+        let garage = &mut observation.garage;
+        garage.workers.get_mut(&id(MEMBER)).unwrap().as_mut().unwrap()[0].persistent_errors = Some(2000);
+        garage.block_errors.insert(id(MEMBER), errors.clone());
+        assert_eq!(site.plan(&observation).actions.iter().any(is_set), ends, "{errors:?}");
+    }
 }
 
 #[test]
