@@ -10,6 +10,7 @@ use holdfast_crds::status::{DeferReason, Phase, Time};
 use holdfast_reconciler::clock::Clock;
 use holdfast_reconciler::garage::{Deadlines, Http};
 use holdfast_reconciler::observe::{Core, GarageView, Partition, judge};
+use holdfast_reconciler::pace::{ACTIVE, AFTER_ACTION};
 use holdfast_reconciler::proof::{self, Condition, Settings, Timings};
 use jiff::Timestamp;
 use serde::Serialize;
@@ -24,10 +25,6 @@ use crate::session::{Passed, Session, doubt, has_launched, is_unfinished, is_you
 use crate::style::span;
 use crate::{Failure, code};
 
-/// Longest time between two passes, as the controller has it.
-const EVERY: u64 = 5;
-/// After a repair was asked for, and while nothing is decided yet.
-const SOON: Duration = Duration::from_secs(2);
 /// A bad end must stand this long.
 const SURE: Duration = Duration::from_secs(8);
 /// So long a cluster that does not answer is borne where no `--timeout` says how long.
@@ -72,7 +69,7 @@ pub async fn run(
     let left = |args: &Verify| args.timeout.map(|timeout| timeout.saturating_sub(begun.elapsed()));
     let alone = |failure| (failure, None);
     // At least two looks within the shortest wait that ends with one.
-    let every = Duration::from_secs(u64::try_from(timings.clean_gap / 2).unwrap_or(EVERY).clamp(1, EVERY));
+    let every = Duration::from_secs((timings.clean_gap / 2).max(1).unsigned_abs()).min(ACTIVE);
     let access = Access::find(&args.flags, &variable).map_err(alone)?;
     let http = Http::new(Deadlines::default()).map_err(|error| alone(Failure::error(error.to_string())))?;
     let settings = Settings { timings: timings.clone() };
@@ -96,7 +93,7 @@ pub async fn run(
     // A node counts as up some seconds after its start, and nobody knows when that was.
     while is_young(&session.record, timings, Time::new(Timestamp::now())) {
         screen.show(format!("looking at the nodes for {} s first\n", timings.settled_start + 1));
-        tokio::time::sleep(SOON).await;
+        tokio::time::sleep(AFTER_ACTION).await;
         session.meet().await;
     }
     if !goes_on {
@@ -138,7 +135,7 @@ pub async fn run(
                 Some(Box::new(outcome)),
             ));
         }
-        let pause = if passed.acted { SOON.min(every) } else { every };
+        let pause = if passed.acted { AFTER_ACTION.min(every) } else { every };
         let due = proof::next_look(previous.as_ref(), session.record.redundancy.as_ref(), looked, timings);
         let pause = due.map_or(pause, |due| due.min(pause));
         tokio::time::sleep(left(args).map_or(pause, |left| left.min(pause))).await;

@@ -47,8 +47,6 @@ const CONCURRENCY: u16 = 8;
 const GATHER: Duration = Duration::from_millis(300);
 /// A pass comes at least this often, also when nothing happens: a proof falls when a node was down.
 const IDLE: Duration = Duration::from_secs(60);
-/// And this often while something is under way: membership, a proof, a hold, a refill.
-const ACTIVE: Duration = Duration::from_secs(5);
 /// After a pass that failed.
 const FAILED: Duration = Duration::from_secs(10);
 /// Deadline of one read of the API server.

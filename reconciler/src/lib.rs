@@ -47,6 +47,7 @@ mod merging;
 #[cfg(test)]
 mod models;
 pub mod observe;
+pub mod pace;
 mod places;
 pub mod pool;
 pub mod proof;

@@ -140,9 +140,10 @@ fn the_typed_model_names_no_client_no_clock_and_no_file() {
 
 /// The reconciler's rooms, the lowest floor first: each uses only what stands before it. What a pass read live of a member, what
 /// Garage answered and what was observed stand below whoever decides from it, and the controller knows them all.
-const FLOORS: [&str; 21] = [
+const FLOORS: [&str; 22] = [
     "spans",
     "clock",
+    "pace",
     "merging",
     "finalizers",
     "lease",

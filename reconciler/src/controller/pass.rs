@@ -16,20 +16,19 @@ use kube::runtime::reflector::ObjectRef;
 use serde_json::Value;
 
 use super::read::{self, Live, Stored};
-use super::{ACTIVE, Error, Shared, disruption_pass, rollout_pass, service_pass};
+use super::{Error, Shared, disruption_pass, rollout_pass, service_pass};
 use crate::act::{self, Action, Answer, Clients, DEADLINE, Endpoints, Kind, Outcome, Refusal, Target};
 use crate::clock::Clock;
 use crate::finalizers::waits_for;
 use crate::observe::{
     Ask, GarageView, KubernetesView, Limits, NotObserved, Observation, observe_garage, worker_variables,
 };
+use crate::pace::{ACTIVE, AFTER_ACTION};
 use crate::places::Places;
 use crate::service::{self, Pairs};
 use crate::status::{self, AfterConflict, Parts, StatusWrite};
 use crate::{cluster_facts, disruption, pool, proof, reading, rollout};
 
-/// After an action: soon enough to see what became of it.
-const AFTER_ACTION: Duration = Duration::from_secs(2);
 /// How many seconds another writer's change of what is ours keeps us from acting (`AnotherController`).
 const CONTESTED: i64 = 600;
 

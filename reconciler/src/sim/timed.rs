@@ -6,11 +6,9 @@ use holdfast_crds::status::Phase;
 
 use super::invariants::{self, Broken};
 use super::world::{World, time};
+use crate::pace::{ACTIVE, AFTER_ACTION};
 use crate::proof::{self, Spent};
 
-/// Between two passes, and after one that launched a repair.
-const EVERY: Duration = Duration::from_secs(5);
-const AFTER_LAUNCH: Duration = Duration::from_secs(2);
 /// A proof that takes longer is left where it is.
 const LONGEST: Duration = Duration::from_secs(24 * 3600);
 
@@ -34,7 +32,7 @@ impl World {
             if self.phase() == Phase::Verified || spent.in_all() > LONGEST {
                 return Ok(spent);
             }
-            let steady = if step.actions.is_empty() { EVERY } else { AFTER_LAUNCH };
+            let steady = if step.actions.is_empty() { ACTIVE } else { AFTER_ACTION };
             let now = time(self.garage.now);
             let due = proof::next_look(previous.as_ref(), self.stored.as_ref(), now, &self.settings.timings);
             let pause = due.filter(|_| looks == Looks::WhenDue).map_or(steady, |due| due.min(steady));

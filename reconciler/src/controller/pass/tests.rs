@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::Bytes;
@@ -10,6 +11,7 @@ use axum::extract::State;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
+use kube::runtime::controller::Action as Requeue;
 use kube::runtime::reflector::ObjectRef;
 use serde_json::{Value, json};
 
@@ -281,6 +283,24 @@ async fn a_proof_whose_status_an_older_definition_cuts_is_never_launched_and_a_p
         assert!(said["message"].as_str().unwrap().contains("does not keep redundancy"), "{said}");
         assert_eq!(condition(&server, "FullyReplicated")["status"], "Unknown");
     }
+}
+
+#[tokio::test]
+async fn a_blocks_turn_that_was_written_down_has_its_next_pass_a_second_later() {
+    let (server, shared, _garages) = site(&json!({VERIFY: "one"})).await;
+    for _ in 0..3 {
+        pass(&shared, &server).await.unwrap();
+    }
+    let evidence = "/status/redundancy/verification/evidence";
+    let synced = json!({"tablesDoneNodeIds": [node(1), node(2), node(3)], "nodeStage": null});
+    with(&server, |api| json_patch::merge(api.object.pointer_mut(evidence).unwrap(), &synced));
+    // As a new leader finds it: the one before would take this for another hand.
+    let name = ObjectRef::new("site-a").within("objects");
+    shared.forget(&name);
+    let next = reconcile_one(name, shared).await.unwrap();
+    let written = with(&server, |api| api.object.clone());
+    assert_eq!(written.pointer(evidence).unwrap()["nodeStage"], "Blocks", "{written}");
+    assert_eq!(next, Requeue::requeue(Duration::from_secs(1)));
 }
 
 /// `FullyReplicated` informs, and never gates `Ready`.

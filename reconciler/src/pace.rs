@@ -1,0 +1,8 @@
+//! How long after a pass the next one comes while something is under way: in the controller, without Kubernetes and in the model alike.
+
+use std::time::Duration;
+
+/// While membership changes, or a proof, a hold or a refill runs.
+pub const ACTIVE: Duration = Duration::from_secs(5);
+/// After an action: soon enough to see what became of it.
+pub const AFTER_ACTION: Duration = Duration::from_secs(2);
