@@ -160,7 +160,7 @@ controlplane() { # controlplane VERSION MODULE-DIR BINARY...
   out=$(begin "controlplane-$version")
   for name in "$@"; do
     if path=$(existing_of_controlplane "$version" "$name"); then say "$name: taking $path"; ln -s "$path" "$out/$name"; continue; fi
-    say "building $name $version"
+    say "building $name for Kubernetes $version"
     case $name in
       etcd) run_ticking "controlplane-$version" go_build "$module" "$out" go.etcd.io/etcd/server/v3 etcd "$flags" ;;
       helm) run_ticking "controlplane-$version" go_build "$module" "$out" helm.sh/helm/v4/cmd/helm helm "$flags" ;;

@@ -35,7 +35,7 @@ pub async fn run(root: &Path, options: &Options) -> Result<()> {
     let mut show = Display::new(13);
     if !options.real_times {
         println!(
-            "Waiting times are shortened: a proof takes minutes here, with the product's own 18 and more (REAL_TIMES=1)."
+            "Waiting times are shortened: a proof takes minutes here, with the product's own 13 and more (REAL_TIMES=1)."
         );
     }
     show.step("A bed: a real Kubernetes control plane, a network and disks that can fail");
