@@ -128,7 +128,10 @@ pub async fn observe_garage(
         });
     }
     view.peer_views = peers.map(|seen| believed_peers(seen, view.core.as_ref().ok()));
-    if let Ok(core) = &view.core {
+    if let Ok(core) = &mut view.core {
+        for site in &sites {
+            site.tell_room_if_new(core);
+        }
         for (id, (failed, requests)) in pages {
             view.requests.insert(id, requests);
             view.sync_rpc_errors.insert(id, failed.syncs.to(judge::storage_nodes(core)));
@@ -181,6 +184,19 @@ impl Site<'_> {
 
     async fn health(&self) -> &Result<Health, Error> {
         self.health.get_or_init(|| self.client.health()).await
+    }
+
+    /// R8: peers hear of a new process's disks ten seconds after its start, and its own status has them at once.
+    fn tell_room_if_new(&self, core: &mut Core) {
+        let (Some(id), Some(Ok((_, nodes)))) = (self.endpoint.node, self.status.get()) else { return };
+        if core.layout.roles.contains_key(&id) || answering(nodes) != Some(id) {
+            return;
+        }
+        if let (Some(heard), Some(own)) = (core.nodes.get_mut(&id).filter(|node| node.is_up), nodes.get(&id))
+        {
+            heard.data_partition = heard.data_partition.or(own.data_partition);
+            heard.metadata_partition = heard.metadata_partition.or(own.metadata_partition);
+        }
     }
 }
 

@@ -21,9 +21,13 @@ use holdfast_crds::status::{NodeLocalService, Replacement, ServiceOperation, Ser
 
 use crate::act::{Action, Peer, Target};
 use crate::observe::{GarageView, Role};
+use crate::pace::ACTIVE;
 
 #[cfg(test)]
 mod tests;
+
+/// Peers that are told of a process see it at once. Where they do not after so many seconds, looking often does not help.
+const INTRODUCED_WITHIN: i64 = 10;
 
 /// Why something does not hold, in words that do not change from pass to pass.
 pub type Judged = Result<(), String>;
@@ -234,7 +238,7 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
     // Whom the next pass looks at closely.
     let successor_node = facts.taken_over_by().map(|successor| successor.pair.node.to_string());
     let service = NodeLocalService { successor_node, ..service };
-    let mut step = RefillStep { wake_after: Some(Duration::from_secs(5)), ..RefillStep::default() };
+    let mut step = RefillStep { wake_after: Some(ACTIVE), ..RefillStep::default() };
     if let Some(done) = preconditions::applied_already(facts, old) {
         step.condition = Some(Condition::no(
             Reason::Settling,
@@ -258,6 +262,10 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
         Err((reason, why)) => {
             if reason == Reason::WaitingForPeers && !facts.pools_managed {
                 step.actions.extend(introduce(facts));
+            }
+            let is_recent = |since| (0..INTRODUCED_WITHIN).contains(&facts.now.seconds_since(since));
+            if reason == Reason::WaitingForPeers && service.phase_started_at.is_some_and(is_recent) {
+                step.wake_after = Some(Duration::from_secs(1));
             }
             let message = if reason == Reason::Refused {
                 why

@@ -76,6 +76,27 @@ async fn a_pass_makes_five_calls_at_three_nodes_and_at_thirty() {
 }
 
 #[tokio::test]
+async fn a_node_without_a_role_tells_its_room_itself_until_its_peers_have_heard_of_it() {
+    // Who answers at the address of node 3, whether that has a role, whether node 1 sees it up; and whether its room is known.
+    for (answers, has_role, is_up, known) in
+        [(3, false, true, true), (2, false, true, false), (3, true, true, false), (3, false, false, false)]
+    {
+        let fakes = [Fake::start(1, 3).await, Fake::start(2, 3).await, Fake::start(answers, 3).await];
+        fakes[0].edit("GetClusterStatus", |status| {
+            let unheard = json!({"isUp": is_up, "dataPartition": null, "metadataPartition": null});
+            json_patch::merge(&mut status["nodes"][2], &unheard);
+        });
+        if !has_role {
+            fakes[0].edit("GetClusterLayout", |layout| layout["roles"].as_array_mut().unwrap().truncate(2));
+        }
+        let view = observe(&fakes.each_ref(), Some(1), Ask { peer_views: true, ..Ask::default() }).await;
+        let room = judge::room(&view.core.unwrap().nodes[&node(3)]);
+        assert_eq!(room == judge::Room::Enough, known, "{answers} {has_role} {is_up}");
+        assert_eq!(fakes[2].requests(), ["GET /v2/GetClusterStatus"], "it costs no call");
+    }
+}
+
+#[tokio::test]
 async fn a_black_hole_behind_the_endpoint_hides_only_itself() {
     let fake = Fake::start(1, 3).await;
     for call in ["ListWorkers", "ListBlockErrors"] {

@@ -88,6 +88,18 @@ fn beside_another_operator_a_process_that_nobody_knows_is_introduced_first() {
 }
 
 #[test]
+fn peers_that_miss_the_new_process_are_asked_again_soon_and_only_at_first() {
+    let mut world = World::new();
+    world.garage.cut = Some((id(B), id(NEW)));
+    for (now, seconds) in [(0, 1), (9, 1), (10, 5), (-60, 5)] {
+        world.now = now;
+        let waiting = world.decided();
+        assert_eq!(waiting.wake_after, Some(Duration::from_secs(seconds)), "at {now}");
+        world.stored = waiting.service;
+    }
+}
+
+#[test]
 fn a_disk_that_is_smaller_than_the_role_or_full_or_unknown_is_not_taken() {
     let world = World::new();
     let request = request();
