@@ -21,6 +21,8 @@ const STEP: Duration = Duration::from_secs(300);
 /// busy machine settles the replacement.
 const OBJECTS: u64 = 1200;
 const WRITERS: u64 = 8;
+/// R20: so many may be left to Garage's own pace.
+const STRAY: u64 = 20;
 
 /// `resync-worker-count` and `resync-tranquility`, as Garage has them by itself and as a refill sets them.
 const OWN: [u32; 2] = [1, 2];
@@ -64,17 +66,23 @@ async fn lose_disks(bed: &Bed, site: &Site, node: &str) -> TestResult {
 /// Everything is on the new disk, and nothing is left of the refill.
 async fn whole_and_as_before(bed: &Bed, site: &Site, node: &str) -> TestResult {
     site.wait_resync_settings(bed, node, OWN, STEP).await?;
-    let blocks = bed.disks.blocks(node, &site.pools[0].data())?.len();
-    assert!(blocks as u64 >= OBJECTS, "{blocks} blocks of {OBJECTS} objects, and the settings are as before");
     let deadline = Instant::now() + STEP;
     loop {
+        let blocks = bed.disks.blocks(node, &site.pools[0].data())?.len() as u64;
+        assert!(
+            blocks + STRAY >= OBJECTS,
+            "{blocks} blocks of {OBJECTS} objects, and the settings are as before"
+        );
         let nodes = bed.kubectl(&["-n", &site.namespace, "get", "garagenodes", "-o", "json"]).await?;
         let nodes: Value = serde_json::from_str(&nodes)?;
         let items = nodes["items"].as_array().unwrap();
-        if items.iter().all(|node| node["status"]["refill"].is_null()) {
+        if blocks >= OBJECTS && items.iter().all(|node| node["status"]["refill"].is_null()) {
             return Ok(());
         }
-        assert!(Instant::now() < deadline, "a refill stays on record: {nodes}");
+        assert!(
+            Instant::now() < deadline,
+            "{blocks} blocks of {OBJECTS}, or a refill stays on record: {nodes}"
+        );
         sleep(Duration::from_secs(1)).await;
     }
 }

@@ -26,6 +26,8 @@ const TRANQUILITY: &str = "resync-tranquility";
 const FEW: u64 = 500;
 /// A member lacks many blocks when it has so many times as many to look for as its peers.
 const FAR: u64 = 4;
+/// By so many blocks the queues of whole nodes differ for as long as clients write. Garage's own pace brings them in two seconds.
+const STRAY: u64 = 20;
 /// A block that failed so often was tried for an hour, and no speed brings it.
 const TRIES: u64 = 7;
 /// So many seconds a speed stays before the next higher one is tried.
@@ -113,7 +115,7 @@ impl<'a> Checks<'a> {
             .min()?;
         Some(if own.blocks > usual.saturating_mul(FAR).saturating_add(FEW) {
             Standing::Behind
-        } else if own.idle && !own.retries && own.blocks <= usual.saturating_mul(2) {
+        } else if own.idle && !own.retries && own.blocks <= usual.saturating_mul(2).saturating_add(STRAY) {
             Standing::Whole
         } else {
             Standing::Between

@@ -67,6 +67,19 @@ fn a_member_that_lacks_many_blocks_is_sped_up_once_that_is_written_down_and_slow
     assert_eq!((settings(&world), refill(&world)), (["1".to_owned(), "2".to_owned()], None));
 }
 
+/// A client that writes one object again and again keeps its block in the queues of some nodes, and not in those of all.
+#[test]
+fn a_refill_ends_although_clients_keep_a_few_blocks_in_its_queue_and_none_in_a_peers() {
+    for (queues, ends) in [([0, 1, 1], true), ([0, 0, 20], true), ([0, 0, 21], false), ([0, 400, 400], false)]
+    {
+        let mut world = site(2000);
+        world.settle();
+        world.queues = [0x11, 0x22, MEMBER].map(id).into_iter().zip(queues).collect();
+        world.settle();
+        assert_eq!(settings(&world), if ends { ["1", "2"] } else { ["8", "0"] }, "{queues:?}");
+    }
+}
+
 #[test]
 fn nothing_is_changed_for_few_blocks_nor_for_what_clients_write_everywhere() {
     for queues in [[0, 0, 500], [3000, 2500, 9000], [0, 9000, 9000]] {
