@@ -71,6 +71,16 @@ struct State {
     further_hosts: u8,
 }
 
+/// Else each packet passes the bed's empty firewall on each of three bridges, which is a tenth of the work of copying blocks.
+fn bridge_without_firewall() -> Result<()> {
+    use std::io::ErrorKind::{NotFound, PermissionDenied, ReadOnlyFilesystem};
+    match std::fs::write("/proc/sys/net/bridge/bridge-nf-call-iptables", "0") {
+        // The kernel has no such filter, or keeps the setting to itself: the bed works either way.
+        Err(error) if matches!(error.kind(), NotFound | PermissionDenied | ReadOnlyFilesystem) => Ok(()),
+        written => written.doing(|| "turning off the firewall of the bed's bridges".to_owned()),
+    }
+}
+
 /// The network of one bed. Methods block for some milliseconds each (they run `ip`).
 pub struct Network {
     run: PathBuf,
@@ -92,6 +102,7 @@ impl Network {
                 mac(HOST_IP)
             ),
         )?;
+        bridge_without_firewall()?;
         Ok(Self { run: run.to_owned(), state: Mutex::default() })
     }
 

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::fmt;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -26,26 +27,32 @@ const NODE: &str = "kn-3";
 /// Garage looks for a block two of these after its reference came. As with its own 300 s, a replacement has settled by then.
 const RPC_TIMEOUT: Duration = Duration::from_secs(30);
 const FIXED_WAIT: Duration = RPC_TIMEOUT.saturating_mul(2);
-/// Clients at once, and how long each waits between two requests.
-const CLIENTS: usize = 4;
+/// How long a client waits after it has written and read.
 const PAUSE: Duration = Duration::from_millis(20);
-/// What they write is the same again and again: one block, which the new disk gets at once.
-const OF_CLIENTS: u32 = 1;
+/// What clients write is the same again and again: one block, which the new disk gets at once.
+const OF_CLIENTS: usize = 1;
 /// How long they are watched before a disk is touched.
 const BEFORE: Duration = Duration::from_secs(20);
-/// How often the files are counted, which is work too.
-const COUNTED_EVERY: Duration = Duration::from_secs(1);
+/// How often the new disks are looked at.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 fn main() -> ExitCode {
     let options = bed::Options { optimized_garage: true, ..bed::Options::default() };
     suite::run("recovery", &options, vec![test!(a_disk_is_replaced_and_filled_again)])
 }
 
+fn asked(variable: &str, default: u32) -> u32 {
+    let number = |text: String| text.parse().unwrap_or_else(|_| panic!("{variable}={text} is no number"));
+    std::env::var(variable).map_or(default, number).max(1)
+}
+
 /// Blocks of 1 MiB on each disk.
 fn blocks() -> u32 {
-    let asked =
-        std::env::var("BLOCKS").map_or(4000, |blocks| blocks.parse::<u32>().expect("BLOCKS is no number"));
-    asked.max(1).next_multiple_of(WRITERS)
+    asked("BLOCKS", 4000).next_multiple_of(WRITERS)
+}
+
+fn clients_at_once() -> u32 {
+    asked("CLIENTS", 4)
 }
 
 async fn a_disk_is_replaced_and_filled_again(bed: Arc<Bed>) -> TestResult {
@@ -65,14 +72,14 @@ async fn a_disk_is_replaced_and_filled_again(bed: Arc<Bed>) -> TestResult {
     store.set_endpoints(&rest);
     let clients = Clients::begin(store);
     sleep(BEFORE).await;
-    let before = clients.p99();
+    let (before, pace) = (clients.p99(), clients.requests() / BEFORE.as_secs());
     let settings = site.resync_settings(&bed, NODE).await?;
 
     let begun = Instant::now();
     site.annotate(&bed, HOLD, Some(&format!("fast/{NODE}"))).await?;
     site.wait_reason(&bed, "NodeLocalOutOfService", "SafeToService", STEP).await?;
     println!(
-        "\nGarage {}, {} blocks of 1 MiB; hold to safe: {:.1?}; p99 of clients before: {before:.0?}\n{}",
+        "\nGarage {}, {} blocks of 1 MiB; hold to safe: {:.1?}; clients before: {pace} requests a second, p99 {before:.0?}\n{}",
         assets::GARAGE,
         blocks(),
         begun.elapsed(),
@@ -139,6 +146,8 @@ async fn refill(
     start: impl Future<Output = Result<String, Error>>,
 ) -> Result<Refilled, Error> {
     let old = site.identity(bed, NODE).await?;
+    let wanted = files(bed, site, "kn-1")?;
+    assert_eq!(wanted.len(), OF_CLIENTS + blocks() as usize, "blocks on a disk that stays");
     let swapped = Instant::now();
     site.swap_disks(bed, NODE)?;
     start.await?;
@@ -148,32 +157,24 @@ async fn refill(
     };
     // The first blocks may come before the replacement has settled.
     let filled = async {
-        let started = start_of_garage(bed, site).await?;
-        let first = files(bed, site, OF_CLIENTS + 1).await?;
+        // The first thing that Garage does with an empty disk is to make itself an identity.
+        let key = bed.disks.path(NODE, &site.pools[0].metadata()).join("node_key");
+        let started = when(bed, "an identity", || Ok(key.exists())).await?;
+        let first = when(bed, "a block", || Ok(files(bed, site, NODE)?.len() > OF_CLIENTS)).await?;
         clients.forget();
-        let last = files(bed, site, OF_CLIENTS + blocks()).await?;
+        // Each is looked for until it is there: to list the disk again and again would take processor time from the refill.
+        let folder = bed.disks.path(NODE, &site.pools[0].data());
+        let mut missing = wanted.iter().peekable();
+        let all_there = || {
+            while missing.next_if(|block| folder.join(block).exists()).is_some() {}
+            Ok(missing.peek().is_none())
+        };
+        let last = when(bed, "every block", all_there).await?;
         Ok::<_, Error>((last - started, last - first, clients.p99()))
     };
     let (settled, (whole, filling, p99)) = try_join(replaced, filled).await?;
-    let names = |node| -> Result<Vec<_>, Error> {
-        let blocks = bed.disks.blocks(node, &site.pools[0].data())?;
-        Ok(blocks.iter().map(|block| block.file_stem().unwrap().to_owned()).collect())
-    };
-    assert!(names(NODE)? == names("kn-1")?, "the new disk has other blocks than one that stayed");
+    assert!(files(bed, site, NODE)? == wanted, "the new disk has other blocks than one that stayed");
     Ok(Refilled { settled, whole, filling, p99 })
-}
-
-/// The first thing that Garage does with an empty disk is to make itself an identity.
-async fn start_of_garage(bed: &Bed, site: &Site) -> Result<Instant, Error> {
-    let key = bed.disks.path(NODE, &site.pools[0].metadata()).join("node_key");
-    let deadline = Instant::now() + STEP;
-    while !key.exists() {
-        if Instant::now() > deadline {
-            return Err(Error::other(format!("Garage did not start on {NODE}")));
-        }
-        sleep(Duration::from_millis(100)).await;
-    }
-    Ok(Instant::now())
 }
 
 async fn refill_speed(bed: &Bed, site: &Site, speed: &str) -> Result<(), Error> {
@@ -182,25 +183,28 @@ async fn refill_speed(bed: &Bed, site: &Site, speed: &str) -> Result<(), Error> 
     bed.kubectl(&patch).await.map(drop)
 }
 
-/// Blocks that lie on the new disk as files.
-fn count(bed: &Bed, site: &Site) -> Result<u32, Error> {
-    let blocks = bed.disks.blocks(NODE, &site.pools[0].data())?;
-    u32::try_from(blocks.len()).map_err(|error| Error::other(error.to_string()))
+/// The block files of a node, below its data folder.
+fn files(bed: &Bed, site: &Site, node: &str) -> Result<Vec<PathBuf>, Error> {
+    let data = site.pools[0].data();
+    let folder = bed.disks.path(node, &data);
+    let blocks = bed.disks.blocks(node, &data)?;
+    Ok(blocks.iter().map(|block| block.strip_prefix(&folder).unwrap().to_owned()).collect())
 }
 
-/// When so many blocks lie there.
-async fn files(bed: &Bed, site: &Site, wanted: u32) -> Result<Instant, Error> {
+/// When something is first seen on the new disks.
+async fn when(
+    bed: &Bed,
+    what: &str,
+    mut is_there: impl FnMut() -> Result<bool, Error>,
+) -> Result<Instant, Error> {
     let deadline = Instant::now() + 2 * STEP;
-    loop {
-        let there = count(bed, site)?;
-        if there >= wanted {
-            return Ok(Instant::now());
-        }
+    while !is_there()? {
         if Instant::now() > deadline {
-            return Err(Error::other(format!("{there} of {wanted} blocks\n{}", bed.state().await)));
+            return Err(Error::other(format!("{NODE} did not get {what}\n{}", bed.state().await)));
         }
-        sleep(COUNTED_EVERY).await;
+        sleep(LOOK_EVERY).await;
     }
+    Ok(Instant::now())
 }
 
 /// Clients that write and read small objects, and how long each request took. They end with it.
@@ -213,7 +217,7 @@ impl Clients {
     fn begin(store: &Arc<Store>) -> Self {
         let took: Arc<Mutex<Vec<Duration>>> = Arc::default();
         let mut tasks = JoinSet::new();
-        for client in 0..CLIENTS {
+        for client in 0..clients_at_once() {
             let (store, took) = (store.clone(), took.clone());
             tasks.spawn(async move {
                 let (key, content) = (format!("client-{client}"), vec![7; 20_000]);
@@ -235,6 +239,10 @@ impl Clients {
 
     fn forget(&self) {
         self.took.lock().unwrap().clear();
+    }
+
+    fn requests(&self) -> u64 {
+        self.took.lock().unwrap().len() as u64
     }
 
     fn p99(&self) -> Duration {
