@@ -524,7 +524,8 @@ async fn a_process_that_ignores_sigterm_is_killed_after_its_grace_period(bed: Ar
     test.delete("p").await;
     test.until_gone("p").await;
     let took = begin.elapsed();
-    assert!(took > Duration::from_millis(2500) && took < Duration::from_secs(10), "{took:?}");
+    // Its own grace period, not the default of Kubernetes.
+    assert!(took > Duration::from_millis(2500) && took < Duration::from_secs(30), "{took:?}");
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! Conversion as clients of the API server see it.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use holdfast_tests::Result;
@@ -208,9 +208,8 @@ pub async fn a_list_of_500_objects_is_whole_in_both_versions_with_one_damaged(be
     for version in ["v1beta2", "v1beta1"] {
         let begun = Instant::now();
         let list = get(&bed, &clusters(version, "many")).await?;
-        let took = begun.elapsed();
-        println!("LIST of {MANY} through {version}: {took:?}");
-        assert!(took < Duration::from_secs(10), "{version}: {took:?}");
+        // With the API server's own reading of every object, so it says little of the webhook: `make bench` times that.
+        println!("LIST of {MANY} through {version}: {:?}", begun.elapsed());
         let items = list["items"].as_array().unwrap().clone();
         let names: Vec<&str> = items.iter().filter_map(|item| item["metadata"]["name"].as_str()).collect();
         assert_eq!(names, wanted, "{version}");
