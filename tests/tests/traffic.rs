@@ -3,11 +3,11 @@
 
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use holdfast_tests::bed::{self, Bed, Disks, assets};
 use holdfast_tests::load::{Load, Pace, content};
-use holdfast_tests::site::{Pool, Site};
+use holdfast_tests::site::{ASKED_EVERY, Pool, Site};
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, test};
@@ -62,29 +62,44 @@ async fn unfinished_uploads_are_ended_only_after_a_proof_has_synced_the_tables(b
     let (writes, stale) = (&members[0], &members[1]);
     let store = site.store(&members, "uploads").await?;
     let content = content("an-object", 3 << 20);
+    let bucket = site.ask(stale, "GetBucketInfo?globalAlias=uploads").await?;
+    let bucket = bucket["id"].as_str().ok_or("the bucket has no id")?;
     let end = async || -> Result<serde_json::Value, Error> {
-        let bucket = site.ask(stale, "GetBucketInfo?globalAlias=uploads").await?;
-        let all = json!({"bucketId": bucket["id"], "olderThanSecs": 0});
+        let all = json!({"bucketId": bucket, "olderThanSecs": 0});
         Ok(site.tell(stale, "CleanupIncompleteUploads", all).await?["uploadsDeleted"].clone())
     };
+    let keep_apart = |apart: bool| bed.network.isolate(&writes.uid, &stale.uid, apart);
     for synced in [false, true] {
         let key = format!("synced-{synced}");
-        store
-            .put_around(writes.s3(), &key, &content, async { bed.network.set_pod_link(&stale.uid, false) })
-            .await?;
-        // Longer than anything waits that is still on its way to it.
-        sleep(Duration::from_secs(15)).await;
-        bed.network.set_pod_link(&stale.uid, true)?;
-        site.wait_up_within(&bed, PROOF).await?;
-        assert_eq!(store.get_at(writes.s3(), &key).await?, content);
+        let once_it_knows = async {
+            let deadline = Instant::now() + PROOF;
+            while let Err(unknown) =
+                site.ask(stale, &format!("InspectObject?bucketId={bucket}&key={key}")).await
+            {
+                if Instant::now() > deadline {
+                    return Err(unknown);
+                }
+                sleep(ASKED_EVERY).await;
+            }
+            if synced { bed.network.set_pod_link(&stale.uid, false) } else { keep_apart(true) }
+        };
+        store.put_around(writes.s3(), &key, &content, once_it_knows).await?;
         if synced {
+            // Longer than Garage waits for its answers.
+            sleep(Duration::from_secs(15)).await;
+            bed.network.set_pod_link(&stale.uid, true)?;
+            site.wait_up_within(&bed, PROOF).await?;
             site.verify(&bed, "before-uploads-are-ended", PROOF).await?;
             assert_eq!(end().await?, 0);
             assert_eq!(store.get_at(writes.s3(), &key).await?, content);
         } else {
+            // Apart until the end: a connection outlives a short cut and delivers late, and a read repairs the nodes that it asks.
+            assert_eq!(store.get_at(writes.s3(), &key).await?, content);
             assert_eq!(end().await?, 1, "Garage asks the others too: the warning can go");
             let gone = store.get_at(writes.s3(), &key).await.unwrap_err().to_string();
             assert!(gone.contains("404"), "{gone}");
+            keep_apart(false)?;
+            site.wait_up_within(&bed, PROOF).await?;
         }
     }
     Ok(())
