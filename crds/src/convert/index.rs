@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use super::raw::without_backslashes;
 use super::scan::{Key, ScanError, Scanner};
 use super::{CARRIED_ANNOTATION, GATEWAY_ANNOTATION, MARKER_ANNOTATION, POOLS_ANNOTATION};
 
@@ -261,6 +262,9 @@ fn classify(key: Key<'_>, of: impl Fn(&[u8]) -> Field) -> Field {
 pub fn unescape(raw: &[u8]) -> Option<Cow<'_, str>> {
     if !raw.contains(&b'\\') {
         return std::str::from_utf8(raw).ok().map(Cow::Borrowed);
+    }
+    if let Some(plain) = without_backslashes(raw) {
+        return String::from_utf8(plain).ok().map(Cow::Owned);
     }
     let quoted = [b"\"", raw, b"\""].concat();
     serde_json::from_slice::<String>(&quoted).ok().map(Cow::Owned)

@@ -485,6 +485,21 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(500))]
 
     #[test]
+    fn a_string_is_unescaped_as_serde_does_it_wherever_its_escapes_stand(
+        pieces in vec(select(vec!["a", "é", "a longer run of bytes", r#"\""#, r"\\"]), 0..40),
+        rare in select(vec!["", r"\n", r"\/", r"\u00e9", r"\ud800", r"\x", "\\", "\"", "\t"]),
+    ) {
+        for shift in 0..16 {
+            let usual = format!(r#"{}\"{}"#, " ".repeat(shift), pieces.concat());
+            prop_assert!(raw::without_backslashes(usual.as_bytes()).is_some(), "{}", usual);
+            for text in [format!("{usual}{rare}"), format!("{usual}{rare}{usual}"), usual] {
+                let wanted = serde_json::from_str::<String>(&format!("\"{text}\"")).ok();
+                prop_assert_eq!(unescape(text.as_bytes()).map(String::from), wanted, "{}", text);
+            }
+        }
+    }
+
+    #[test]
     fn v1beta2_to_v1beta1_and_back_is_the_identity_on_every_object(object in any_v2()) {
         let old = convert_value(&object, Version::V1beta1);
         prop_assert!(old.is_ok(), "{:?}", old);

@@ -303,6 +303,30 @@ pub(super) fn write_string(out: &mut Vec<u8>, text: &[u8]) {
     out.push(b'"');
 }
 
+/// What stands between the quotes of a string that escapes only quotes and backslashes, as JSON within JSON does. `None` for
+/// any other.
+pub(super) fn without_backslashes(text: &[u8]) -> Option<Vec<u8>> {
+    let mut out = Vec::with_capacity(text.len() + 16);
+    let (whole, rest) = text.as_chunks::<16>();
+    let last = std::array::from_fn(|at| rest.get(at).copied().unwrap_or(b' '));
+    // The mark of the byte behind a backslash, which may be the first of the next sixteen.
+    let mut escaped = 0;
+    for (at, chunk) in (0..).step_by(16).zip(whole.iter().chain([&last])) {
+        let mut marks = specials(*chunk) & !(std::mem::take(&mut escaped) >> 16);
+        let mut done = at;
+        while marks != 0 {
+            let mark = at + marks.trailing_zeros() as usize;
+            let [b'\\', b'"' | b'\\', ..] = text.get(mark..)? else { return None };
+            escaped = 2u32 << marks.trailing_zeros();
+            marks &= (marks - 1) & !escaped;
+            write_plain(&mut out, text, done, mark);
+            done = mark + 1;
+        }
+        write_plain(&mut out, text, done, text.len().min(at + 16));
+    }
+    Some(out)
+}
+
 /// Appends `text[from..to]`, at most sixteen bytes.
 #[inline]
 fn write_plain(out: &mut Vec<u8>, text: &[u8], from: usize, to: usize) {
@@ -332,7 +356,7 @@ fn write_escaped(out: &mut Vec<u8>, byte: u8) {
 
 /// A text as a JSON string.
 fn quoted(text: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(text.len() + 8);
+    let mut out = Vec::new();
     write_string(&mut out, text);
     out
 }
