@@ -9,6 +9,8 @@ use crate::limits::Share;
 /// What is reserved for a body on its Content-Length alone: a long list whole. Memory that is never written to is only
 /// an address.
 const PROMISED: usize = 1 << 20;
+/// Beyond that, so many times what has come.
+const BELIEVED: usize = 16;
 
 /// Why a body was not read to its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,11 +46,11 @@ pub(crate) async fn read(mut body: Incoming, limit: usize, share: &mut Share) ->
             first = data;
             continue;
         }
-        if all.is_empty() {
-            // Of a promised length no more than this, so that a false Content-Length costs nothing.
-            all.reserve(expected.unwrap_or(0).min(PROMISED).max(length));
-            all.extend_from_slice(&first);
-            first.clear();
+        if length > all.capacity() {
+            // To grow copies all that has come, and a false Content-Length must cost nothing.
+            let believed = PROMISED.max(length.saturating_mul(BELIEVED));
+            all.reserve(expected.unwrap_or(0).min(believed).max(length) - all.len());
+            all.extend_from_slice(&std::mem::take(&mut first));
         }
         all.extend_from_slice(data.chunk());
     }

@@ -27,6 +27,9 @@ const CONNECTION_WINDOW: u32 = 1 << 20;
 /// What of an answer is gathered before it is encrypted.
 const WRITE_BUFFER: usize = 64 << 10;
 
+/// What of a request of HTTP/1.1 is read at once, and so the longest head. Long lists cost more with half or four times as much.
+const READ_BUFFER: usize = 64 << 10;
+
 /// Streams of HTTP/2 that a connection may have open at once.
 const STREAMS: u32 = 250;
 
@@ -190,7 +193,7 @@ pub(crate) async fn serve(
         let connection = hyper::server::conn::http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(shared.config.idle_timeout)
-            .max_buf_size(256 << 10)
+            .max_buf_size(READ_BUFFER)
             .serve_connection(io, service);
         drive(connection, peer, &activity, &shared, &closing).await;
     }

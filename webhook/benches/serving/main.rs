@@ -239,7 +239,8 @@ async fn measure(target: &Target, seconds: u32, lists: &[List]) -> Vec<Figure> {
         figure("idleMegabytes", "resident memory after the first answer", "MB", false, Some(32.0), idle),
     ];
     for list in lists {
-        let (per_cpu_second, bytes) = convert(target, &sender, *list).await;
+        let (per_cpu_second, bytes) =
+            convert(target, &sender, *list, Duration::from_secs(1) * seconds / 10).await;
         let peer = (*list == LISTS[0]).then_some(8_700.0);
         let what = what(*list);
         let name = format!("convertedPerCpuSecond/{what}");
@@ -291,13 +292,19 @@ fn quantile(took: &[Duration], q: f64) -> f64 {
 }
 
 /// Objects that are converted in a second of the server's processor time, and the bytes of the request for each.
-async fn convert(target: &Target, sender: &target::Sender, (count, large, to): List) -> (f64, f64) {
+async fn convert(
+    target: &Target,
+    sender: &target::Sender,
+    (count, large, to): List,
+    at_least: Duration,
+) -> (f64, f64) {
     let review = payload::conversion(count, large, to);
     target.convert(sender, review.clone()).await;
-    // About 30 MB in all.
-    let times = (30_000_000 / review.len()).clamp(3, 2000);
-    let before = target.cpu();
-    for _ in 0..times {
+    // About 30 MB, and more for a server that is through with them in the time of one hiccup of the machine.
+    let fewest = (30_000_000 / review.len()).clamp(3, 2000);
+    let (before, begun, mut times) = (target.cpu(), Instant::now(), 0);
+    while times < fewest || begun.elapsed() < at_least {
+        times += 1;
         let answer = target.convert(sender, review.clone()).await;
         // Go writes a newline behind it.
         assert!(answer.trim_ascii_end().ends_with(b"}}") && answer.len() > count * 300);
