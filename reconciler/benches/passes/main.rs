@@ -12,6 +12,7 @@ mod sites;
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use clock::spent;
 use futures::{StreamExt, stream};
@@ -183,7 +184,22 @@ fn measured(clusters: usize, nodes: usize, wanted: usize) -> Figures {
     figures
 }
 
+/// A short round ends before the product does what waits for a time, and a long one does not.
+fn later_passes_write_nothing_either() {
+    let sites = Sites::start(1, 3);
+    block_on(async {
+        let reconciler = Reconciler::start(&sites.1).await;
+        reconciler.round(3).await;
+        reconciler.counts().await;
+        tokio::time::sleep(Duration::from_secs(20)).await;
+        reconciler.round(3).await;
+        let [.., writes] = reconciler.counts().await;
+        assert_eq!(writes, 0);
+    });
+}
+
 fn short() {
+    let later = std::thread::spawn(later_passes_write_nothing_either);
     let one = measured(1, 3, 20);
     let many = measured(20, 3, 20);
     let large = measured(1, 12, 20);
@@ -193,6 +209,7 @@ fn short() {
         assert!((figures.calls - one.calls - others).abs() < 0.01, "{one:?} {figures:?}");
         assert!((figures.reads - one.reads).abs() < 0.01, "{one:?} {figures:?}");
     }
+    later.join().unwrap();
     println!("passes: {one:?}\n{many:?}\n{large:?}");
 }
 

@@ -9,8 +9,10 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::names::label;
 use holdfast_reconciler::act::Kind;
 use holdfast_reconciler::observe::Core;
+use holdfast_reconciler::pool::clients::SERVES;
 use holdfast_reconciler::sim::pools::{self, World};
 use serde_json::{Value, json};
 
@@ -88,6 +90,14 @@ fn add(served: &mut Served, cluster: usize, nodes: usize, port: u16) {
     spec["spec"]["storage"]["nodeLocalPools"][0]["selector"]["matchLabels"] = json!({ "site": name });
     let names: Vec<String> = (0..nodes).map(|n| format!("kn-{cluster}-{n:03}")).collect();
     let mut world = World::with(spec, &names.iter().map(String::as_str).collect::<Vec<_>>());
+    world.settle();
+    // The pools send clients to a member only after a while, and in this world no time passes.
+    let pods: Vec<Value> = world.of(Kind::Pod).iter().map(|pod| pod["metadata"]["name"].clone()).collect();
+    for pod in &pods {
+        world.edit(Kind::Pod, pod.as_str().unwrap(), |pod| {
+            pod["metadata"]["labels"][label::API_SERVING] = json!(SERVES);
+        });
+    }
     world.settle();
     let number = served.sites.len();
     for (index, node) in world.disks.clone().keys().enumerate() {
