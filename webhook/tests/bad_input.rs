@@ -379,10 +379,10 @@ async fn connections_that_finish_the_handshake_and_say_nothing_end_too() {
 
 #[tokio::test]
 async fn more_connections_than_allowed_are_closed_at_once_and_room_returns() {
-    let handshake = Duration::from_secs(3);
     let bed = Bed::with(|c| {
         c.max_connections = 5;
-        c.handshake_timeout = handshake;
+        // Longer than the test: no connection is closed for its silence.
+        c.handshake_timeout = 10 * LONG;
     });
     let mut silent = Vec::new();
     for _ in 0..5 {
@@ -390,10 +390,9 @@ async fn more_connections_than_allowed_are_closed_at_once_and_room_returns() {
     }
     tokio::time::sleep(Duration::from_millis(50)).await;
     let mut extra = TcpStream::connect(bed.address).await.unwrap();
-    let begun = Instant::now();
     closes_within(&mut extra, LONG).await;
-    assert!(begun.elapsed() < handshake, "it waited until another one was ended");
     for stream in &mut silent {
+        stream.shutdown().await.unwrap();
         closes_within(stream, LONG).await;
     }
     still_serves(&bed).await;

@@ -7,30 +7,42 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use common::{Bed, CLUSTER, CONVERT, Client, cluster, update};
+use holdfast_webhook::Config;
 use http_body_util::Full;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MOMENT: Duration = Duration::from_millis(300);
+/// How long anything is waited for.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// A server whose other limits outlast a test: that a client ends shows which one ended it, however slow the machine is.
+fn limited(by: impl FnOnce(&mut Config)) -> Bed {
+    Bed::with(|c| {
+        let never = 10 * PATIENCE;
+        (c.first_request_timeout, c.idle_timeout, c.stall_timeout) = (never, never, never);
+        (c.admission_deadline, c.conversion_deadline) = (never, never);
+        by(c);
+    })
+}
 
 async fn still_serves(bed: &Bed) {
     let body = update(&cluster(json!({})), &cluster(json!({}))).to_string();
-    let begun = Instant::now();
-    let (status, answer) = bed.post(CLUSTER, body).await;
+    let (status, answer) = timeout(PATIENCE, bed.post(CLUSTER, body)).await.expect("a good request waits");
     assert_eq!((status, &answer["response"]["allowed"]), (200, &json!(true)));
-    assert!(begun.elapsed() < 10 * SECOND, "a good request took {:?}", begun.elapsed());
 }
 
 /// Waits for a line of the metrics.
 async fn counts(bed: &Bed, line: &str) {
     let begun = Instant::now();
     while !bed.metrics().contains(line) {
-        assert!(begun.elapsed() < 10 * SECOND, "{}", bed.metrics());
+        assert!(begun.elapsed() < PATIENCE, "{}", bed.metrics());
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -41,8 +53,8 @@ async fn everything_is_given_back(bed: &Bed) {
     still_serves(bed).await;
 }
 
-/// Sends a byte now and then until the server closes; how long that took, and what it said.
-async fn drips(stream: &mut TlsStream<TcpStream>, bytes: &[u8]) -> (Duration, String) {
+/// Sends a byte now and then until the server closes; what it said.
+async fn drips(stream: &mut TlsStream<TcpStream>, bytes: &[u8]) -> String {
     let begun = Instant::now();
     let mut got = Vec::new();
     for byte in bytes.iter().cycle() {
@@ -50,14 +62,14 @@ async fn drips(stream: &mut TlsStream<TcpStream>, bytes: &[u8]) -> (Duration, St
             break;
         }
         let mut some = [0; 4096];
-        match tokio::time::timeout(Duration::from_millis(20), stream.read(&mut some)).await {
+        match timeout(Duration::from_millis(20), stream.read(&mut some)).await {
             Ok(Ok(0) | Err(_)) => break,
             Ok(Ok(n)) => got.extend_from_slice(&some[..n]),
             Err(_) => {}
         }
-        assert!(begun.elapsed() < 10 * SECOND, "the connection is not closed");
+        assert!(begun.elapsed() < PATIENCE, "the connection is not closed");
     }
-    (begun.elapsed(), String::from_utf8_lossy(&got).into_owned())
+    String::from_utf8_lossy(&got).into_owned()
 }
 
 fn head(path: &str, length: usize) -> String {
@@ -68,40 +80,38 @@ fn head(path: &str, length: usize) -> String {
 
 #[tokio::test]
 async fn a_head_that_drips_ends_with_the_time_for_the_first_request_however_often_a_byte_comes() {
-    let bed = Bed::with(|c| c.first_request_timeout = MOMENT);
+    let bed = limited(|c| c.first_request_timeout = MOMENT);
     let mut stream = bed.connect(&["http/1.1"]).await;
     let name = format!("POST {CLUSTER} HTTP/1.1\r\nX-Long: {}", "a".repeat(10_000));
-    let (took, said) = drips(&mut stream, name.as_bytes()).await;
-    assert!(took < 8 * SECOND && !said.contains("200"), "{took:?} {said}");
+    let said = drips(&mut stream, name.as_bytes()).await;
+    assert!(!said.contains("200"), "{said}");
     everything_is_given_back(&bed).await;
 }
 
 #[tokio::test]
 async fn the_head_of_a_second_request_has_no_more_time_than_an_idle_connection() {
-    let bed = Bed::with(|c| c.idle_timeout = MOMENT);
+    let bed = limited(|c| c.idle_timeout = MOMENT);
     let mut stream = bed.connect(&["http/1.1"]).await;
     let body = update(&cluster(json!({})), &cluster(json!({}))).to_string();
     stream.write_all(format!("{}{body}", head(CLUSTER, body.len())).as_bytes()).await.unwrap();
     let mut answer = [0; 4096];
     assert!(stream.read(&mut answer).await.unwrap() > 0);
-    let (took, said) = drips(&mut stream, head(CLUSTER, 7).trim_end().as_bytes()).await;
-    assert!(took < 8 * SECOND && !said.contains(" 200 "), "{took:?} {said}");
+    let said = drips(&mut stream, head(CLUSTER, 7).trim_end().as_bytes()).await;
+    assert!(!said.contains(" 200 "), "{said}");
     everything_is_given_back(&bed).await;
 }
 
 #[tokio::test]
 async fn a_body_that_drips_ends_at_the_deadline_of_its_route() {
-    let bed = Bed::with(|c| {
+    let bed = limited(|c| {
         c.admission_deadline = MOMENT;
         c.conversion_deadline = MOMENT;
-        c.stall_timeout = SECOND;
     });
     for path in [CLUSTER, CONVERT] {
         let mut stream = bed.connect(&["http/1.1"]).await;
         stream.write_all(head(path, 1_000_000).as_bytes()).await.unwrap();
-        let (took, said) = drips(&mut stream, b" ").await;
+        let said = drips(&mut stream, b" ").await;
         assert!(said.starts_with("HTTP/1.1 408"), "{path}: {said}");
-        assert!(took < 3 * SECOND, "{path}: {took:?}");
     }
     everything_is_given_back(&bed).await;
 }
@@ -120,7 +130,7 @@ fn large_list() -> String {
 async fn an_answer_that_is_not_taken_is_dropped_and_gives_back_its_budget() {
     let list = large_list();
     let size = list.len();
-    let bed = Bed::with(|c| {
+    let bed = limited(|c| {
         // Longer than a busy machine keeps the good client from taking its own answer.
         c.stall_timeout = 5 * SECOND;
         // One such list at a time.
@@ -139,7 +149,7 @@ async fn an_answer_that_is_not_taken_is_dropped_and_gives_back_its_budget() {
         }
         assert_eq!(status, 429);
         refused += 1;
-        assert!(begun.elapsed() < 60 * SECOND, "the budget is not given back");
+        assert!(begun.elapsed() < PATIENCE, "the budget is not given back");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     assert!(refused > 0, "the first answer was never held");
@@ -169,7 +179,7 @@ fn post(uri: String, body: &str) -> http::Request<Full<Bytes>> {
 async fn an_answer_holds_its_bytes_of_the_budget_as_long_as_it_is_there() {
     let list = large_list();
     // One such list at a time.
-    let bed = Bed::with(|c| c.conversion_budget = list.len() * 3 / 2);
+    let bed = limited(|c| c.conversion_budget = list.len() * 3 / 2);
     for version in [1, 2] {
         // Its head is taken, and no more.
         let deaf = if version == 1 {
@@ -188,7 +198,7 @@ async fn an_answer_holds_its_bytes_of_the_budget_as_long_as_it_is_there() {
         drop(deaf);
         let begun = Instant::now();
         while bed.send(CONVERT, "application/json", list.clone()).await.0 != 200 {
-            assert!(begun.elapsed() < 20 * SECOND, "HTTP/{version}: the budget is not given back");
+            assert!(begun.elapsed() < PATIENCE, "HTTP/{version}: the budget is not given back");
             tokio::time::sleep(MOMENT).await;
         }
     }
@@ -196,7 +206,7 @@ async fn an_answer_holds_its_bytes_of_the_budget_as_long_as_it_is_there() {
 
 #[tokio::test]
 async fn answers_that_nobody_takes_keep_no_place_and_no_more_than_their_own_bytes() {
-    let bed = Bed::with(|c| {
+    let bed = limited(|c| {
         c.max_requests = 8;
         c.admission_budget = 1 << 20;
     });
@@ -214,14 +224,14 @@ async fn answers_that_nobody_takes_keep_no_place_and_no_more_than_their_own_byte
 
 #[tokio::test]
 async fn another_request_now_and_then_gives_no_time_to_an_answer_that_nobody_takes() {
-    let bed = Bed::with(|c| c.stall_timeout = SECOND);
+    let bed = limited(|c| c.stall_timeout = SECOND);
     let body = update(&cluster(json!({})), &cluster(json!({}))).to_string();
     let mut deaf = grants(&bed, 0).await;
     let mut answers = Vec::new();
     let begun = Instant::now();
     while deaf.ready().await.is_ok() {
         answers.push(deaf.send_request(post(format!("https://localhost{CLUSTER}"), &body)).await);
-        assert!(begun.elapsed() < 20 * SECOND, "the connection is not closed");
+        assert!(begun.elapsed() < PATIENCE, "the connection is not closed");
         tokio::time::sleep(MOMENT).await;
     }
     everything_is_given_back(&bed).await;
@@ -229,10 +239,7 @@ async fn another_request_now_and_then_gives_no_time_to_an_answer_that_nobody_tak
 
 #[tokio::test]
 async fn one_address_leaves_the_others_half_of_the_places() {
-    let bed = Bed::with(|c| {
-        c.max_requests = 4;
-        c.admission_deadline = 60 * SECOND;
-    });
+    let bed = limited(|c| c.max_requests = 4);
     let mut slow = Vec::new();
     for _ in 0..4 {
         let mut stream = bed.connect_from(2, &["http/1.1"]).await;
@@ -245,7 +252,7 @@ async fn one_address_leaves_the_others_half_of_the_places() {
 
 #[tokio::test]
 async fn streams_of_one_connection_that_never_send_their_body_end_at_their_deadline() {
-    let bed = Bed::with(|c| {
+    let bed = limited(|c| {
         c.admission_deadline = MOMENT;
         c.max_requests = 100;
     });
@@ -277,7 +284,7 @@ async fn streams_of_one_connection_that_never_send_their_body_end_at_their_deadl
 
 #[tokio::test]
 async fn five_hundred_clients_that_stop_in_the_midst_of_a_request_end_and_good_requests_pass_meanwhile() {
-    let bed = Bed::with(|c| {
+    let bed = limited(|c| {
         c.admission_deadline = 3 * SECOND;
         c.max_requests = 1200;
         c.first_request_timeout = 5 * SECOND;
@@ -295,8 +302,7 @@ async fn five_hundred_clients_that_stop_in_the_midst_of_a_request_end_and_good_r
     }
     for stream in &mut half {
         let mut got = Vec::new();
-        let _ =
-            tokio::time::timeout(20 * SECOND, stream.read_to_end(&mut got)).await.expect("it is not closed");
+        let _ = timeout(PATIENCE, stream.read_to_end(&mut got)).await.expect("it is not closed");
     }
     drop(half);
     everything_is_given_back(&bed).await;
@@ -305,29 +311,18 @@ async fn five_hundred_clients_that_stop_in_the_midst_of_a_request_end_and_good_r
 #[tokio::test]
 async fn when_every_place_for_an_address_is_taken_by_the_slow_the_others_are_told_and_served_as_soon_as_one_is_free()
  {
-    let bed = Bed::with(|c| {
-        c.admission_deadline = SECOND;
-        c.max_requests = 20;
-    });
+    let bed = limited(|c| c.max_requests = 20);
     let mut slow = Vec::new();
     for _ in 0..20 {
         let mut stream = bed.connect(&["http/1.1"]).await;
         stream.write_all(head(CLUSTER, 1000).as_bytes()).await.unwrap();
         slow.push(stream);
     }
+    counts(&bed, r#"webhook_overload_refusals_total{limit="requests"} 10"#).await;
     let body = update(&cluster(json!({})), &cluster(json!({}))).to_string();
-    let mut client = Client::h1(&bed).await;
-    let begun = Instant::now();
-    let mut told = 0;
-    loop {
-        let (status, _) = client.send(CLUSTER, "application/json", body.clone().into()).await;
-        if status == 200 {
-            break;
-        }
-        assert_eq!(status, 429);
-        told += 1;
-        assert!(begun.elapsed() < 5 * SECOND, "no place became free");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    assert!(told > 0);
+    let ask = async || Client::h1(&bed).await.send(CLUSTER, "application/json", body.clone().into()).await.0;
+    assert_eq!(ask().await, 429);
+    drop(slow);
+    counts(&bed, "webhook_open_connections 0").await;
+    assert_eq!(ask().await, 200);
 }
