@@ -76,7 +76,10 @@ impl Sites {
         let mut line = String::new();
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let address = line.trim().strip_prefix("serves ").expect("the sites are not served").to_owned();
-        Self(child, address)
+        let sites = Self(child, address);
+        // Another process writes what a first look has to say, so that there is nothing left to write here.
+        assert!(role(&["settle", &sites.1]).status().unwrap().success());
+        sites
     }
 }
 
@@ -134,8 +137,6 @@ impl Reconciler {
 /// About `wanted` passes over all clusters.
 fn measure(clusters: usize, nodes: usize, wanted: usize) -> Figures {
     let sites = Sites::start(clusters, nodes);
-    // Another process writes what a first look has to say, so that there is nothing left to write here.
-    assert!(role(&["settle", &sites.1]).status().unwrap().success());
     block_on(async {
         let reconciler = Reconciler::start(&sites.1).await;
         assert_eq!(reconciler.all.len(), clusters);
