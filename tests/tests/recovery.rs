@@ -3,21 +3,27 @@
 //! asserted about time.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "recovery/clients.rs"]
+mod clients;
+#[path = "recovery/processors.rs"]
+mod processors;
+
 use std::fmt;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use clients::{Clients, Latency};
 use futures::future::{try_join, try_join_all};
 use holdfast_tests::bed::{self, Bed, assets};
-use holdfast_tests::load::{Load, Store};
+use holdfast_tests::load::Load;
 use holdfast_tests::service::HOLD;
 use holdfast_tests::site::{Member, Site};
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::{Error, test};
+use processors::Ticks;
 use serde_json::json;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 const STEP: Duration = Duration::from_secs(600);
@@ -27,12 +33,8 @@ const NODE: &str = "kn-3";
 /// Garage looks for a block two of these after its reference came. As with its own 300 s, a replacement has settled by then.
 const RPC_TIMEOUT: Duration = Duration::from_secs(30);
 const FIXED_WAIT: Duration = RPC_TIMEOUT.saturating_mul(2);
-/// How long a client waits after it has written and read.
-const PAUSE: Duration = Duration::from_millis(20);
-/// What clients write is the same again and again: one block, which the new disk gets at once.
-const OF_CLIENTS: usize = 1;
-/// How long they are watched before a disk is touched.
-const BEFORE: Duration = Duration::from_secs(20);
+/// How long clients are watched before a disk is touched.
+const BEFORE: Duration = Duration::from_secs(30);
 /// How often the new disks are looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -51,8 +53,9 @@ fn blocks() -> u32 {
     asked("BLOCKS", 4000).next_multiple_of(WRITERS)
 }
 
-fn clients_at_once() -> u32 {
-    asked("CLIENTS", 4)
+/// Of all clients, a second.
+fn requests() -> u32 {
+    asked("REQUESTS", 20)
 }
 
 async fn a_disk_is_replaced_and_filled_again(bed: Arc<Bed>) -> TestResult {
@@ -70,23 +73,28 @@ async fn a_disk_is_replaced_and_filled_again(bed: Arc<Bed>) -> TestResult {
     let store = load.store();
     let rest: Vec<_> = members.iter().filter(|member| member.node != NODE).map(Member::s3).collect();
     store.set_endpoints(&rest);
-    let clients = Clients::begin(store);
+    let clients = Clients::begin(store, requests());
+    let ticks = Ticks::now();
     sleep(BEFORE).await;
-    let (before, pace) = (clients.p99(), clients.requests() / BEFORE.as_secs());
+    let before = Meanwhile::of(&clients, ticks);
     let settings = site.resync_settings(&bed, NODE).await?;
 
     let begun = Instant::now();
     site.annotate(&bed, HOLD, Some(&format!("fast/{NODE}"))).await?;
     site.wait_reason(&bed, "NodeLocalOutOfService", "SafeToService", STEP).await?;
     println!(
-        "\nGarage {}, {} blocks of 1 MiB; hold to safe: {:.1?}; clients before: {pace} requests a second, p99 {before:.0?}\n{}",
+        "\nGarage {}, {} blocks of 1 MiB; {} requests of clients a second; hold to safe: {:.1?}\nspeed {}{}\nbefore{:width$}{before}",
         assets::GARAGE,
         blocks(),
+        requests(),
         begun.elapsed(),
         Refilled::HEADING,
+        Meanwhile::HEADING,
+        "",
+        width = Refilled::HEADING.len(),
     );
     let fast = refill(&bed, &site, &clients, site.annotate(&bed, HOLD, None)).await?;
-    println!("Fast   {fast}");
+    println!("Fast  {fast}");
     site.wait_resync_settings(&bed, NODE, settings, STEP).await?;
 
     // Without a hold, which would need another proof and ends before the time counts.
@@ -94,15 +102,15 @@ async fn a_disk_is_replaced_and_filled_again(bed: Arc<Bed>) -> TestResult {
     let pod = site.member(&bed, NODE).await?.pod;
     let restart = ["-n", &site.namespace, "delete", "pod", &pod, "--wait=false"];
     let own = refill(&bed, &site, &clients, bed.kubectl(&restart)).await?;
-    println!("Off    {own}");
+    println!("Off   {own}");
     assert_eq!(site.resync_settings(&bed, NODE).await?, settings);
     println!(
         "without Garage's fixed wait whole {:.1} times sooner ({:.1} from the first block on); p99 of clients {:.1} times that before \
         ({:.1} times that with Off); settings as before",
         own.without_the_wait().div_duration_f64(fast.without_the_wait()),
         own.filling.div_duration_f64(fast.filling),
-        fast.p99.div_duration_f64(before),
-        fast.p99.div_duration_f64(own.p99),
+        fast.meanwhile.clients.p99.div_duration_f64(before.clients.p99),
+        fast.meanwhile.clients.p99.div_duration_f64(own.meanwhile.clients.p99),
     );
     Ok(())
 }
@@ -115,13 +123,12 @@ struct Refilled {
     whole: Duration,
     /// The last part of that, from the first block on.
     filling: Duration,
-    /// The slowest of a hundred requests in that part.
-    p99: Duration,
+    /// In that part.
+    meanwhile: Meanwhile,
 }
 
 impl Refilled {
-    const HEADING: &str =
-        "speed  swap to settled  start to whole  fixed wait  without it  first to last block  p99 of clients";
+    const HEADING: &str = " swap to settled  start to whole  fixed wait  without it  first to last block";
 
     fn without_the_wait(&self) -> Duration {
         self.whole.saturating_sub(FIXED_WAIT)
@@ -130,11 +137,32 @@ impl Refilled {
 
 impl fmt::Display for Refilled {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self { settled, whole, filling, p99 }, without) = (self, self.without_the_wait());
+        let (Self { settled, whole, filling, meanwhile }, without) = (self, self.without_the_wait());
         write!(
             f,
-            "{settled:>15.1?} {whole:>15.1?} {FIXED_WAIT:>11.0?} {without:>11.1?} {filling:>20.1?} {p99:>15.0?}"
+            "{settled:>16.1?}{whole:>16.1?}{FIXED_WAIT:>12.0?}{without:>12.1?}{filling:>21.1?}{meanwhile}"
         )
+    }
+}
+
+/// How clients and the machine fared.
+struct Meanwhile {
+    clients: Latency,
+    busy: u64,
+}
+
+impl Meanwhile {
+    const HEADING: &str = "  clients' median     p99  processors busy";
+
+    fn of(clients: &Clients, since: Ticks) -> Self {
+        Self { clients: clients.latency(), busy: since.busy_since() }
+    }
+}
+
+impl fmt::Display for Meanwhile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { clients: Latency { median, p99 }, busy } = self;
+        write!(f, "{median:>17.0?}{p99:>8.0?}{busy:>15} %")
     }
 }
 
@@ -147,7 +175,7 @@ async fn refill(
 ) -> Result<Refilled, Error> {
     let old = site.identity(bed, NODE).await?;
     let wanted = files(bed, site, "kn-1")?;
-    assert_eq!(wanted.len(), OF_CLIENTS + blocks() as usize, "blocks on a disk that stays");
+    assert_eq!(wanted.len(), clients::BLOCKS + blocks() as usize, "blocks on a disk that stays");
     let swapped = Instant::now();
     site.swap_disks(bed, NODE)?;
     start.await?;
@@ -160,8 +188,9 @@ async fn refill(
         // The first thing that Garage does with an empty disk is to make itself an identity.
         let key = bed.disks.path(NODE, &site.pools[0].metadata()).join("node_key");
         let started = when(bed, "an identity", || Ok(key.exists())).await?;
-        let first = when(bed, "a block", || Ok(files(bed, site, NODE)?.len() > OF_CLIENTS)).await?;
+        let first = when(bed, "a block", || Ok(files(bed, site, NODE)?.len() > clients::BLOCKS)).await?;
         clients.forget();
+        let ticks = Ticks::now();
         // Each is looked for until it is there: to list the disk again and again would take processor time from the refill.
         let folder = bed.disks.path(NODE, &site.pools[0].data());
         let mut missing = wanted.iter().peekable();
@@ -170,11 +199,11 @@ async fn refill(
             Ok(missing.peek().is_none())
         };
         let last = when(bed, "every block", all_there).await?;
-        Ok::<_, Error>((last - started, last - first, clients.p99()))
+        Ok::<_, Error>((last - started, last - first, Meanwhile::of(clients, ticks)))
     };
-    let (settled, (whole, filling, p99)) = try_join(replaced, filled).await?;
+    let (settled, (whole, filling, meanwhile)) = try_join(replaced, filled).await?;
     assert!(files(bed, site, NODE)? == wanted, "the new disk has other blocks than one that stayed");
-    Ok(Refilled { settled, whole, filling, p99 })
+    Ok(Refilled { settled, whole, filling, meanwhile })
 }
 
 async fn refill_speed(bed: &Bed, site: &Site, speed: &str) -> Result<(), Error> {
@@ -205,49 +234,4 @@ async fn when(
         sleep(LOOK_EVERY).await;
     }
     Ok(Instant::now())
-}
-
-/// Clients that write and read small objects, and how long each request took. They end with it.
-struct Clients {
-    took: Arc<Mutex<Vec<Duration>>>,
-    _tasks: JoinSet<()>,
-}
-
-impl Clients {
-    fn begin(store: &Arc<Store>) -> Self {
-        let took: Arc<Mutex<Vec<Duration>>> = Arc::default();
-        let mut tasks = JoinSet::new();
-        for client in 0..clients_at_once() {
-            let (store, took) = (store.clone(), took.clone());
-            tasks.spawn(async move {
-                let (key, content) = (format!("client-{client}"), vec![7; 20_000]);
-                loop {
-                    let begun = Instant::now();
-                    let put = store.put(&key, content.clone().into()).await;
-                    let written = begun.elapsed();
-                    let got = store.get(&key).await;
-                    // One that fails took as long as a client waits.
-                    let each = |time: Duration, ok: bool| if ok { time } else { STEP };
-                    let read = each(begun.elapsed().saturating_sub(written), got.is_ok());
-                    took.lock().unwrap().extend([each(written, put.is_ok()), read]);
-                    sleep(PAUSE).await;
-                }
-            });
-        }
-        Self { took, _tasks: tasks }
-    }
-
-    fn forget(&self) {
-        self.took.lock().unwrap().clear();
-    }
-
-    fn requests(&self) -> u64 {
-        self.took.lock().unwrap().len() as u64
-    }
-
-    fn p99(&self) -> Duration {
-        let mut took = self.took.lock().unwrap().clone();
-        took.sort_unstable();
-        took.get(took.len() * 99 / 100).copied().unwrap_or_default()
-    }
 }
