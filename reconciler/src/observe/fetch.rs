@@ -189,11 +189,12 @@ impl Site<'_> {
     /// R8: peers hear of a new process's disks ten seconds after its start, and its own status has them at once.
     fn tell_room_if_new(&self, core: &mut Core) {
         let (Some(id), Some(Ok((_, nodes)))) = (self.endpoint.node, self.status.get()) else { return };
-        if core.layout.roles.contains_key(&id) || answering(nodes) != Some(id) {
+        if core.layout.roles.contains_key(&id) {
             return;
         }
-        if let (Some(heard), Some(own)) = (core.nodes.get_mut(&id).filter(|node| node.is_up), nodes.get(&id))
-        {
+        // Who answers cannot be told for sure at this moment: it has just connected to its peers.
+        let own = nodes.get(&id).filter(|node| may_be_answering(node));
+        if let (Some(heard), Some(own)) = (core.nodes.get_mut(&id).filter(|node| node.is_up), own) {
             heard.data_partition = heard.data_partition.or(own.data_partition);
             heard.metadata_partition = heard.metadata_partition.or(own.metadata_partition);
         }
@@ -331,10 +332,15 @@ async fn ask_site(site: &Site<'_>, ask: Ask) -> Result<Answers, Refusal> {
     })
 }
 
-/// Who answered a `GetClusterStatus`: the one node that is up and was never "last seen", since nobody hears
-/// itself. `None` when that is nobody, or more than one.
+/// Nobody hears itself, so the node that answers is up and was never "last seen". For a second so is a peer that it has just connected
+/// to (G51).
+const fn may_be_answering(node: &NodeState) -> bool {
+    node.is_up && node.last_seen_secs_ago.is_none()
+}
+
+/// Who answered a `GetClusterStatus`. `None` when that may be nobody, or more than one.
 fn answering(nodes: &BTreeMap<NodeId, super::NodeState>) -> Option<NodeId> {
-    let mut own = nodes.iter().filter(|(_, n)| n.is_up && n.last_seen_secs_ago.is_none()).map(|(&id, _)| id);
+    let mut own = nodes.iter().filter(|(_, n)| may_be_answering(n)).map(|(&id, _)| id);
     own.next().filter(|_| own.next().is_none())
 }
 

@@ -86,6 +86,8 @@ async fn a_node_without_a_role_tells_its_room_itself_until_its_peers_have_heard_
             let unheard = json!({"isUp": is_up, "dataPartition": null, "metadataPartition": null});
             json_patch::merge(&mut status["nodes"][2], &unheard);
         });
+        // A peer that it has just connected to (G51).
+        fakes[2].edit("GetClusterStatus", |status| status["nodes"][0]["lastSeenSecsAgo"] = json!(null));
         if !has_role {
             fakes[0].edit("GetClusterLayout", |layout| layout["roles"].as_array_mut().unwrap().truncate(2));
         }
