@@ -12,6 +12,7 @@ use super::{Condition, Facts, RefillStep, reappeared};
 use crate::act::Action;
 use crate::observe::judge::MissedHow;
 use crate::observe::{Core, judge};
+use crate::pace::AT_ONCE;
 use crate::pool::layout::unsettled;
 
 /// A skip that changed nothing yet is asked for again after this many seconds.
@@ -111,7 +112,7 @@ fn applied(facts: &Facts<'_>, service: &NodeLocalService, core: &Core) -> Refill
     }
     let why =
         format!("layout version {version} with the new identity of {} is applied and settles", facts.pair);
-    step_with(&next, Condition::no(Reason::Settling, why))
+    RefillStep { wake_after: Some(AT_ONCE), ..step_with(&next, Condition::no(Reason::Settling, why)) }
 }
 
 /// A node that acknowledged the version has it; without trackers one version is live everywhere.
@@ -249,7 +250,7 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
         next.phase_started_at = Some(facts.now);
         let why = format!("the layout is settled; the pins of {} move to the new identity", facts.pair);
         let mut step = step_with(&next, Condition::no(Reason::RepairingPins, why));
-        step.wake_after = Some(Duration::from_secs(1));
+        step.wake_after = Some(AT_ONCE);
         return step;
     };
     match blocked(facts, core, intent) {

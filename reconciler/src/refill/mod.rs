@@ -21,13 +21,13 @@ use holdfast_crds::status::{NodeLocalService, Replacement, ServiceOperation, Ser
 
 use crate::act::{Action, Peer, Target};
 use crate::observe::{GarageView, Role};
-use crate::pace::ACTIVE;
+use crate::pace::{ACTIVE, AT_ONCE};
 
 #[cfg(test)]
 mod tests;
 
 /// Peers that are told of a process see it at once. Where they do not after so many seconds, looking often does not help.
-const INTRODUCED_WITHIN: i64 = 10;
+const INTRODUCED_WITHIN: i64 = 3;
 
 /// Why something does not hold, in words that do not change from pass to pass.
 pub type Judged = Result<(), String>;
@@ -265,7 +265,7 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
             }
             let is_recent = |since| (0..INTRODUCED_WITHIN).contains(&facts.now.seconds_since(since));
             if reason == Reason::WaitingForPeers && service.phase_started_at.is_some_and(is_recent) {
-                step.wake_after = Some(Duration::from_secs(1));
+                step.wake_after = Some(AT_ONCE);
             }
             let message = if reason == Reason::Refused {
                 why
@@ -301,7 +301,7 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
                 };
                 step.condition = Some(apply::applying_condition(facts, old, ready.new));
                 step.service = Some(intent(facts, service, Phase::Applying, planned));
-                step.wake_after = Some(Duration::from_secs(1));
+                step.wake_after = Some(AT_ONCE);
             }
         },
     }

@@ -28,6 +28,19 @@ fn one_body_takes_over_zone_capacity_and_tags_but_not_the_dead_pods_address() {
 }
 
 #[test]
+fn a_phase_that_was_written_down_is_acted_on_at_once() {
+    let mut world = World::new();
+    for phase in [Phase::Applying, Phase::Settling, Phase::RepairingPins] {
+        let entered = (0..20).find_map(|_| {
+            let step = world.pass();
+            world.advance(2);
+            (world.phase() == Some(phase)).then_some(step)
+        });
+        assert_eq!(entered.unwrap().wake_after, Some(AT_ONCE), "{phase:?}");
+    }
+}
+
+#[test]
 fn an_apply_conflict_is_judged_by_the_roles_and_one_version_is_applied_once() {
     let request = request();
     // (A) ours was applied.

@@ -91,10 +91,10 @@ fn beside_another_operator_a_process_that_nobody_knows_is_introduced_first() {
 fn peers_that_miss_the_new_process_are_asked_again_soon_and_only_at_first() {
     let mut world = World::new();
     world.garage.cut = Some((id(B), id(NEW)));
-    for (now, seconds) in [(0, 1), (9, 1), (10, 5), (-60, 5)] {
+    for (now, after) in [(0, AT_ONCE), (2, AT_ONCE), (3, ACTIVE), (-60, ACTIVE)] {
         world.now = now;
         let waiting = world.decided();
-        assert_eq!(waiting.wake_after, Some(Duration::from_secs(seconds)), "at {now}");
+        assert_eq!(waiting.wake_after, Some(after), "at {now}");
         world.stored = waiting.service;
     }
 }
