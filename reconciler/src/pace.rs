@@ -6,5 +6,5 @@ use std::time::Duration;
 pub const ACTIVE: Duration = Duration::from_secs(5);
 /// After an action: soon enough to see what became of it.
 pub const AFTER_ACTION: Duration = Duration::from_secs(2);
-/// Where nothing but the next pass is waited for: what was just written down is acted on by that one.
+/// Where the next pass can go on: a phase was just written down, or peers were just told of a process.
 pub const AT_ONCE: Duration = Duration::from_millis(200);

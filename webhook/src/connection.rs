@@ -27,7 +27,7 @@ const CONNECTION_WINDOW: u32 = 1 << 20;
 /// What of an answer is gathered before it is encrypted.
 const WRITE_BUFFER: usize = 64 << 10;
 
-/// What of a request of HTTP/1.1 is read at once, and so the longest head. Long lists cost more with half or four times as much.
+/// What of a request of HTTP/1.1 is read at once, and so the longest head.
 const READ_BUFFER: usize = 64 << 10;
 
 /// Streams of HTTP/2 that a connection may have open at once.
