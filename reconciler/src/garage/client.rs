@@ -15,7 +15,7 @@ use jiff::fmt::rfc2822;
 use reqwest::{Method, StatusCode, header, redirect};
 use serde::Serialize;
 use serde_json::json;
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, MutexGuard, mpsc};
 
 use super::answers::{
     BlockErrors, Health, History, Layout, LayoutParameters, NodeState, RepairKind, Requests, Silence,
@@ -36,6 +36,9 @@ const MAX_ANSWER: usize = 32 << 20;
 const CHUNKS: usize = 16;
 /// Longest refusal that is read, in bytes. A longer one keeps its status and loses its code.
 const MAX_REFUSAL: usize = 64 << 10;
+
+/// How long a call waits for those before it to the same process: enough for the five of a pass, and all that one that hangs costs the others.
+pub(super) const PATIENCE: Duration = Duration::from_millis(250);
 
 /// As long as the largest database takes on a slow disk.
 const SNAPSHOT_DEADLINE: Duration = Duration::from_secs(3600);
@@ -164,6 +167,7 @@ pub struct Client {
     address: SocketAddr,
     token: Secret,
     calls: Arc<AtomicU32>,
+    under_way: Arc<Mutex<()>>,
 }
 
 impl fmt::Debug for Client {
@@ -175,7 +179,7 @@ impl fmt::Debug for Client {
 impl Client {
     /// For the process whose Admin API listens at `address`.
     pub fn new(http: &Http, address: SocketAddr, token: Secret) -> Self {
-        Self { http: http.clone(), address, token, calls: Arc::default() }
+        Self { http: http.clone(), address, token, calls: Arc::default(), under_way: Arc::default() }
     }
 
     /// The address.
@@ -220,7 +224,7 @@ impl Client {
 
     /// `ListBlockErrors`. It has no pages: a disk that dies makes it hundreds of megabytes long.
     pub async fn list_block_errors(&self, nodes: Nodes) -> Result<Multi<BlockErrors>, Error> {
-        self.calls.fetch_add(1, Ordering::Relaxed);
+        let _turn = self.turn().await;
         let url = format!("http://{}/v2/ListBlockErrors?node={nodes}", self.address);
         let request = self.request(Method::GET, url, None, Some(&self.token))?;
         let read = |response| along(response, |answer| wire::block_errors(answer).map(Multi));
@@ -375,6 +379,13 @@ impl Client {
 
     // ---- the wire
 
+    /// Counts a call, and lets it wait for the others of this client and its clones. Garage hashes the token of each on a thread that
+    /// also serves S3, so several at once leave a small node none for its clients (G52).
+    async fn turn(&self) -> Option<MutexGuard<'_, ()>> {
+        self.calls.fetch_add(1, Ordering::Relaxed);
+        tokio::time::timeout(PATIENCE, self.under_way.lock()).await.ok()
+    }
+
     async fn get(&self, call: &str) -> Result<Vec<u8>, Error> {
         self.call(Method::GET, call, None::<&()>, self.http.deadlines.read).await
     }
@@ -390,7 +401,7 @@ impl Client {
         body: Option<&impl Serialize>,
         deadline: Duration,
     ) -> Result<Vec<u8>, Error> {
-        self.calls.fetch_add(1, Ordering::Relaxed);
+        let _turn = self.turn().await;
         let body = body.map(serde_json::to_vec).transpose().map_err(|_| Error::Malformed)?;
         let url = format!("http://{}/v2/{call}", self.address);
         let endpoint = call.split_once('?').map_or(call, |(endpoint, _)| endpoint);

@@ -413,6 +413,21 @@ async fn the_ways_to_fail_are_told_apart() {
 }
 
 #[tokio::test]
+async fn a_call_waits_for_the_one_before_it_but_not_for_one_that_hangs() {
+    let fake = Fake::start(1, 3).await;
+    fake.set("GetClusterHealth", Reply::Hang);
+    let (first, begun) = (client(&fake), tokio::time::Instant::now());
+    let second = first.clone();
+    tokio::select! {
+        biased;
+        health = first.health() => panic!("the second call was held up until the first ended: {health:?}"),
+        layout = second.layout() => layout.unwrap(),
+    };
+    assert!(begun.elapsed() >= client::PATIENCE, "both were sent at once");
+    assert_eq!(first.calls(), 2);
+}
+
+#[tokio::test]
 async fn a_launch_on_a_node_that_is_down_was_certainly_not_executed() {
     let fake = Fake::start(1, 3).await;
     fake.set("LaunchRepairOperation", Reply::Body(200, body("2.5.0", "hold-LaunchRepairOperation-down")));
