@@ -63,6 +63,19 @@ impl From<ScanError> for Error {
     }
 }
 
+/// A string that borrows from the JSON where it holds no escape. A `Cow` within an `Option` does not: serde copies it, whatever
+/// the field's attribute says.
+#[derive(Debug, Default, Deserialize)]
+pub struct Text<'a>(#[serde(borrow)] pub Cow<'a, str>);
+
+impl std::ops::Deref for Text<'_> {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}
+
 /// A value as it stands in the text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Raw<'a>(pub &'a str);
@@ -136,19 +149,19 @@ impl<'a> Reader<'a> {
 }
 
 /// The string whose content, escapes as they are, is `raw` and begins at `start`.
-fn unescaped(raw: &str, start: usize) -> Result<Text<'_>, Error> {
+fn unescaped(raw: &str, start: usize) -> Result<Unescaped<'_>, Error> {
     // Most have none, and a text is UTF-8 already: what conversion checks of its bytes would be checked again.
     if !raw.as_bytes().contains(&b'\\') {
-        return Ok(Text(Cow::Borrowed(raw)));
+        return Ok(Unescaped(Cow::Borrowed(raw)));
     }
     // A lone surrogate is no string.
-    crate::convert::unescape(raw.as_bytes()).map(Text).ok_or(Error { at: Some(start), syntax: true })
+    crate::convert::unescape(raw.as_bytes()).map(Unescaped).ok_or(Error { at: Some(start), syntax: true })
 }
 
 /// A string that was read.
-struct Text<'a>(Cow<'a, str>);
+struct Unescaped<'a>(Cow<'a, str>);
 
-impl<'de> Deserializer<'de> for Text<'de> {
+impl<'de> Deserializer<'de> for Unescaped<'de> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

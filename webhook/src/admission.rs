@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use holdfast_crds::ids::Quoted;
-use holdfast_crds::json::{self, Raw};
+use holdfast_crds::json::{self, Raw, Text};
 use holdfast_crds::validate::{
     self, Fact, Kind, Lookup, Operation, Request, Rule, Unreadable, Verdict, Version,
 };
@@ -23,9 +23,9 @@ use crate::{spans, uid};
 #[serde(rename_all = "camelCase")]
 struct Review<'a> {
     #[serde(borrow)]
-    api_version: Option<Cow<'a, str>>,
+    api_version: Option<Text<'a>>,
     #[serde(borrow)]
-    kind: Option<Cow<'a, str>>,
+    kind: Option<Text<'a>>,
     #[serde(borrow)]
     request: Option<ReviewRequest<'a>>,
 }
@@ -34,19 +34,19 @@ struct Review<'a> {
 #[serde(rename_all = "camelCase")]
 struct ReviewRequest<'a> {
     #[serde(borrow)]
-    uid: Option<Cow<'a, str>>,
+    uid: Option<Text<'a>>,
     #[serde(borrow)]
     kind: Option<GroupVersionKind<'a>>,
     #[serde(borrow)]
     request_kind: Option<GroupVersionKind<'a>>,
     #[serde(borrow)]
-    sub_resource: Option<Cow<'a, str>>,
+    sub_resource: Option<Text<'a>>,
     #[serde(borrow)]
-    operation: Option<Cow<'a, str>>,
+    operation: Option<Text<'a>>,
     #[serde(borrow)]
-    namespace: Option<Cow<'a, str>>,
+    namespace: Option<Text<'a>>,
     #[serde(borrow)]
-    name: Option<Cow<'a, str>>,
+    name: Option<Text<'a>>,
     #[serde(borrow)]
     object: Option<Raw<'a>>,
     #[serde(borrow)]

@@ -85,15 +85,16 @@ pub(super) fn validate(addressed: Version, change: &Change<ClusterView<'_>>, loo
             Ok(warnings)
         });
     match judged {
-        Ok(warnings) => {
-            Verdict { refusal: None, warnings: warnings.iter().map(|text| ascii(text)).collect() }
-        }
+        Ok(warnings) => Verdict { refusal: None, warnings: warnings.into_iter().map(ascii).collect() },
         Err(refusal) => Verdict { refusal: Some(refusal), warnings: Vec::new() },
     }
 }
 
 /// A warning travels in an HTTP header, and not every client shows one with other characters.
-fn ascii(text: &str) -> String {
+fn ascii(text: String) -> String {
+    if text.is_ascii() {
+        return text;
+    }
     let mut out = String::with_capacity(text.len());
     for c in text.replace('…', "...").chars() {
         if c.is_ascii() { out.push(c) } else { out.extend(c.escape_unicode()) }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::view::{ClusterView, RawCluster};
-use crate::json::{self, Raw};
+use crate::json::{self, Raw, Text};
 use crate::names::{flux, is_taken_over_by_flux};
 
 /// An entry of `metadata.managedFields`.
@@ -14,11 +14,11 @@ use crate::names::{flux, is_taken_over_by_flux};
 #[serde(default, rename_all = "camelCase")]
 struct Entry<'a> {
     #[serde(borrow)]
-    manager: Option<Cow<'a, str>>,
+    manager: Option<Text<'a>>,
     #[serde(borrow)]
-    operation: Option<Cow<'a, str>>,
+    operation: Option<Text<'a>>,
     #[serde(borrow)]
-    subresource: Option<Cow<'a, str>>,
+    subresource: Option<Text<'a>>,
     #[serde(borrow)]
     fields_v1: Option<Raw<'a>>,
 }

@@ -222,3 +222,12 @@ fn the_reconciler_takes_a_spent_request_for_none() {
     assert_eq!(needs(&standing(&view)), Needs::default());
     assert!(validate(&standing(&view), &Lookup::default()).allowed());
 }
+
+#[test]
+fn what_is_read_of_an_object_is_not_copied_unless_it_has_an_escape() {
+    let plain = cluster(&json!({}), &json!({}));
+    let view = ClusterView::from_json("object", &plain).unwrap();
+    assert!(matches!((view.namespace, view.name), (Cow::Borrowed("objects"), Cow::Borrowed("site-a"))));
+    let escaped = plain.replace("site-a", r"site\u002da");
+    assert_eq!(ClusterView::from_json("object", &escaped).unwrap().name, "site-a");
+}

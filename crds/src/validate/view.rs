@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde::de::{self, IgnoredAny, MapAccess, Visitor};
 
 use crate::convert::Version;
-use crate::json::{self, Raw};
+use crate::json::{self, Raw, Text};
 use crate::names::annotation::{cluster as key, node as node_key};
 use crate::names::flux;
 use crate::requests::ReplaceRequest;
@@ -102,10 +102,6 @@ impl<'a> Annotations<'a> {
         slot.replace(value).is_none()
     }
 }
-
-/// A string that borrows from the JSON where it holds no escape.
-#[derive(Deserialize)]
-struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 
 impl<'de: 'a, 'a> Deserialize<'de> for Annotations<'a> {
     fn deserialize<D: de::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -321,9 +317,9 @@ pub struct NodeView<'a> {
 #[serde(default, rename_all = "camelCase")]
 struct Meta<'a> {
     #[serde(borrow)]
-    name: Option<Cow<'a, str>>,
+    name: Option<Text<'a>>,
     #[serde(borrow)]
-    namespace: Option<Cow<'a, str>>,
+    namespace: Option<Text<'a>>,
     deletion_timestamp: Option<IgnoredAny>,
     #[serde(borrow)]
     annotations: Option<Annotations<'a>>,
@@ -337,7 +333,7 @@ struct Meta<'a> {
 #[serde(rename_all = "camelCase")]
 struct Object<'a, Status> {
     #[serde(borrow)]
-    api_version: Option<Cow<'a, str>>,
+    api_version: Option<Text<'a>>,
     #[serde(borrow)]
     metadata: Option<Meta<'a>>,
     #[serde(borrow)]
@@ -376,14 +372,14 @@ struct StorageSpec<'a> {
 struct Replication<'a> {
     factor: Option<i64>,
     #[serde(borrow)]
-    consistency_mode: Option<Cow<'a, str>>,
+    consistency_mode: Option<Text<'a>>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct LayoutManagement<'a> {
     #[serde(borrow)]
-    site_role: Option<Cow<'a, str>>,
+    site_role: Option<Text<'a>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -442,20 +438,20 @@ struct NodeSpec<'a> {
     #[serde(borrow)]
     cluster_ref: Option<ClusterRef<'a>>,
     #[serde(borrow)]
-    backing: Option<Cow<'a, str>>,
+    backing: Option<Text<'a>>,
     #[serde(borrow)]
-    node_local_pool_name: Option<Cow<'a, str>>,
+    node_local_pool_name: Option<Text<'a>>,
     #[serde(borrow)]
-    kubernetes_node_name: Option<Cow<'a, str>>,
+    kubernetes_node_name: Option<Text<'a>>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct ClusterRef<'a> {
     #[serde(borrow)]
-    name: Option<Cow<'a, str>>,
+    name: Option<Text<'a>>,
     #[serde(borrow)]
-    namespace: Option<Cow<'a, str>>,
+    namespace: Option<Text<'a>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -517,16 +513,16 @@ impl<'a> ClusterView<'a> {
         let redundancy = status.redundancy.unwrap_or_default();
         Ok(Self {
             version,
-            namespace: meta.namespace.unwrap_or_default(),
-            name: meta.name.unwrap_or_default(),
+            namespace: meta.namespace.unwrap_or_default().0,
+            name: meta.name.unwrap_or_default().0,
             deleting: meta.deletion_timestamp.is_some(),
             storage,
             connect_to: spec.connect_to.is_some(),
             remote_clusters: spec.remote_clusters.is_some_and(|r| !r.is_empty()),
             other_sites: redundancy.coordination.is_some(),
-            follower: spec.layout_management.and_then(|l| l.site_role).is_some_and(|r| r == "Follower"),
+            follower: spec.layout_management.and_then(|l| l.site_role).is_some_and(|r| r.0 == "Follower"),
             factor: replication.factor.unwrap_or(3),
-            consistency_mode: replication.consistency_mode.unwrap_or(Cow::Borrowed("consistent")),
+            consistency_mode: replication.consistency_mode.map_or(Cow::Borrowed("consistent"), |m| m.0),
             pools,
             resync_tranquility: spec.workers.and_then(|w| w.resync_tranquility),
             service: status.node_local_service.map(Service::from),
@@ -576,17 +572,17 @@ impl<'a> NodeView<'a> {
         }
         let spec: NodeSpec<'a> = read(what, object.spec.map(|s| s.0))?;
         let meta = object.metadata.unwrap_or_default();
-        let namespace = meta.namespace.unwrap_or_default();
+        let namespace = meta.namespace.unwrap_or_default().0;
         let cluster_ref = spec.cluster_ref.unwrap_or_default();
         Ok(Self {
-            name: meta.name.unwrap_or_default(),
+            name: meta.name.unwrap_or_default().0,
             deleting: meta.deletion_timestamp.is_some(),
             pin: meta.annotations.and_then(|a| a.pin),
-            cluster: cluster_ref.name.unwrap_or_default(),
-            foreign_namespace: cluster_ref.namespace.is_some_and(|n| !n.is_empty() && n != namespace),
-            pool_backed: spec.backing.is_some_and(|b| b == "NodeLocalPool"),
-            pool: spec.node_local_pool_name.unwrap_or_default(),
-            kubernetes_node: spec.kubernetes_node_name.unwrap_or_default(),
+            cluster: cluster_ref.name.unwrap_or_default().0,
+            foreign_namespace: cluster_ref.namespace.is_some_and(|n| !n.is_empty() && n.0 != namespace),
+            pool_backed: spec.backing.is_some_and(|b| b.0 == "NodeLocalPool"),
+            pool: spec.node_local_pool_name.unwrap_or_default().0,
+            kubernetes_node: spec.kubernetes_node_name.unwrap_or_default().0,
             node_id: object.status.and_then(|s| s.node_id).filter(|id| !id.is_empty()).map(Cow::Owned),
             namespace,
         })
