@@ -191,8 +191,8 @@ pub(crate) async fn serve(
     } else {
         let io = TokioIo::new(tls);
         let connection = hyper::server::conn::http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(shared.config.idle_timeout)
+            // The watchdog ends a connection whose head does not come, without a timer for each request.
+            .header_read_timeout(None)
             .max_buf_size(READ_BUFFER)
             .serve_connection(io, service);
         drive(connection, peer, &activity, &shared, &closing).await;

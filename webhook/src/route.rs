@@ -1,6 +1,7 @@
 //! One request: which route, whether there is room, the body, the answer.
 
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -137,9 +138,9 @@ pub(crate) async fn handle(
     let name = route.map_or("other", Route::name);
     let span = spans::request(name);
     let leaving = !shared.open.load(Ordering::Relaxed) && version < Version::HTTP_2;
-    let outcome = match route {
-        Some(route) => serve(route, request, peer, shared, &span).await,
-        None => Err(Refused::NotFound),
+    let outcome = match taken(route, request) {
+        Ok((route, body)) => serve(route, body, peer, shared, &span).await,
+        Err(refused) => Err(refused),
     };
     in_flight.answered();
     let (mut response, result) = match outcome {
@@ -192,19 +193,25 @@ fn is_json(request: &Request<Incoming>) -> bool {
     })
 }
 
-async fn serve(
-    route: Route,
-    request: Request<Incoming>,
-    peer: IpAddr,
-    shared: &Arc<Shared>,
-    span: &Span,
-) -> Result<Answer, Refused> {
+/// All that is needed of a request whose head is right.
+fn taken(route: Option<Route>, request: Request<Incoming>) -> Result<(Route, Incoming), Refused> {
+    let route = route.ok_or(Refused::NotFound)?;
     if request.method() != Method::POST {
         return Err(Refused::Method);
     }
     if !is_json(&request) {
         return Err(Refused::ContentType);
     }
+    Ok((route, request.into_body()))
+}
+
+async fn serve(
+    route: Route,
+    body: Incoming,
+    peer: IpAddr,
+    shared: &Arc<Shared>,
+    span: &Span,
+) -> Result<Answer, Refused> {
     // Until there is an answer: what is not taken of it costs no more than its bytes.
     let _place = shared.requests.take(peer).ok_or(Refused::Overload("requests"))?;
     let config = &shared.config;
@@ -217,8 +224,8 @@ async fn serve(
         }
     };
     let mut share = budget.share();
-    let work = async move {
-        let body = body::read(request.into_body(), limit, &mut share).await.map_err(|e| match e {
+    let work = pin!(async move {
+        let body = body::read(body, limit, &mut share).await.map_err(|e| match e {
             BodyError::TooLarge => Refused::TooLarge,
             BodyError::Overload => Refused::Overload("bytes"),
             BodyError::Broken => Refused::Broken,
@@ -233,7 +240,7 @@ async fn serve(
             }
             Route::Convert => convert(body, share, shared, span).await,
         }
-    };
+    });
     let mut answer = tokio::time::timeout(deadline, work).await.unwrap_or(Err(Refused::Deadline))?;
     answer.share.shrink_to(answer.text.len());
     Ok(answer)
