@@ -5,7 +5,7 @@
 
 #[path = "recovery/clients.rs"]
 mod clients;
-#[path = "recovery/processors.rs"]
+#[path = "../../crds/benches/common/processors.rs"]
 mod processors;
 
 use std::fmt;
@@ -22,7 +22,7 @@ use holdfast_tests::service::HOLD;
 use holdfast_tests::site::{Member, Site};
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::{Error, test};
-use processors::Ticks;
+use processors::{Shares, Ticks};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -148,21 +148,21 @@ impl fmt::Display for Refilled {
 /// How clients and the machine fared.
 struct Meanwhile {
     clients: Latency,
-    busy: u64,
+    processors: Shares,
 }
 
 impl Meanwhile {
-    const HEADING: &str = "  clients' median     p99  processors busy";
+    const HEADING: &str = "  clients' median     p99  processors busy  stolen";
 
     fn of(clients: &Clients, since: Ticks) -> Self {
-        Self { clients: clients.latency(), busy: since.busy_since() }
+        Self { clients: clients.latency(), processors: since.shares_since() }
     }
 }
 
 impl fmt::Display for Meanwhile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { clients: Latency { median, p99 }, busy } = self;
-        write!(f, "{median:>17.0?}{p99:>8.0?}{busy:>15} %")
+        let Self { clients: Latency { median, p99 }, processors: Shares { busy, stolen } } = self;
+        write!(f, "{median:>17.0?}{p99:>8.0?}{busy:>15} %{stolen:>6} %")
     }
 }
 

@@ -21,6 +21,8 @@
 #[path = "../../tests/common/mod.rs"]
 mod common;
 mod payload;
+#[path = "../../../crds/benches/common/processors.rs"]
+mod processors;
 #[path = "../../../crds/benches/common/mod.rs"]
 mod shared;
 mod target;
@@ -32,6 +34,7 @@ use std::time::{Duration, Instant};
 use common::{Facts, members};
 use holdfast_crds::convert::Version;
 use holdfast_webhook::{CertSlot, Config, Server};
+use processors::{Shares, Ticks};
 use serde_json::json;
 use target::Target;
 
@@ -88,12 +91,15 @@ fn main() {
             (None, None) => None,
         };
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+        let ticks = Ticks::now();
         // In turn: machines are virtual, and differ by a quarter from hour to hour.
         for _ in 0..rounds {
             ours.push(measured(Target::own()));
             theirs.extend(other().map(measured));
         }
         print(&ours, (!theirs.is_empty()).then_some(&*theirs), seconds, after("--json"));
+        let Shares { busy, stolen } = ticks.shares_since();
+        println!("\nprocessors {busy} % busy, {stolen} % stolen by the machine's host");
     }
 }
 
