@@ -1,11 +1,13 @@
 //! JSON for serde, read by the scanner of conversion: what nobody asks for is validated and skipped, sixteen bytes at a
 //! time, where `serde_json` looks at every byte.
 //!
-//! It accepts what `serde_json` accepts, and its errors hold nothing of the text.
+//! It accepts what `serde_json` accepts, but for an array in place of a struct, and its errors hold nothing of the text.
 
 use std::borrow::Cow;
+use std::marker::PhantomData;
 
 use serde::Deserialize;
+use serde::de::value::BorrowedStrDeserializer;
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 
 use crate::convert::scan::{Key, ScanError, Scanner};
@@ -99,6 +101,46 @@ impl<'de: 'a, 'a> Deserialize<'de> for Raw<'a> {
     }
 }
 
+/// A value as it stands in the text, and read as a `T` by the same scan. That it is none is an error only for who wants the `T`.
+#[derive(Debug)]
+pub(crate) struct Ahead<'a, T> {
+    pub text: &'a str,
+    read: Option<T>,
+}
+
+/// As [`RAW`].
+const AHEAD: &str = "holdfast::Ahead";
+
+impl<'a, T: Deserialize<'a>> Ahead<'a, T> {
+    /// Of a text that was not scanned yet.
+    pub const fn unread(text: &'a str) -> Self {
+        Self { text, read: None }
+    }
+
+    /// As [`from_str`] of the text: an error says where within it.
+    pub fn read(self) -> Result<T, Error> {
+        self.read.map_or_else(|| from_str(self.text), Ok)
+    }
+}
+
+impl<'de: 'a, 'a, T: Deserialize<'de>> Deserialize<'de> for Ahead<'a, T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Read<T>(PhantomData<T>);
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for Read<T> {
+            type Value = Ahead<'de, T>;
+            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str("a value and its text")
+            }
+            fn visit_seq<A: SeqAccess<'de>>(self, mut both: A) -> Result<Self::Value, A::Error> {
+                let read = both.next_element()?;
+                let text = both.next_element()?.ok_or_else(|| de::Error::invalid_length(1, &self))?;
+                Ok(Ahead { text, read })
+            }
+        }
+        deserializer.deserialize_newtype_struct(AHEAD, Read(PhantomData))
+    }
+}
+
 /// Reads one value, with nothing but white space around it.
 ///
 /// # Errors
@@ -112,6 +154,11 @@ pub fn from_str<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, Error> {
     } else {
         Err(ScanError { at: reader.scanner.pos, what: "text after the value" }.into())
     }
+}
+
+/// Appends a text as a JSON string.
+pub fn write_string(text: &str, out: &mut Vec<u8>) {
+    crate::convert::write_string(out, text.as_bytes());
 }
 
 /// How deep what is wanted may be nested, as in `serde_json`: each level is a call. What is skipped costs no stack.
@@ -133,6 +180,25 @@ impl<'a> Reader<'a> {
         Ok(self.between(start, self.scanner.pos))
     }
 
+    /// Reads the string that begins here.
+    fn string(&mut self) -> Result<Unescaped<'a>, Error> {
+        if let Some((from, to)) = self.scanner.plain_string() {
+            return Ok(Unescaped(Cow::Borrowed(self.between(from, to))));
+        }
+        let start = self.scanner.pos;
+        self.scanner.value()?;
+        unescaped(self.between(start + 1, self.scanner.pos - 1), start)
+    }
+
+    /// Reads the key that begins here, and its colon.
+    fn key(&mut self) -> Result<Unescaped<'a>, Error> {
+        if let Some((from, to)) = self.scanner.plain_key() {
+            return Ok(Unescaped(Cow::Borrowed(self.between(from, to))));
+        }
+        let Key { start, raw } = self.scanner.key()?;
+        unescaped(self.between(start + 1, start + 1 + raw.len()), start)
+    }
+
     /// Reads what is one level deeper.
     fn deeper<T>(&mut self, read: impl FnOnce(Within<'_, 'a>) -> Result<T, Error>) -> Result<T, Error> {
         let room = self.room;
@@ -150,7 +216,7 @@ impl<'a> Reader<'a> {
 
 /// The string whose content, escapes as they are, is `raw` and begins at `start`.
 fn unescaped(raw: &str, start: usize) -> Result<Unescaped<'_>, Error> {
-    // Most have none, and a text is UTF-8 already: what conversion checks of its bytes would be checked again.
+    // A text is UTF-8 already: what conversion checks of its bytes would be checked again.
     if !raw.as_bytes().contains(&b'\\') {
         return Ok(Unescaped(Cow::Borrowed(raw)));
     }
@@ -197,11 +263,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         let value = match self.scanner.peek() {
             b'{' => self.deeper(|within| visitor.visit_map(within)),
             b'[' => self.deeper(|within| visitor.visit_seq(within)),
-            b'"' => {
-                let quoted = self.skip()?;
-                let raw = quoted.get(1..quoted.len() - 1).unwrap_or_default();
-                unescaped(raw, start).and_then(|text| text.deserialize_any(visitor))
-            }
+            b'"' => self.string().and_then(|text| text.deserialize_any(visitor)),
             b'n' => self.skip().and_then(|_| visitor.visit_unit()),
             b't' | b'f' => self.skip().and_then(|word| visitor.visit_bool(word == "true")),
             _ => {
@@ -228,12 +290,26 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         name: &'static str,
         visitor: V,
     ) -> Result<V::Value, Error> {
-        if name == RAW {
-            let text = self.skip()?;
-            visitor.visit_borrowed_str(text)
-        } else {
-            visitor.visit_newtype_struct(self)
+        match name {
+            RAW => visitor.visit_borrowed_str(self.skip()?),
+            AHEAD => visitor.visit_seq(Both { start: self.scanner.pos, reader: self, tried: false }),
+            _ => visitor.visit_newtype_struct(self),
         }
+    }
+
+    /// Only from an object. From an array serde would take the fields in their order, and not stop where it ends.
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        _: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        let start = self.scanner.pos;
+        if self.scanner.peek() != b'{' {
+            self.scanner.value()?;
+            return Err(Error::shape(start));
+        }
+        self.deeper(|within| visitor.visit_map(within)).map_err(|e| e.or_at(start))
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -243,7 +319,32 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
 
     serde::forward_to_deserialize_any! {
         bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct seq tuple
-        tuple_struct map struct enum identifier
+        tuple_struct map enum identifier
+    }
+}
+
+/// What an [`Ahead`] is made of: the value, or none where it is not what is wanted, and then its text.
+struct Both<'r, 'a> {
+    reader: &'r mut Reader<'a>,
+    start: usize,
+    tried: bool,
+}
+
+impl<'de> SeqAccess<'de> for Both<'_, 'de> {
+    type Error = Error;
+
+    fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
+        if std::mem::replace(&mut self.tried, true) {
+            let text = self.reader.between(self.start, self.reader.scanner.pos);
+            return seed.deserialize(BorrowedStrDeserializer::new(text)).map(Some);
+        }
+        // Who wants the value gets this error from its text.
+        let read = seed.deserialize(&mut *self.reader).ok();
+        if read.is_none() {
+            self.reader.scanner.pos = self.start;
+            self.reader.scanner.value()?;
+        }
+        Ok(read)
     }
 }
 
@@ -272,9 +373,8 @@ impl<'de> MapAccess<'de> for Within<'_, 'de> {
         if !self.next(b'}')? {
             return Ok(None);
         }
-        let Key { start, raw } = self.reader.scanner.key()?;
-        let raw = self.reader.between(start + 1, start + 1 + raw.len());
-        seed.deserialize(unescaped(raw, start)?).map(Some).map_err(|e| e.or_at(start))
+        let start = self.reader.scanner.pos;
+        seed.deserialize(self.reader.key()?).map(Some).map_err(|e| e.or_at(start))
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Error> {
@@ -394,6 +494,55 @@ mod tests {
     }
 
     #[test]
+    fn an_array_is_no_struct_whatever_its_length() {
+        #[derive(Debug, Default, Deserialize)]
+        #[serde(default)]
+        struct Two {
+            _one: Option<i64>,
+            _other: Option<i64>,
+        }
+        for text in ["[[]]", "[[],1]", "[[1],2]", "[[1,2]]", "[[1,2,3]]"] {
+            assert_eq!(from_str::<Vec<Two>>(text).unwrap_err(), Error::shape(1), "{text}");
+        }
+    }
+
+    /// Read ahead, `a` is what it is when it is skipped first and read from its text afterwards.
+    fn as_in_two_scans(text: &str) {
+        #[derive(Deserialize)]
+        struct Of<A> {
+            a: A,
+            behind: i64,
+        }
+        let one = from_str::<Of<Ahead<'_, Shape<'_>>>>(text).map(|of| (of.a.text, of.a.read(), of.behind));
+        let two = from_str::<Of<Raw<'_>>>(text).map(|of| (of.a.0, from_str(of.a.0), of.behind));
+        assert_eq!(one, two, "{text}");
+    }
+
+    #[test]
+    fn a_value_is_read_ahead_with_its_text_and_one_of_another_shape_is_passed_over() {
+        let ahead = |text| from_str::<Vec<Ahead<'_, Shape<'_>>>>(text).unwrap();
+        let both = ahead(r#"[ {"number": 1} , {"flag": true, "number": "1", "text": "a"} ]"#);
+        assert_eq!((both[0].text, both[0].read.as_ref().unwrap().number), (r#"{"number": 1}"#, Some(1)));
+        assert!(both[1].read.is_none() && both[1].text.ends_with(r#""a"}"#));
+        for a in ["{}", "null", "[]", "[1]", "1", r#"{"text":"\ud83d"}"#, r#"{"text":}"#, r#"{"inner":[]}"#] {
+            as_in_two_scans(&format!(r#"{{"a": {a} ,"behind":7}}"#));
+        }
+    }
+
+    #[test]
+    fn a_string_is_the_same_wherever_its_escape_and_its_end_lie() {
+        for length in 0..40 {
+            for special in ["", "é", r"\n", r#"\""#, r"\\", "\n", "\\"] {
+                let string = format!("{}{special}", "a".repeat(length));
+                for (colon, behind) in [(":", 0), (":", 20), (" : ", 20)] {
+                    let map = format!(r#"{{"map":{{"{string}"{colon}"{string}"}}}}{}"#, " ".repeat(behind));
+                    as_serde_json_does(&map);
+                }
+            }
+        }
+    }
+
+    #[test]
     fn an_error_says_where_and_quotes_nothing() {
         let text = "{\n  \"text\": \"fine\",\n  \"flag\": \"secret\"\n}";
         let error = from_str::<Shape<'_>>(text).unwrap_err();
@@ -415,6 +564,7 @@ mod tests {
                 text.replace_range(from..(from + cut).min(text.len()), &with);
             }
             as_serde_json_does(&text);
+            as_in_two_scans(&format!(r#"{{"a":{text},"behind":7}}"#));
         }
     }
 }

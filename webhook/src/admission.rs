@@ -1,14 +1,15 @@
 //! The AdmissionReview envelope (`admission.k8s.io/v1`): read from bytes, judged, answered in bytes.
 //!
-//! The objects inside stay text until a rule wants a part of them. The `uid` is echoed also when the rest cannot
+//! One scan reads the envelope and what rules want of the objects inside. The `uid` is echoed also when the rest cannot
 //! be read. A validating route never answers with a patch.
 
 use std::borrow::Cow;
 
 use holdfast_crds::ids::Quoted;
-use holdfast_crds::json::{self, Raw, Text};
+use holdfast_crds::json::{self, Text};
 use holdfast_crds::validate::{
-    self, Fact, Kind, Lookup, Operation, Request, Rule, Unreadable, Verdict, Version,
+    self, Fact, Kind, Lookup, Operation, Request, Rule, Sent, SentCluster, SentNode, Unreadable, Verdict,
+    Version,
 };
 use serde::Deserialize;
 use tokio::time::Instant;
@@ -21,18 +22,18 @@ use crate::{spans, uid};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Review<'a> {
+struct Review<'a, Object> {
     #[serde(borrow)]
     api_version: Option<Text<'a>>,
     #[serde(borrow)]
     kind: Option<Text<'a>>,
     #[serde(borrow)]
-    request: Option<ReviewRequest<'a>>,
+    request: Option<ReviewRequest<'a, Object>>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct ReviewRequest<'a> {
+struct ReviewRequest<'a, Object> {
     #[serde(borrow)]
     uid: Option<Text<'a>>,
     #[serde(borrow)]
@@ -47,10 +48,8 @@ struct ReviewRequest<'a> {
     namespace: Option<Text<'a>>,
     #[serde(borrow)]
     name: Option<Text<'a>>,
-    #[serde(borrow)]
-    object: Option<Raw<'a>>,
-    #[serde(borrow)]
-    old_object: Option<Raw<'a>>,
+    object: Option<Object>,
+    old_object: Option<Object>,
     dry_run: Option<bool>,
 }
 
@@ -122,8 +121,24 @@ pub(crate) async fn answer(
     span: &Span,
     lines: &Lines,
 ) -> Option<Judged> {
+    match kind {
+        Kind::GarageCluster => answer_for::<SentCluster<'_>>(kind, body, lookups, out, span, lines).await,
+        Kind::GarageNode => answer_for::<SentNode<'_>>(kind, body, lookups, out, span, lines).await,
+    }
+}
+
+async fn answer_for<'a, Object: Sent<'a>>(
+    kind: Kind,
+    body: &'a [u8],
+    lookups: &dyn Lookups,
+    out: &mut Vec<u8>,
+    span: &Span,
+    lines: &Lines,
+) -> Option<Judged> {
     let review = std::str::from_utf8(body).ok().and_then(|text| {
-        json::from_str::<Review<'_>>(text).map_err(|e| Unreadable::from_json("the review", text, e)).into()
+        json::from_str::<Review<'_, Object>>(text)
+            .map_err(|e| Unreadable::from_json("the review", text, e))
+            .into()
     });
     let review = match review {
         Some(Ok(review)) => review,
@@ -138,11 +153,12 @@ pub(crate) async fn answer(
     };
     let typed = review.api_version.as_deref() == Some("admission.k8s.io/v1")
         && review.kind.as_deref() == Some("AdmissionReview");
-    let request = review.request?;
+    let mut request = review.request?;
+    let (old, new) = (request.old_object.take(), request.object.take());
     let uid = request.uid.as_deref().filter(|uid| !uid.is_empty())?;
     let cluster = (kind == Kind::GarageCluster).then_some(request.name.as_deref()).flatten();
     spans::whose(span, request.namespace.as_deref(), cluster);
-    let judged = if typed { read(kind, &request) } else { Err(BadReview::Version) };
+    let judged = if typed { read(kind, &request, old, new) } else { Err(BadReview::Version) };
     let judged = match judged {
         Ok(judged) => judged,
         Err(error) => return Some(refuse_unread(kind, uid, &error, out, lines)),
@@ -161,7 +177,7 @@ pub(crate) async fn answer(
     Some(judged)
 }
 
-fn log(kind: Kind, uid: &str, request: &ReviewRequest<'_>, judged: &Judged, lines: &Lines) {
+fn log<Object>(kind: Kind, uid: &str, request: &ReviewRequest<'_, Object>, judged: &Judged, lines: &Lines) {
     macro_rules! line {
         ($level:ident, $times:expr) => {
             tracing::$level!(
@@ -204,7 +220,12 @@ fn refuse_unread(kind: Kind, uid: &str, error: &BadReview, out: &mut Vec<u8>, li
 }
 
 /// The request inside a review. Which version is meant goes by `requestKind` (V12).
-fn read<'a>(kind: Kind, request: &ReviewRequest<'a>) -> Result<Request<'a>, BadReview> {
+fn read<'a, Object: Sent<'a>>(
+    kind: Kind,
+    request: &ReviewRequest<'a, Object>,
+    old: Option<Object>,
+    new: Option<Object>,
+) -> Result<Request<'a>, BadReview> {
     let operation = request.operation.as_deref().ok_or(BadReview::Lacks("request.operation"))?;
     let operation =
         Operation::from_word(operation).ok_or_else(|| BadReview::Operation(operation.to_owned()))?;
@@ -232,15 +253,7 @@ fn read<'a>(kind: Kind, request: &ReviewRequest<'a>) -> Result<Request<'a>, BadR
             }
         };
     }
-    let text = |raw: Option<Raw<'a>>| raw.map(|raw| raw.0);
-    Ok(Request::from_json(
-        kind,
-        operation,
-        addressed,
-        subresource,
-        text(request.old_object),
-        text(request.object),
-    )?)
+    Ok(Request::from_sent(operation, addressed, subresource, old, new)?)
 }
 
 /// Fetches what the rules will ask for; most requests need nothing.
@@ -270,7 +283,7 @@ fn write(uid: &str, verdict: &Verdict, out: &mut Vec<u8>) {
             if i > 0 {
                 out.push(b',');
             }
-            string(warning, out);
+            json::write_string(warning, out);
         }
         out.push(b']');
     }
@@ -280,7 +293,7 @@ fn write(uid: &str, verdict: &Verdict, out: &mut Vec<u8>) {
 fn write_denied(uid: &str, code: u16, reason: &str, message: &str, rule: Option<Rule>, out: &mut Vec<u8>) {
     begin(uid, out);
     out.extend_from_slice(br#","allowed":false,"status":{"metadata":{},"status":"Failure","message":"#);
-    string(message, out);
+    json::write_string(message, out);
     out.extend_from_slice(format!(r#","reason":"{reason}","code":{code}}}"#).as_bytes());
     if let Some(rule) = rule {
         out.extend_from_slice(format!(r#","auditAnnotations":{{"rule":"{}"}}"#, rule.id()).as_bytes());
@@ -292,13 +305,7 @@ fn begin(uid: &str, out: &mut Vec<u8>) {
     out.extend_from_slice(
         br#"{"kind":"AdmissionReview","apiVersion":"admission.k8s.io/v1","response":{"uid":"#,
     );
-    string(uid, out);
-}
-
-/// Appends a JSON string.
-fn string(text: &str, out: &mut Vec<u8>) {
-    // Writing a string to memory cannot fail.
-    let _ = serde_json::to_writer(out, text);
+    json::write_string(uid, out);
 }
 
 /// A lookup that knows nothing: every rule that needs a fact refuses. For tests and for a server without caches.

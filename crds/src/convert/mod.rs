@@ -38,6 +38,7 @@ mod table_tests;
 pub use error::{ConvertError, Problem};
 pub(crate) use index::unescape;
 pub use raw::Converter;
+pub(crate) use raw::write_string;
 
 /// Carrier: JSON of `spec.gateway` of a v1beta2 object.
 pub const GATEWAY_ANNOTATION: &str = key::V1BETA2_GATEWAY_TIER;

@@ -279,7 +279,7 @@ const ESCAPES: [u8; 256] = {
 ///
 /// What is written here is mostly JSON itself, where every few bytes one needs an escape: sixteen bytes are looked at
 /// together, and what stands between two escapes is copied as sixteen and cut, which is cheaper than a copy of a few.
-pub(super) fn write_string(out: &mut Vec<u8>, text: &[u8]) {
+pub(crate) fn write_string(out: &mut Vec<u8>, text: &[u8]) {
     out.reserve(text.len() + text.len() / 4 + 18);
     out.push(b'"');
     // All before `done` is written; all before `at` is looked at.

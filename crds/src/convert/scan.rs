@@ -259,6 +259,38 @@ impl<'a> Scanner<'a> {
         Ok(Key { start, raw: self.slice(start + 1, end - 1) })
     }
 
+    /// Skips a string that begins here and has no escape: where its content begins and ends. `None`, and nothing is skipped: it is
+    /// anything else, or ends within the last sixteen bytes of the text.
+    #[inline]
+    pub(crate) fn plain_string(&mut self) -> Option<(usize, usize)> {
+        if self.peek() != b'"' {
+            return None;
+        }
+        let start = self.pos + 1;
+        let mut end = start;
+        loop {
+            let marks = specials(*self.text.get(end..)?.first_chunk()?);
+            if marks != 0 {
+                end += marks.trailing_zeros() as usize;
+                break;
+            }
+            end += 16;
+        }
+        (byte(self.text, end) == b'"').then(|| {
+            self.pos = end + 1;
+            (start, end)
+        })
+    }
+
+    /// The same for a key with its colon right behind it; then stands at the value.
+    #[inline]
+    pub(crate) fn plain_key(&mut self) -> Option<(usize, usize)> {
+        let before = self.pos;
+        let content = self.plain_string().filter(|_| self.peek() == b':');
+        self.pos = if content.is_some() { skip_space(self.text, self.pos + 1) } else { before };
+        content
+    }
+
     /// Skips one value, which begins here.
     pub fn value(&mut self) -> Result<(), ScanError> {
         let text = self.text;

@@ -47,7 +47,10 @@ impl Entry<'_> {
 /// What Flux does with this annotation, where it applies the object and only managers that it takes over set it.
 pub fn takes_back(cluster: &ClusterView<'_>, annotation: &str) -> Option<&'static str> {
     let raw = cluster.raw.as_ref()?;
-    let entries: Vec<Entry<'_>> = json::from_str(raw.managed_fields?).ok()?;
+    // They are most of an object, and to search them for a name costs far less than to read them.
+    let names_flux =
+        |text: &&str| text.contains(flux::KUSTOMIZE_CONTROLLER) || text.contains(flux::HELM_CONTROLLER);
+    let entries: Vec<Entry<'_>> = json::from_str(raw.managed_fields.filter(names_flux)?).ok()?;
     let applies = |name: &str| {
         entries.iter().any(|e| e.manager.as_deref() == Some(name) && e.operation.as_deref() == Some("Apply"))
     };

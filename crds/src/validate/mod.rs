@@ -14,6 +14,7 @@ mod cluster;
 mod disks;
 mod flux;
 mod node;
+mod sent;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -23,6 +24,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 pub use flux::takes_back;
+pub use sent::{Sent, SentCluster, SentNode};
 pub use view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadable};
 
 pub use crate::convert::Version;
@@ -272,6 +274,32 @@ impl<'a> Request<'a> {
         old: Option<&'a str>,
         new: Option<&'a str>,
     ) -> Result<Self, Unreadable> {
+        match kind {
+            Kind::GarageCluster => {
+                let (old, new) = (old.map(SentCluster::of), new.map(SentCluster::of));
+                Self::from_sent(operation, addressed, subresource, old, new)
+            }
+            Kind::GarageNode => Self::from_sent(
+                operation,
+                addressed,
+                subresource,
+                old.map(SentNode::of),
+                new.map(SentNode::of),
+            ),
+        }
+    }
+
+    /// The same from objects that were read with the review around them.
+    ///
+    /// # Errors
+    /// As [`Request::from_json`].
+    pub fn from_sent<Object: Sent<'a>>(
+        operation: Operation,
+        addressed: Version,
+        subresource: &str,
+        old: Option<Object>,
+        new: Option<Object>,
+    ) -> Result<Self, Unreadable> {
         let judged = matches!(operation, Operation::Create | Operation::Update)
             && matches!(subresource, "" | "status");
         if !judged {
@@ -282,17 +310,7 @@ impl<'a> Request<'a> {
             Operation::Create => None,
             _ => Some(old.ok_or(Unreadable::Missing { what: "oldObject" })?),
         };
-        let subject = match kind {
-            Kind::GarageCluster => Subject::Cluster(Box::new(Change {
-                old: old.map(|json| ClusterView::from_json("oldObject", json)).transpose()?,
-                new: Some(ClusterView::from_json("object", new)?),
-            })),
-            Kind::GarageNode => Subject::Node(Box::new(Change {
-                old: old.map(|json| NodeView::from_json("oldObject", json)).transpose()?,
-                new: Some(NodeView::from_json("object", new)?),
-            })),
-        };
-        Ok(Self { operation, addressed, subject })
+        Ok(Self { operation, addressed, subject: Object::subject(old, new)? })
     }
 }
 

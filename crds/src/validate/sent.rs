@@ -1,0 +1,364 @@
+//! An object as it is sent, and its view, taken from JSON without building the rest.
+//!
+//! A review carries whole objects, often twice; the rules look at some annotations, some fields of `spec` and
+//! some of `status`. Everything else is skipped by the parser and never copied, and all of it is scanned once.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use serde::Deserialize;
+use serde::de::{self, IgnoredAny, MapAccess, Visitor};
+
+use super::view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadable};
+use super::{Change, Subject};
+use crate::convert::Version;
+use crate::json::{self, Ahead, Raw, Text};
+use crate::status::SpentRequests;
+
+/// An object within a text that [`json::from_str`] reads. What is wrong with it shows only when a rule wants it.
+pub trait Sent<'a>: Deserialize<'a> {
+    /// What rules read of the change from `old` to `new`.
+    ///
+    /// # Errors
+    /// One of them is of another shape or version.
+    fn subject(old: Option<Self>, new: Self) -> Result<Subject<'a>, Unreadable>;
+}
+
+/// A GarageCluster of either version.
+#[derive(Deserialize)]
+pub struct SentCluster<'a>(#[serde(borrow)] Ahead<'a, Box<Object<'a, ClusterSpec<'a>, ClusterStatus>>>);
+
+/// A GarageNode.
+#[derive(Deserialize)]
+pub struct SentNode<'a>(#[serde(borrow)] Ahead<'a, Box<Object<'a, NodeSpec<'a>, NodeStatus>>>);
+
+impl<'a> Sent<'a> for SentCluster<'a> {
+    fn subject(old: Option<Self>, new: Self) -> Result<Subject<'a>, Unreadable> {
+        let old = old.map(|old| old.view("oldObject")).transpose()?;
+        Ok(Subject::Cluster(Box::new(Change { old, new: Some(new.view("object")?) })))
+    }
+}
+
+impl<'a> Sent<'a> for SentNode<'a> {
+    fn subject(old: Option<Self>, new: Self) -> Result<Subject<'a>, Unreadable> {
+        let old = old.map(|old| old.view("oldObject")).transpose()?;
+        Ok(Subject::Node(Box::new(Change { old, new: Some(new.view("object")?) })))
+    }
+}
+
+impl<'a> ClusterView<'a> {
+    /// Reads the parts from an object's JSON. `what` names it in an error ("object", "oldObject").
+    pub fn from_json(what: &'static str, json: &'a str) -> Result<Self, Unreadable> {
+        SentCluster::of(json).view(what)
+    }
+}
+
+impl<'a> NodeView<'a> {
+    /// Reads the parts from an object's JSON. `what` names it in an error ("object", "oldObject").
+    pub fn from_json(what: &'static str, json: &'a str) -> Result<Self, Unreadable> {
+        SentNode::of(json).view(what)
+    }
+}
+
+impl<'de: 'a, 'a> Deserialize<'de> for Annotations<'a> {
+    fn deserialize<D: de::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Read;
+        impl<'de> Visitor<'de> for Read {
+            type Value = Annotations<'de>;
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a map of strings")
+            }
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+                let mut all = Annotations::default();
+                while let Some(name) = map.next_key::<Text<'de>>()? {
+                    let value = map.next_value::<Option<Text<'de>>>()?.map_or(Cow::Borrowed(""), |t| t.0);
+                    if !all.insert(&name.0, value) {
+                        return Err(de::Error::custom("an annotation appears twice"));
+                    }
+                }
+                Ok(all)
+            }
+        }
+        deserializer.deserialize_map(Read)
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Meta<'a> {
+    #[serde(borrow)]
+    name: Option<Text<'a>>,
+    #[serde(borrow)]
+    namespace: Option<Text<'a>>,
+    deletion_timestamp: Option<IgnoredAny>,
+    #[serde(borrow)]
+    annotations: Option<Annotations<'a>>,
+    #[serde(borrow)]
+    labels: Option<Raw<'a>>,
+    #[serde(borrow)]
+    managed_fields: Option<Raw<'a>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Object<'a, Spec, Status> {
+    #[serde(borrow)]
+    api_version: Option<Text<'a>>,
+    #[serde(borrow)]
+    metadata: Option<Meta<'a>>,
+    #[serde(borrow)]
+    spec: Option<Ahead<'a, Spec>>,
+    status: Option<Status>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ClusterSpec<'a> {
+    #[serde(borrow)]
+    storage: Option<StorageSpec<'a>>,
+    #[serde(borrow)]
+    gateway: Option<Raw<'a>>,
+    replicas: Option<i64>,
+    connect_to: Option<IgnoredAny>,
+    remote_clusters: Option<Vec<IgnoredAny>>,
+    #[serde(borrow)]
+    replication: Option<Replication<'a>>,
+    #[serde(borrow)]
+    layout_management: Option<LayoutManagement<'a>>,
+    workers: Option<Workers>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct StorageSpec<'a> {
+    #[serde(borrow)]
+    node_local_pools: Option<Ahead<'a, Vec<Pool<'a>>>>,
+    metadata: Option<IgnoredAny>,
+    data: Option<IgnoredAny>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Replication<'a> {
+    factor: Option<i64>,
+    #[serde(borrow)]
+    consistency_mode: Option<Text<'a>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct LayoutManagement<'a> {
+    #[serde(borrow)]
+    site_role: Option<Text<'a>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Workers {
+    resync_tranquility: Option<i64>,
+}
+
+#[derive(Deserialize)]
+struct Pool<'a> {
+    #[serde(borrow)]
+    name: Cow<'a, str>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ClusterStatus {
+    node_local_service: Option<ServiceStatus>,
+    spent_requests: Option<SpentRequests>,
+    redundancy: Option<RedundancyStatus>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct RedundancyStatus {
+    coordination: Option<IgnoredAny>,
+    verification: Option<VerificationStatus>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct VerificationStatus {
+    request_token: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ServiceStatus {
+    pool: Option<String>,
+    kubernetes_node: Option<String>,
+    operation: Option<String>,
+    phase: Option<String>,
+    replacement: Option<ReplacementStatus>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ReplacementStatus {
+    old_node_id: Option<String>,
+    new_node_id: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct NodeSpec<'a> {
+    #[serde(borrow)]
+    cluster_ref: Option<ClusterRef<'a>>,
+    #[serde(borrow)]
+    backing: Option<Text<'a>>,
+    #[serde(borrow)]
+    node_local_pool_name: Option<Text<'a>>,
+    #[serde(borrow)]
+    kubernetes_node_name: Option<Text<'a>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ClusterRef<'a> {
+    #[serde(borrow)]
+    name: Option<Text<'a>>,
+    #[serde(borrow)]
+    namespace: Option<Text<'a>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct NodeStatus {
+    node_id: Option<String>,
+}
+
+fn read<'a, T: Deserialize<'a>>(what: &'static str, ahead: Ahead<'a, T>) -> Result<T, Unreadable> {
+    let text = ahead.text;
+    ahead.read().map_err(|e| Unreadable::from_json(what, text, e))
+}
+
+fn read_or_default<'a, T: Deserialize<'a> + Default>(
+    what: &'static str,
+    ahead: Option<Ahead<'a, T>>,
+) -> Result<T, Unreadable> {
+    ahead.map_or_else(|| Ok(T::default()), |ahead| read(what, ahead))
+}
+
+impl<'a> SentCluster<'a> {
+    pub(super) const fn of(json: &'a str) -> Self {
+        Self(Ahead::unread(json))
+    }
+
+    fn view(self, what: &'static str) -> Result<ClusterView<'a>, Unreadable> {
+        let json = self.0.text;
+        let object = *read(what, self.0)?;
+        let version = object
+            .api_version
+            .as_deref()
+            .and_then(Version::from_api_version)
+            .ok_or(Unreadable::Version { what, known: "garage.rajsingh.info/v1beta1 or v1beta2" })?;
+        let spec_bytes = object.spec.as_ref().map_or(0, |spec| spec.text.len());
+        let spec = read_or_default(what, object.spec)?;
+        let meta = object.metadata.unwrap_or_default();
+        let annotations = meta.annotations.unwrap_or_default();
+        let storage_here = spec.storage.is_some();
+        let storage_spec = spec.storage.unwrap_or_default();
+        let pools_text = storage_spec.node_local_pools.as_ref().map(|pools| pools.text);
+
+        let (storage, pools) = match version {
+            Version::V1beta2 => {
+                let pools = read_or_default(what, storage_spec.node_local_pools)?;
+                let names = pools.into_iter().map(|p| p.name).collect();
+                (storage_here, names)
+            }
+            Version::V1beta1 => {
+                let gateway = spec.gateway.is_some_and(|g| g.0 == "true");
+                let handle = spec.connect_to.is_some()
+                    && spec.replicas.unwrap_or(0) == 0
+                    && storage_spec.metadata.is_none()
+                    && storage_spec.data.is_none();
+                // A damaged carrier is the conversion's to report; here it declares no pool.
+                let pools = annotations.pools_carrier.as_deref().map(carried_pool_names).unwrap_or_default();
+                (!gateway && !handle, pools)
+            }
+        };
+        let replication = spec.replication.unwrap_or_default();
+        let status = object.status.unwrap_or_default();
+        let redundancy = status.redundancy.unwrap_or_default();
+        Ok(ClusterView {
+            version,
+            namespace: meta.namespace.unwrap_or_default().0,
+            name: meta.name.unwrap_or_default().0,
+            deleting: meta.deletion_timestamp.is_some(),
+            storage,
+            connect_to: spec.connect_to.is_some(),
+            remote_clusters: spec.remote_clusters.is_some_and(|r| !r.is_empty()),
+            other_sites: redundancy.coordination.is_some(),
+            follower: spec.layout_management.and_then(|l| l.site_role).is_some_and(|r| r.0 == "Follower"),
+            factor: replication.factor.unwrap_or(3),
+            consistency_mode: replication.consistency_mode.map_or(Cow::Borrowed("consistent"), |m| m.0),
+            pools,
+            resync_tranquility: spec.workers.and_then(|w| w.resync_tranquility),
+            service: status.node_local_service.map(Service::from),
+            spent: status.spent_requests.unwrap_or_default(),
+            proven_token: redundancy.verification.and_then(|v| v.request_token),
+            raw: Some(RawCluster {
+                object: json,
+                spec_bytes,
+                storage: storage_here,
+                pools: pools_text,
+                gateway: spec.gateway.map(|r| r.0),
+                labels: meta.labels.map(|r| r.0),
+                managed_fields: meta.managed_fields.map(|r| r.0),
+            }),
+            annotations,
+        })
+    }
+}
+
+/// The names in a pools carrier, copied: the carrier's text is an escaped string inside the object.
+fn carried_pool_names<'a>(carrier: &str) -> Vec<Cow<'a, str>> {
+    let pools: Vec<Pool<'_>> = json::from_str(carrier).unwrap_or_default();
+    pools.into_iter().map(|p| Cow::Owned(p.name.into_owned())).collect()
+}
+
+impl From<ServiceStatus> for Service {
+    fn from(status: ServiceStatus) -> Self {
+        let replacement = status.replacement.unwrap_or_default();
+        Self {
+            pool: status.pool.unwrap_or_default(),
+            kubernetes_node: status.kubernetes_node.unwrap_or_default(),
+            operation: status.operation.unwrap_or_default(),
+            phase: status.phase.unwrap_or_default(),
+            old_node_id: replacement.old_node_id,
+            new_node_id: replacement.new_node_id,
+        }
+    }
+}
+
+impl<'a> SentNode<'a> {
+    pub(super) const fn of(json: &'a str) -> Self {
+        Self(Ahead::unread(json))
+    }
+
+    fn view(self, what: &'static str) -> Result<NodeView<'a>, Unreadable> {
+        let object = *read(what, self.0)?;
+        if object.api_version.as_deref() != Some("garage.rajsingh.info/v1beta1") {
+            return Err(Unreadable::Version { what, known: "garage.rajsingh.info/v1beta1" });
+        }
+        let spec = read_or_default(what, object.spec)?;
+        let meta = object.metadata.unwrap_or_default();
+        let namespace = meta.namespace.unwrap_or_default().0;
+        let cluster_ref = spec.cluster_ref.unwrap_or_default();
+        Ok(NodeView {
+            name: meta.name.unwrap_or_default().0,
+            deleting: meta.deletion_timestamp.is_some(),
+            pin: meta.annotations.and_then(|a| a.pin),
+            cluster: cluster_ref.name.unwrap_or_default().0,
+            foreign_namespace: cluster_ref.namespace.is_some_and(|n| !n.is_empty() && n.0 != namespace),
+            pool_backed: spec.backing.is_some_and(|b| b.0 == "NodeLocalPool"),
+            pool: spec.node_local_pool_name.unwrap_or_default().0,
+            kubernetes_node: spec.kubernetes_node_name.unwrap_or_default().0,
+            node_id: object.status.and_then(|s| s.node_id).filter(|id| !id.is_empty()).map(Cow::Owned),
+            namespace,
+        })
+    }
+}
