@@ -90,16 +90,7 @@ fn skip_string(text: &[u8], pos: usize) -> Option<usize> {
 #[inline(never)]
 fn skip_long_string(text: &[u8], mut pos: usize) -> Option<usize> {
     loop {
-        // Sixteen bytes at a time, up to the next byte that matters.
-        while let Some(chunk) = text.get(pos..).and_then(|t| t.first_chunk::<16>()) {
-            let marks = specials(*chunk);
-            if marks == 0 {
-                pos += 16;
-            } else {
-                pos += marks.trailing_zeros() as usize;
-                break;
-            }
-        }
+        pos = skip_ordinary(text, pos);
         match byte(text, pos) {
             b'"' => return Some(pos + 1),
             b'\\' => pos = skip_escape(text, pos + 1)?,
@@ -107,6 +98,19 @@ fn skip_long_string(text: &[u8], mut pos: usize) -> Option<usize> {
             _ => pos += 1,
         }
     }
+}
+
+/// Within a string, sixteen bytes at a time: up to the next byte that matters, or to where fewer than sixteen are left.
+#[inline]
+fn skip_ordinary(text: &[u8], mut pos: usize) -> usize {
+    while let Some(chunk) = text.get(pos..).and_then(|t| t.first_chunk::<16>()) {
+        let marks = specials(*chunk);
+        if marks != 0 {
+            return pos + marks.trailing_zeros() as usize;
+        }
+        pos += 16;
+    }
+    pos
 }
 
 #[inline]
@@ -260,22 +264,14 @@ impl<'a> Scanner<'a> {
     }
 
     /// Skips a string that begins here and has no escape: where its content begins and ends. `None`, and nothing is skipped: it is
-    /// anything else, or ends within the last sixteen bytes of the text.
+    /// anything else, or too near the end of the text to tell at once.
     #[inline]
     pub(crate) fn plain_string(&mut self) -> Option<(usize, usize)> {
         if self.peek() != b'"' {
             return None;
         }
         let start = self.pos + 1;
-        let mut end = start;
-        loop {
-            let marks = specials(*self.text.get(end..)?.first_chunk()?);
-            if marks != 0 {
-                end += marks.trailing_zeros() as usize;
-                break;
-            }
-            end += 16;
-        }
+        let end = skip_ordinary(self.text, start);
         (byte(self.text, end) == b'"').then(|| {
             self.pos = end + 1;
             (start, end)
