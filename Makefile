@@ -60,7 +60,7 @@ fuzz: ## fuzz conversion, annotations, reviews and manifests, SECONDS each (600)
 	  cargo +nightly fuzz run $$target -- -max_total_time=$(or $(SECONDS),600) || exit 1; done
 
 # Both packages each time: for one alone every dependency is built again, with other features.
-BENCH := cargo bench --locked --package holdfast-crds --package holdfast-reconciler --features holdfast-reconciler/simulation
+BENCH := RUSTFLAGS="$${RUSTFLAGS:-} --cfg holdfast_release" cargo bench --locked --package holdfast-crds --package holdfast-reconciler --features holdfast-reconciler/simulation
 
 .PHONY: bench
 bench: ## what admission, conversion, the proof and whole passes cost: medians and ratios to a controller-runtime webhook; how soon a new disk is full again; AGAINST=https://HOST:PORT: to another one that runs here, with its CONVERT_PATH and ADMIT_PATH

@@ -17,7 +17,7 @@ target=$(realpath -m "${CARGO_TARGET_DIR:-target}")/guided
 # what has the same features.
 build() { # build COMPILER-FLAG [CARGO-ARGUMENT...]: sets programs[NAME]
   local said name program
-  said=$(RUSTFLAGS="${RUSTFLAGS:-} $1" ${CARGO_BUILD:-cargo build} --release --locked --target "$host" --target-dir "$target" \
+  said=$(RUSTFLAGS="${RUSTFLAGS:-} --cfg holdfast_release $1" ${CARGO_BUILD:-cargo build} --release --locked --target "$host" --target-dir "$target" \
     --package garage-holdfast --package holdfast-webhook "${@:2}" --bench serving --message-format=json-render-diagnostics)
   # As cargo tells: what it finds built already is not the newest of its files.
   while read -r name program; do programs[$name]=$program; done < <(

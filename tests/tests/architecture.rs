@@ -81,7 +81,8 @@ fn the_typed_model_does_no_io() {
 #[test]
 fn each_dependency_of_the_product_is_used() {
     let metadata = metadata();
-    for (name, dependencies) in direct(&metadata).iter().filter(|(name, _)| *name != "holdfast-tests") {
+    let is_shipped = |name: &str| !["holdfast-tests", FEATURES].contains(&name);
+    for (name, dependencies) in direct(&metadata).iter().filter(|(name, _)| is_shipped(name)) {
         let package = metadata["packages"].as_array().unwrap().iter().find(|p| p["name"] == name.as_str());
         let manifest = Path::new(package.unwrap()["manifest_path"].as_str().unwrap());
         let mut files = Vec::new();
@@ -90,6 +91,24 @@ fn each_dependency_of_the_product_is_used() {
         for dependency in dependencies {
             let path = format!("{}::", dependency.replace('-', "_"));
             assert!(text.contains(&path), "{name} does not use {dependency}");
+        }
+    }
+}
+
+const FEATURES: &str = "holdfast-features";
+
+/// Otherwise `cargo test -p CRATE` rebuilds dependencies with other features than `cargo test --workspace`.
+#[test]
+fn the_tests_of_every_crate_select_the_same_features() {
+    let metadata = metadata();
+    let direct = direct(&metadata);
+    for package in metadata["packages"].as_array().unwrap().iter().filter(|p| p["name"] != FEATURES) {
+        let dependencies = package["dependencies"].as_array().unwrap();
+        let uses_it = dependencies.iter().any(|d| d["name"] == FEATURES && d["kind"] == "dev");
+        assert!(uses_it, "{} needs {FEATURES} as a dev-dependency", package["name"]);
+        for name in dependencies.iter().map(|d| d["name"].as_str().unwrap()) {
+            let listed = direct.contains_key(name) || direct[FEATURES].contains(name);
+            assert!(listed, "add {name} to tests/features/Cargo.toml");
         }
     }
 }
