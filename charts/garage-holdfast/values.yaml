@@ -1,54 +1,55 @@
-# Every value is described in values.schema.json, which also refuses what it does not know.
+# README.md lists all values. values.schema.json validates them and rejects unknown ones.
 
 image:
+  # No release is published yet: set this to the registry that you pushed the image to.
   repository: ghcr.io/garage-holdfast/garage-holdfast
-  # The chart's appVersion when empty.
+  # Defaults to the chart's appVersion. To pin a digest, use TAG@sha256:DIGEST.
   tag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# Every replica serves the webhooks; one of them, the leader, reconciles.
+# Every replica serves the webhooks. Only the leader reconciles.
 replicas: 2
 
-# Of the Deployment: how many replicas a drain of Nodes must leave. Off with one replica.
+# Keeps operator replicas available during Node drains. Not created with one replica.
 podDisruptionBudget:
   enabled: true
-  # A number or a percentage; less than all, or no Node could be drained.
+  # A number or a percentage. It must be less than all replicas, or it would block every drain.
   minAvailable: 1
 
-# Over Nodes, as far as they reach. Empty: one constraint over kubernetes.io/hostname.
+# If empty, the replicas are spread over Nodes (kubernetes.io/hostname) where possible.
 topologySpreadConstraints: []
 
 crds:
-  # Install the CRDs of garage.rajsingh.info. They are kept on uninstall, with every object.
-  # false where another operator of the same API group owns them.
+  # Install the garage.rajsingh.info CRDs. Uninstalling keeps the CRDs and their objects.
+  # Set to false if another operator owns them.
   install: true
 
 pools:
-  # Run the node-local pools too: for a site that runs no other operator. false beside one.
+  # Run the Pods of node-local pools. Set to false if another operator runs them.
   manage: true
-  # Image tag of Garage for new sites whose spec names no image; empty: the newest that this release was tested with. A
-  # site that runs keeps its own.
+  # Garage image tag for new sites whose spec sets no image. Defaults to the newest version that this release was
+  # tested with. Existing sites keep their version.
   garageTag: ""
-  # Every new Pod of a pool runs this release's image for a moment before Garage starts, so that a member that was away
-  # deletes nothing that was written meanwhile. false where its Nodes cannot get that image.
+  # Run the operator's image as an init container in each new Garage Pod. It keeps a member that was down from
+  # deleting data that was written in the meantime. Set to false if the storage Nodes cannot pull that image.
   postponeLifecycle: true
 
 watch:
-  # Namespaces to watch, and whose requests the webhooks judge; empty: all. Conversion is for the whole cluster always.
+  # Namespaces to reconcile and to validate requests in. Empty means all. Conversion is always cluster-wide.
   namespaces: []
 
 webhooks:
-  # What the API server does with a request of ours when no replica answers. Fail refuses what it
-  # cannot check; the reconciler judges by the same rules in any case.
+  # What the API server does when no replica responds: Fail rejects the change, Ignore stores it.
+  # The operator validates each request again before it acts.
   failurePolicy: Fail
 
 certs:
-  # self-signed: an authority of our own, rotated by us. cert-manager: its Certificate, its injector.
+  # Who manages the webhook certificates: self-signed (the operator) or cert-manager.
   source: self-signed
   certManager:
-    # {name, kind, group} of the issuer, which needs a CA that outlives what it issues (so no selfSigned one); empty: a CA
-    # of this release. Only with cert-manager.
+    # {name, kind, group} of the issuer; requires source: cert-manager. Its CA must outlive the certificates that it
+    # issues, so do not use a selfSigned issuer. If empty, the chart creates a CA.
     issuerRef: {}
 
 log:
@@ -58,22 +59,22 @@ log:
   format: json
 
 tracing:
-  # Collector of traces that takes OTLP over HTTP, such as http://collector.monitoring:4318; empty: no traces.
+  # Base URL of an OTLP/HTTP collector, such as http://collector.monitoring:4318. Empty disables tracing.
   otlpEndpoint: ""
 
-# Further environment of the product, as in a Pod: what its collector of traces wants, from a Secret of this namespace:
+# Additional environment variables for the operator container. For example:
 # [{name: OTEL_EXPORTER_OTLP_HEADERS, valueFrom: {secretKeyRef: {name: collector, key: headers}}}]
 extraEnv: []
 
-# Who may talk to the Pods: the API server from anywhere to the webhooks (its address is not known here),
-# the kubelet and Prometheus to the metrics. Egress is not limited.
+# Limits incoming traffic to the webhook and metrics ports. The webhook port stays open to all sources, because the
+# chart does not know the API server's address. Egress is not restricted.
 networkPolicy:
   enabled: false
-  # Peers that may scrape the metrics, as in a NetworkPolicy's `from`; empty: all.
+  # Peers that may scrape the metrics, in the format of a NetworkPolicy's `from`. Empty means all.
   metricsFrom: []
 
 metrics:
-  # Both need the Prometheus operator's CRDs.
+  # podMonitor, serviceMonitor and prometheusRule require the Prometheus Operator's CRDs.
   podMonitor:
     enabled: false
     labels: {}
@@ -85,27 +86,29 @@ metrics:
   prometheusRule:
     enabled: false
     labels: {}
-    # A proof is asked for when the last one is older than this; 0 switches that alert off.
+    # Alert when the last proof is older than this many days. 0 disables the alert.
     notVerifiedDays: 30
-    # Added to every alert.
+    # Labels added to every alert.
     additionalLabels: {}
-  # A ConfigMap that Grafana's sidecar finds by its label.
+  # A dashboard ConfigMap, which Grafana's sidecar discovers by its labels.
   dashboard:
     enabled: false
     labels:
       grafana_dashboard: "1"
     annotations: {}
 
-# `helm test`: a Pod that asks the API server for the CRDs and the webhooks for a verdict (as a dry run).
+# `helm test` runs a Pod that checks the CRDs and sends dry-run requests to the webhooks.
 tests:
-  # An image with kubectl and a shell.
+  # Must contain kubectl and a shell.
   image: docker.io/alpine/kubectl:1.34.2
 
+# The DNS domain of the Kubernetes cluster.
 clusterDomain: cluster.local
 
 serviceAccount:
   annotations: {}
 
+# Resources of the operator container.
 resources:
   requests:
     cpu: 20m
@@ -113,6 +116,7 @@ resources:
   limits:
     memory: 256Mi
 
+# Metadata and scheduling of the operator's Pods.
 podAnnotations: {}
 podLabels: {}
 nodeSelector: {}
