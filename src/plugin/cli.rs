@@ -111,10 +111,13 @@ pub enum Command {
         /// What is new
         #[arg(long, value_enum)]
         new: crate::disk::New,
+        /// Accept that no disk is mounted for this directory of the pool, so that it is on the system disk; repeatable
+        #[arg(long, value_name = "DIRECTORY")]
+        allow_system_disk: Vec<String>,
         /// As a Job that does it, for a machine without a shell: pipe it into `kubectl create -f -`
         #[arg(long)]
         job: bool,
-        /// Image of the Job; it needs a shell
+        /// Image of the Job; it needs what busybox has
         #[arg(long, default_value = "busybox:1.37", requires = "job")]
         image: String,
     },

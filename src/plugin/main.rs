@@ -132,9 +132,9 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             let now = jiff::Timestamp::now();
             api.perform(&cluster, |site| request::verify(site, again, now), false, dry_run).await
         }
-        Command::Disk { cluster, member, new, job, image } => {
+        Command::Disk { cluster, member, new, allow_system_disk, job, image } => {
             let site = api.site(&cluster).await?;
-            print(&disk::text(&site, &member, new, job.then_some(image.as_str()))?)
+            print(&disk::text(&site, &member, new, &allow_system_disk, job.then_some(image.as_str()))?)
         }
         Command::Explain { .. } | Command::Completions { .. } | Command::Man { .. } => Ok(()),
     }

@@ -1,0 +1,69 @@
+//! H21: the Job that runs the script on a machine without a shell.
+
+use holdfast_crds::ids::Pair;
+use holdfast_crds::names::{ClusterId, label};
+use serde_json::{Value, json};
+
+use super::script::Work;
+
+/// Where the container sees the Node's root directory, to tell the system's file systems from a mounted disk.
+const NODE_ROOT: &str = "/.node";
+/// Covers scheduling and the image pull too. A Job that has not ended keeps Garage's Pod off the Node.
+const DEADLINE_SECONDS: u32 = 300;
+const HOSTNAME: &str = "kubernetes.io/hostname";
+
+/// The Job. Its Node may be tainted and cordoned. The directories have the same paths as on the Node.
+///
+/// The hold can end at any time after this is printed, so the Pod goes through the scheduler, which enforces a required
+/// anti-affinity in both directions: it places this Pod only while Garage's is not on the Node, and Garage's only after this one has
+/// ended.
+pub fn manifest(cluster: &ClusterId, pair: &Pair, work: &Work, image: &str) -> Value {
+    let mut mounts = vec![json!({"name": "node", "mountPath": NODE_ROOT, "readOnly": true})];
+    let mut volumes = vec![json!({"name": "node", "hostPath": {"path": "/", "type": "Directory"}})];
+    for (n, (directory, is_new)) in work.directories().enumerate() {
+        let name = format!("disk-{n}");
+        // A new file system has no subdirectories yet. Without a marker an empty directory starts no Garage.
+        let kind = if is_new { "DirectoryOrCreate" } else { "Directory" };
+        mounts.push(json!({"name": name, "mountPath": directory.path}));
+        volumes.push(json!({"name": name, "hostPath": {"path": directory.path, "type": kind}}));
+    }
+    let held_node = json!({
+        "matchFields": [{"key": "metadata.name", "operator": "In", "values": [pair.node.as_str()]}],
+        "matchExpressions": [
+            {"key": cluster.activation_label(&pair.pool), "operator": "DoesNotExist"},
+            // The scheduler ignores an anti-affinity on a Node that lacks its topology key.
+            {"key": HOSTNAME, "operator": "Exists"},
+        ],
+    });
+    let garage = json!({
+        "topologyKey": HOSTNAME,
+        "labelSelector": {"matchLabels": {label::CLUSTER: cluster.name, label::NODE_LOCAL_POOL: pair.pool.as_str()}},
+    });
+    json!({
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": {"generateName": "garage-disk-", "namespace": cluster.namespace},
+        "spec": {
+            "backoffLimit": 0,
+            "activeDeadlineSeconds": DEADLINE_SECONDS,
+            "ttlSecondsAfterFinished": 86400,
+            "template": {"spec": {
+                "affinity": {
+                    "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [held_node]}},
+                    "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [garage]},
+                },
+                "restartPolicy": "Never",
+                "automountServiceAccountToken": false,
+                "tolerations": [{"operator": "Exists"}],
+                "containers": [{
+                    "name": "disk",
+                    "image": image,
+                    "command": ["sh", "-c", work.for_container(NODE_ROOT)],
+                    "securityContext": {"runAsUser": 0},
+                    "volumeMounts": mounts,
+                }],
+                "volumes": volumes,
+            }},
+        },
+    })
+}
