@@ -46,7 +46,7 @@ pub async fn serve(
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
         .with_state(Arc::new(observable));
-    let listener = TcpListener::bind(listen).await.map_err(|e| {
+    let listener = holdfast_webhook::listen(listen).map_err(|e| {
         format!("cannot listen on {listen} for metrics ({e}); choose another --metrics-listen")
     })?;
     let places = Places::new(CONNECTIONS, OF_ONE_ADDRESS);
