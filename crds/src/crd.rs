@@ -205,7 +205,8 @@ fn definition(kind: &str, short: &str, versions: &[Value]) -> Result<CustomResou
     }))?)
 }
 
-/// `status.storedVersions` of an old cluster may name it; without it the API server refuses the definition.
+/// `status.storedVersions` of an old cluster may name it; without it the API server refuses the definition. The webhook
+/// converts it (C11).
 fn unserved_v1alpha1() -> Value {
     json!({
         "name": "v1alpha1",

@@ -9,8 +9,12 @@ mod certificates;
 mod conversion;
 #[path = "admission/flux.rs"]
 mod flux;
+#[path = "admission/nulls.rs"]
+mod nulls;
 #[path = "admission/support.rs"]
 mod support;
+#[path = "admission/unserved.rs"]
+mod unserved;
 #[path = "admission/verdict.rs"]
 mod verdict;
 
@@ -31,11 +35,13 @@ use conversion::{
     a_manifest_moves_to_v1beta2_by_server_side_apply,
     a_terminating_object_keeps_its_finalizers_in_both_versions,
     a_v1beta1_client_edits_an_object_with_pools_and_a_gateway_and_nothing_is_lost,
-    conversion_answers_while_the_api_server_is_away, the_unserved_version_and_a_damaged_carrier_fail_by_name,
+    an_unknown_version_and_a_damaged_carrier_fail_by_name, conversion_answers_while_the_api_server_is_away,
 };
 use flux::who_holds_a_member_by_plain_kubectl_is_told_that_flux_takes_it_back;
 use holdfast_tests::suite;
 use holdfast_tests::{admission_cases, bed, test};
+use nulls::lint_names_exactly_the_nulls_that_a_server_side_apply_refuses;
+use unserved::an_object_stored_as_v1alpha1_survives_an_upgrade_and_no_conversion_fails;
 
 fn main() -> ExitCode {
     suite::run_story(
@@ -44,13 +50,15 @@ fn main() -> ExitCode {
         vec![
             // Without a leader up to the certificates: nothing but the webhooks touches the objects.
             test!(the_installed_webhooks_answer_at_once_without_a_leader),
+            test!(an_object_stored_as_v1alpha1_survives_an_upgrade_and_no_conversion_fails),
+            test!(lint_names_exactly_the_nulls_that_a_server_side_apply_refuses),
             test!(every_case_gets_its_verdict_from_the_real_api_server),
             test!(who_holds_a_member_by_plain_kubectl_is_told_that_flux_takes_it_back),
             test!(a_v1beta1_client_edits_an_object_with_pools_and_a_gateway_and_nothing_is_lost),
             test!(a_manifest_moves_to_v1beta2_by_server_side_apply),
             test!(a_list_of_500_objects_is_whole_in_both_versions_with_one_damaged),
             test!(a_terminating_object_keeps_its_finalizers_in_both_versions),
-            test!(the_unserved_version_and_a_damaged_carrier_fail_by_name),
+            test!(an_unknown_version_and_a_damaged_carrier_fail_by_name),
             test!(conversion_answers_while_the_api_server_is_away),
             test!(the_printed_crds_applied_over_those_of_the_chart_leave_conversion_alone),
             test!(a_stale_bundle_in_one_of_the_two_places_is_repaired),

@@ -123,15 +123,14 @@ async fn a_long_list_is_converted_in_order_and_in_number() {
 }
 
 #[tokio::test]
-async fn a_conversion_to_an_unserved_version_fails_in_its_envelope() {
+async fn a_conversion_to_an_unknown_version_fails_in_its_envelope() {
     let bed = Bed::start();
-    let (status, answer) = bed
-        .post(CONVERT, to_bytes(&conversion(&[cluster(json!({}))], "garage.rajsingh.info/v1alpha1")))
-        .await;
+    let (status, answer) =
+        bed.post(CONVERT, to_bytes(&conversion(&[cluster(json!({}))], "garage.rajsingh.info/v9"))).await;
     assert_eq!(status, 200);
     assert_eq!(answer["response"]["uid"], "c-1");
     assert_eq!(answer["response"]["result"]["status"], "Failed");
-    assert!(answer["response"]["result"]["message"].as_str().unwrap().contains("v1alpha1"));
+    assert!(answer["response"]["result"]["message"].as_str().unwrap().contains("v9"));
 }
 
 #[tokio::test]

@@ -19,6 +19,7 @@ use std::fmt;
 use crate::names::GROUP;
 use crate::names::annotation::cluster as key;
 
+mod alias;
 mod error;
 pub(crate) mod fields;
 mod index;

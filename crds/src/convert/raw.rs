@@ -77,6 +77,25 @@ impl Converter {
         })
     }
 
+    /// Appends `object` with another `apiVersion` and no other change.
+    pub(super) fn rename_version(
+        &mut self,
+        object: &[u8],
+        api_version: &'static str,
+        out: &mut Vec<u8>,
+    ) -> Result<(), ScanError> {
+        self.index.read(&mut Scanner::new(object))?;
+        let mut members = Members::begin(out);
+        for entry in &self.index.top.entries {
+            match entry.name {
+                Field::ApiVersion => members.text("apiVersion", api_version),
+                _ => members.member(entry.member(object)),
+            }
+        }
+        members.close();
+        Ok(())
+    }
+
     fn convert_indexed(
         &self,
         text: &[u8],

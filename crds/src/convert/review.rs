@@ -3,9 +3,10 @@
 //! [`answer`] is what a server needs: one request body in, one response body out, order and count of the objects
 //! kept, `Failed` with the message of the first object that cannot be converted. The body is read once.
 
+use super::alias::{self, Desired};
 use super::raw::{Converter, Failed, check_text, string, write_string};
 use super::scan::{ScanError, Scanner};
-use super::{ConvertError, Problem, Version};
+use super::{ConvertError, Problem};
 use crate::ids::Quoted;
 
 /// A body that cannot be answered with a ConversionReview: it is not JSON, or there is no `uid` to answer to.
@@ -151,7 +152,7 @@ impl Review<'_> {
                 }
                 b"objects" => {
                     self.objects_at = Some(s.pos);
-                    match Version::from_api_version(&self.desired) {
+                    match Desired::from_api_version(&self.desired) {
                         Some(to) if !self.uid.is_empty() => self.convert(s, to, out)?,
                         _ => s.value()?,
                     }
@@ -166,7 +167,7 @@ impl Review<'_> {
     fn convert(
         &mut self,
         scanner: &mut Scanner<'_>,
-        to: Version,
+        to: Desired,
         out: &mut Vec<u8>,
     ) -> Result<(), ReviewError> {
         self.converted = true;
@@ -184,7 +185,7 @@ impl Review<'_> {
             if self.objects > 1 {
                 out.push(b',');
             }
-            match converter.convert_next(s, to, out) {
+            match alias::convert_next(&mut converter, s, to, out) {
                 Ok(()) if self.room.as_mut().is_some_and(|room| !room(out.len())) => {
                     Err(ReviewError("there is no room for its answer".to_owned()))
                 }
@@ -204,7 +205,7 @@ impl Review<'_> {
         }
         let mut failure = self.envelope_problem().map(Failure::Envelope);
         if failure.is_none() && !self.converted {
-            match (Version::from_api_version(&self.desired), self.objects_at) {
+            match (Desired::from_api_version(&self.desired), self.objects_at) {
                 (None, _) => {
                     let problem = Problem::UnknownVersion(self.desired.clone());
                     failure = Some(Failure::Envelope(format!("request.desiredAPIVersion: {problem}")));
@@ -341,9 +342,9 @@ mod tests {
     }
 
     #[test]
-    fn an_unserved_or_unknown_version_is_failed_by_name_with_the_same_uid() {
+    fn an_unknown_version_is_failed_by_name_with_the_same_uid() {
         for (version, needle) in [
-            ("garage.rajsingh.info/v1alpha1", "v1alpha1\" is not served"),
+            ("example.com/v1alpha1", "example.com/v1alpha1"),
             ("garage.rajsingh.info/v9", "unknown version"),
             ("", "unknown version"),
         ] {
@@ -355,10 +356,36 @@ mod tests {
             assert!(message.contains(needle), "{message}");
         }
         let mut old = object(1);
-        old["apiVersion"] = json!("garage.rajsingh.info/v1alpha1");
+        old["apiVersion"] = json!("garage.rajsingh.info/v9");
         let (_, response) = ask(&review(V1, &[old]));
         let message = response["response"]["result"]["message"].as_str().unwrap();
-        assert!(message.contains("objects/site-1") && message.contains("v1alpha1"), "{message}");
+        assert!(message.contains("objects/site-1") && message.contains("v9"), "{message}");
+    }
+
+    #[test]
+    fn v1alpha1_is_converted_as_v1beta1_with_another_name_and_nothing_is_lost() {
+        const ALPHA: &str = "garage.rajsingh.info/v1alpha1";
+        let converted = |to: &str, objects: &[Value]| {
+            let (answered, response) = ask(&review(to, objects));
+            assert_eq!(answered.failure, None);
+            response["response"]["convertedObjects"].as_array().unwrap().clone()
+        };
+        let mut stored = object(3);
+        stored["spec"]["storage"]["nodeLocalPools"] = json!([{"name": "fast"}]);
+        stored["spec"]["gateway"] = json!({"replicas": 2});
+        stored["status"] = json!({"phase": "Running"});
+        let stored = [stored];
+        let flat = converted(V1, &stored);
+        let mut alpha = flat.clone();
+        alpha[0]["apiVersion"] = json!(ALPHA);
+        // One review may hold objects of every version.
+        let mixed = [alpha[0].clone(), flat[0].clone(), stored[0].clone()];
+        for (to, expected) in [ALPHA, V1, V2].into_iter().zip(&mixed) {
+            assert_eq!(converted(to, &mixed), vec![expected.clone(); 3], "{to}");
+        }
+        alpha[0]["metadata"]["annotations"][super::super::POOLS_ANNOTATION] = json!("{");
+        let failure = ask(&review(V2, &alpha)).0.failure.unwrap().to_string();
+        assert!(failure.contains("objects/site-3") && failure.contains("is damaged"), "{failure}");
     }
 
     #[test]

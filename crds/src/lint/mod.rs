@@ -6,6 +6,7 @@
 mod cel;
 mod cluster;
 mod node;
+mod nulls;
 mod report;
 mod schema;
 #[cfg(test)]
@@ -197,7 +198,11 @@ impl<'s> Subject<'s> {
     /// The object is not what the rules read; said only when the schema did not say where already.
     fn misshapen(&mut self, error: &impl std::fmt::Display) {
         let object = self.title();
-        let said = |f: &Finding| f.rule == "schema" && f.file == self.file && f.object == object;
+        let said = |f: &Finding| {
+            (f.rule == "schema" || f.rule == nulls::RULE && f.severity == Severity::Error)
+                && f.file == self.file
+                && f.object == object
+        };
         if !self.report.findings.iter().any(said) {
             self.error(self.object.at, "shape", error.to_string());
         }
@@ -263,6 +268,7 @@ impl<'s> Subject<'s> {
             return;
         }
         let kind = self.text(&["kind"]);
+        nulls::metadata(&mut self);
         schema::judge(&mut self, kind, version);
         if kind == "GarageCluster" {
             self.misspelled(crate::names::annotation::cluster::ALL, &cluster::REQUESTS);

@@ -13,7 +13,7 @@ use regex_lite::Regex;
 use serde_json::Value;
 
 use super::cel::{self, Holds};
-use super::{Severity, Subject};
+use super::{Severity, Subject, nulls};
 use crate::convert::fields::FLAT;
 use crate::crd;
 use crate::ids::Quoted;
@@ -44,7 +44,8 @@ static SCHEMAS: LazyLock<Vec<Known>> = LazyLock::new(|| {
 pub(super) fn judge(subject: &mut Subject<'_>, kind: &str, version: &str) {
     let known = SCHEMAS.iter().find(|known| known.kind == kind && known.version == version);
     let schema = known.and_then(|known| known.schema.properties.as_ref()).and_then(|all| all.get("spec"));
-    let (Some(schema), Some(spec)) = (schema, subject.object.get(&["spec"])) else { return };
+    let (Some(schema), Some((name, spec))) = (schema, subject.object.member("spec")) else { return };
+    nulls::field(subject, "spec", name.at, spec, schema);
     walk(subject, "spec", spec, schema);
 }
 
@@ -59,8 +60,8 @@ fn walk(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSchemaP
     let is_text = node.as_str().is_some();
     let is_whole = matches!(&node.data, Data::Scalar(Value::Number(n)) if n.is_i64() || n.is_u64());
     let fits = match schema.type_.as_deref() {
-        // Left out, or taken away by an apply.
-        _ if node.type_name() == "null" => return,
+        // The mapping or list that holds it has reported it.
+        _ if nulls::is_null(node) => return,
         None if schema.x_kubernetes_int_or_string == Some(true) => is_text || is_whole,
         Some("integer") => is_whole,
         Some("number") => node.type_name() == "a number",
@@ -117,6 +118,7 @@ fn walk(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSchemaP
             let count = i64::try_from(elements.len()).unwrap_or(i64::MAX);
             bounds(subject, path, node, count, "elements", (schema.min_items, schema.max_items));
             if let Some(JSONSchemaPropsOrArray::Schema(of)) = &schema.items {
+                nulls::elements(subject, path, node);
                 for (index, element) in elements.iter().enumerate() {
                     walk(subject, &format!("{path}[{index}]"), element, of);
                 }
@@ -150,7 +152,9 @@ fn members(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSche
     let Some(properties) = &schema.properties else {
         if let Some(JSONSchemaPropsOrBool::Schema(of)) = &schema.additional_properties {
             for (name, value) in node.members() {
-                walk(subject, &format!("{path}.{}", name.text), value, of);
+                let path = format!("{path}.{}", name.text);
+                nulls::field(subject, &path, name.at, value, of);
+                walk(subject, &path, value, of);
             }
         }
         return;
@@ -164,7 +168,9 @@ fn members(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSche
             subject.add(name.at, Severity::Warning, "unknown field", message);
         }
         if let Some(schema) = properties.get(&name.text) {
-            walk(subject, &format!("{path}.{}", name.text), value, schema);
+            let path = format!("{path}.{}", name.text);
+            nulls::field(subject, &path, name.at, value, schema);
+            walk(subject, &path, value, schema);
             continue;
         }
         if let Some(place) = moved(subject, path, &name.text) {

@@ -276,7 +276,7 @@ pub async fn a_terminating_object_keeps_its_finalizers_in_both_versions(bed: Arc
     Ok(())
 }
 
-pub async fn the_unserved_version_and_a_damaged_carrier_fail_by_name(bed: Arc<Bed>) -> TestResult {
+pub async fn an_unknown_version_and_a_damaged_carrier_fail_by_name(bed: Arc<Bed>) -> TestResult {
     let client = webhook_client(&bed).await?;
     let replicas = replicas(&bed).await?;
     assert_eq!(replicas.len(), 2, "{replicas:?}");
@@ -286,7 +286,7 @@ pub async fn the_unserved_version_and_a_damaged_carrier_fail_by_name(bed: Arc<Be
     damaged["spec"] = json!({"replicas": 0, "gateway": false});
     damaged["metadata"]["annotations"] = json!({POOLS_CARRIER: "[{"});
     let cases = [
-        ("garage.rajsingh.info/v1alpha1", rich("site-a"), vec!["v1alpha1"]),
+        ("garage.rajsingh.info/v9", rich("site-a"), vec!["v9"]),
         ("garage.rajsingh.info/v1beta2", damaged, vec![POOLS_CARRIER, "site-d", "objects"]),
     ];
     for (pod, address) in replicas {
