@@ -42,6 +42,9 @@ pub struct Disruption {
     /// Writes that a node of this site missed, where the nodes tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missed_writes: Option<i64>,
+    /// Hash of the storage roles in the layout. A change moves data between the nodes, so they must catch up again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topology_hash: Option<String>,
 }
 
 /// `disruption.phase`, in this order.

@@ -9,8 +9,9 @@ use holdfast_crds::names::h16;
 use holdfast_crds::status::Time;
 
 use super::Input;
+use super::faults::{self, Fault};
 use crate::observe::judge::Room;
-use crate::proof::{Facts, NodeFacts};
+use crate::proof::{Facts, NodeFacts, Timings};
 
 /// Nothing but a look ends a wait that is over.
 const SOON: Duration = Duration::from_secs(5);
@@ -26,6 +27,40 @@ pub(super) struct Waits {
     pub(super) node: Option<NodeId>,
     /// Another pass is due then at the latest.
     pub(super) wake_after: Option<Duration>,
+}
+
+/// How far the storage nodes have caught up.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Progress {
+    /// What the next call needs as `previous`.
+    pub record: Disruption,
+    /// The earliest time at which they can have caught up; `None` if they have.
+    pub earliest: Option<Time>,
+}
+
+/// N31 for a cluster without Kubernetes. `verified_at` is the end of a proof that is still valid.
+pub fn progress(
+    facts: &Facts<'_>,
+    verified_at: Option<Time>,
+    timings: &Timings,
+    previous: Option<&Disruption>,
+) -> Progress {
+    let machines = BTreeMap::new();
+    let input =
+        Input { facts: Ok(facts), machines: &machines, service: None, no_spare: None, verified_at, timings };
+    let (mut record, mut waits) = look(&input, facts, previous);
+    // The caller may not observe again for a long time. If the disturbance is over, the wait starts now.
+    if record.phase == Phase::Away {
+        (record, waits) = look(&input, facts, Some(&record));
+    }
+    let (until, quiet) = (waits.until.unwrap_or(facts.now), facts.quiet_period(timings));
+    let earliest = match record.phase {
+        Phase::Away | Phase::Hashing => Some(facts.now.plus_seconds(timings.anti_entropy + quiet)),
+        Phase::Comparing => Some(until.plus_seconds(quiet)),
+        Phase::Fetching => Some(record.since.unwrap_or(facts.now).plus_seconds(quiet).max(facts.now)),
+        Phase::CaughtUp => None,
+    };
+    Progress { record, earliest }
 }
 
 /// Looks once: takes back what no longer holds, and goes on as far as this pass shows.
@@ -49,9 +84,11 @@ pub(super) fn look(
             next.disturbed_at.get_or_insert(facts.now);
         }
         next.runs = runs;
+        next.topology_hash.clone_from(&facts.topology_hash);
         return (next, Waits { wake_after: Some(LOOKS), ..Waits::default() });
     }
     next.runs = runs;
+    next.topology_hash.clone_from(&facts.topology_hash);
     // A proof has asked for more, and looked at each block.
     if next.phase != Phase::CaughtUp && input.verified_at.is_some_and(|at| Some(at) > next.disturbed_at) {
         enter(&mut next, Phase::CaughtUp, facts);
@@ -64,9 +101,8 @@ pub(super) fn look(
 }
 
 /// A node that lists blocks which it needs and lacks, and how many.
-pub(super) fn lacking(facts: &Facts<'_>) -> Option<(NodeId, u64)> {
-    let lacks = |id: &NodeId| facts.node(*id)?.block_errors.filter(|blocks| *blocks > 0);
-    facts.local.iter().find_map(|id| Some((*id, lacks(id)?)))
+pub(super) fn lacking(facts: &Facts<'_>) -> Option<(NodeId, Fault)> {
+    facts.local.iter().find_map(|id| Some((*id, faults::blocks(facts, *id)?)))
 }
 
 /// The run of each local node's process. Of one whose Pod shows none the last stays.
@@ -100,7 +136,11 @@ fn disturbed(facts: &Facts<'_>, runs: &BTreeMap<NodeId, String>, before: &Disrup
         |then: Option<i64>, now: Option<i64>| matches!((then, now), (Some(then), Some(now)) if now > then);
     // While the tables are compared an error only costs that comparison.
     let errors = before.phase > Phase::Comparing && rose(before.sync_errors, sync_errors(facts));
-    (rose(before.missed_writes, missed_writes(facts)) || errors).then_some(Lacks::Somebody)
+    // Counters that were not readable when the wait began may have risen at any time since.
+    let counted = before.missed_writes.or((before.phase >= Phase::Comparing).then_some(0));
+    // A record of an older release has no hash, which is not a change.
+    let moved = before.topology_hash.is_some() && before.topology_hash != facts.topology_hash;
+    (rose(counted, missed_writes(facts)) || errors || moved).then_some(Lacks::Somebody)
 }
 
 /// Errors of the syncs of all storage nodes; `None` while one does not tell. In a federation other sites that are away cost

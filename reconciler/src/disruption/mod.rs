@@ -5,6 +5,7 @@
 //! that was away gets what it missed by the comparison of tables that Garage makes by itself.
 
 mod catch_up;
+pub mod faults;
 #[cfg(test)]
 mod tests;
 
@@ -19,8 +20,10 @@ use holdfast_crds::status::{NodeLocalService, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
+pub use catch_up::{Progress, progress};
+
 use crate::observe::KubernetesView;
-use crate::observe::judge::{self, Room};
+use crate::observe::judge;
 use crate::observe::kubernetes::ready_condition;
 use crate::pool::{self, identity};
 use crate::proof::{Facts, Timings};
@@ -95,13 +98,8 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> Step {
         no(Reason::NodeAway, why)
     } else if let Some(why) = unasked(facts) {
         Condition::unknown(Reason::NotObserved, why)
-    } else if let Some((id, blocks)) = catch_up::lacking(facts) {
-        let blocks = if blocks == 1 {
-            "a block that it lacks".to_owned()
-        } else {
-            format!("{blocks} blocks that it lacks")
-        };
-        no(Reason::BlocksMissing, format!("storage node {} lists {blocks}", id.short()))
+    } else if let Some((id, fault)) = catch_up::lacking(facts) {
+        no(Reason::BlocksMissing, fault.of(id))
     } else if record.phase == Phase::CaughtUp {
         let all = facts.storage.len();
         let message = format!(
@@ -126,14 +124,7 @@ fn in_hand(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     if let Err(why) = judge::settled(facts.core) {
         return Some(why.to_string());
     }
-    facts.storage.iter().filter(|id| facts.up(**id)).find_map(|id| {
-        let short = id.short();
-        match facts.node(*id)?.room {
-            Room::Enough => None,
-            Room::None(disk) => Some(format!("storage node {short} has no room in its {disk}")),
-            Room::Unknown(disk) => Some(format!("storage node {short} does not show the room in its {disk}")),
-        }
-    })
+    facts.storage.iter().find_map(|id| Some(faults::space(facts, *id)?.of(*id)))
 }
 
 /// The first storage node that is not there for everybody.
@@ -143,10 +134,8 @@ fn away(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     }
     for id in &facts.storage {
         let short = id.short();
-        if !facts.up(*id) {
-            let young = facts.node(*id).is_some_and(|node| node.young);
-            let what = if young { "was started seconds ago" } else { "is down" };
-            return Some(format!("storage node {short} {what}"));
+        if let Some(fault) = faults::down(facts, *id) {
+            return Some(fault.of(*id));
         }
         if facts.local.contains(id) && !facts.site.pods.contains_key(id) {
             return Some(format!("the Pod of storage node {short} does not run"));

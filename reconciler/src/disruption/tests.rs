@@ -314,3 +314,30 @@ fn a_record_begins_where_nobody_was_looked_at() {
     assert_eq!(first.record.unwrap().phase, DisruptionPhase::Away);
     assert_eq!(reason(&site.pass(10)), Reason::CatchingUp);
 }
+
+#[test]
+fn a_layout_change_that_moves_data_makes_all_nodes_catch_up_again() {
+    let mut site = Looker::new(10);
+    site.until_allowed();
+    // As an older release wrote it.
+    site.record.as_mut().unwrap().topology_hash = None;
+    assert!(site.look().is_allowed());
+    for tags_only in [true, false] {
+        site.world.garage.change_layout(tags_only);
+        // The layout settles before the next reconcile.
+        site.world.garage.advance(200);
+        assert_eq!(site.look().is_allowed(), tags_only);
+    }
+    assert!(site.until_allowed() > 1200);
+}
+
+#[test]
+fn missed_writes_count_even_if_the_counters_were_unreadable_when_the_wait_began() {
+    let mut site = Looker::new(11);
+    site.until_allowed();
+    site.record.as_mut().unwrap().missed_writes = None;
+    assert!(site.look().is_allowed());
+    site.world.garage.read_only(2, true);
+    site.world.garage.write();
+    assert_eq!(reason(&site.pass(5)), Reason::CatchingUp);
+}

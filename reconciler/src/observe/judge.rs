@@ -269,6 +269,29 @@ pub fn room(node: &NodeState) -> Room {
     disks.iter().find(|(_, p)| p.is_none()).map_or(Room::Enough, |(disk, _)| Room::Unknown(*disk))
 }
 
+/// Why the metadata database of a running node fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DatabaseFault {
+    /// Its disk is full.
+    Full,
+    /// It is damaged.
+    Damaged,
+}
+
+/// Whether a node runs with a failing database: it lists its workers but not its block errors, or workers that use only the
+/// database fail repeatedly.
+pub fn database_fault(garage: &GarageView, core: &Core, id: NodeId) -> Option<DatabaseFault> {
+    let workers = garage.workers.get(&id)?.as_ref().ok()?;
+    let only_there =
+        |worker: &&Worker| worker.name.ends_with(" Merkle") || worker.name.starts_with("Block resync worker");
+    let fails = workers.iter().filter(only_there).any(|worker| worker.consecutive_errors > 1);
+    if !fails && !matches!(garage.block_errors.get(&id), Some(Err(Silence::Failed))) {
+        return None;
+    }
+    let disk = core.nodes.get(&id).and_then(|node| node.metadata_partition);
+    Some(if disk.is_some_and(|disk| !has_room(disk)) { DatabaseFault::Full } else { DatabaseFault::Damaged })
+}
+
 /// Whether a Garage of this version notices a block that it could not write: from 2.3.0 on.
 /// A version string that cannot be read does not.
 pub fn notices_failed_writes(version: Option<&str>) -> bool {

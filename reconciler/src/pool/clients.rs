@@ -17,7 +17,7 @@ use super::membership::{Member, Members};
 use super::status::is_ready;
 use super::{Incarnation, Input, Memory, PoolStep, gate, identity};
 use crate::act::{Action, PatchBuilder};
-use crate::observe::{Core, GarageView, KubernetesView, Silence, Worker, judge};
+use crate::observe::{Core, GarageView, KubernetesView, judge};
 
 /// How long a member has to fail before it counts: a process that ends answers with errors for a moment.
 const FAILS: SignedDuration = SignedDuration::from_secs(5);
@@ -198,18 +198,7 @@ fn judge(pod: &Pod, input: &Input<'_>) -> Judged {
 /// errors or misses what is written. It shows in two ways, one or the other: its block errors, which are listed from that
 /// database, cannot be listed while its workers can; or workers that touch nothing else fail again and again.
 pub fn wrong_with_database(garage: &GarageView, core: &Core, id: NodeId) -> Option<&'static str> {
-    let workers = garage.workers.get(&id)?.as_ref().ok()?;
-    let only_there =
-        |worker: &&Worker| worker.name.ends_with(" Merkle") || worker.name.starts_with("Block resync worker");
-    let fails = workers.iter().filter(only_there).any(|worker| worker.consecutive_errors > 1);
-    if !fails && !matches!(garage.block_errors.get(&id), Some(Err(Silence::Failed))) {
-        return None;
-    }
-    let full = core
-        .nodes
-        .get(&id)
-        .and_then(|node| node.metadata_partition)
-        .is_some_and(|disk| !judge::has_room(disk));
+    let full = judge::database_fault(garage, core, id)? == judge::DatabaseFault::Full;
     Some(if full {
         "runs and misses what is written, keys too: its metadata disk is full; free space there"
     } else {
