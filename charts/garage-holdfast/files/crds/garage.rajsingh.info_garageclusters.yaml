@@ -2147,6 +2147,9 @@ spec:
                     description: Errors of the table syncs of all nodes.
                     format: int64
                     type: integer
+                  topologyHash:
+                    description: Hash of the storage roles in the layout. A change moves data between the nodes, so they must catch up again.
+                    type: string
                   waitsForNodeIds:
                     description: Nodes that were not yet seen in this phase as they have to be once.
                     items:
@@ -7203,6 +7206,9 @@ spec:
                     description: Errors of the table syncs of all nodes.
                     format: int64
                     type: integer
+                  topologyHash:
+                    description: Hash of the storage roles in the layout. A change moves data between the nodes, so they must catch up again.
+                    type: string
                   waitsForNodeIds:
                     description: Nodes that were not yet seen in this phase as they have to be once.
                     items:
