@@ -116,6 +116,13 @@ async fn a_hold_without_a_proof_waits_and_touches_nothing(bed: Arc<Bed>) -> Test
     site.wait_reason(&bed, OUT_OF_SERVICE, "WaitingForProof", 2 * MINUTE).await?;
     assert_eq!(activation(&bed, "kn-3").await?, before);
     assert_eq!(site.members(&bed).await?.len(), 3);
+    // A cordon of another member's Node is named; one of the member's own Node is expected.
+    bed.kubectl(&["cordon", "kn-1", "kn-3"]).await?;
+    let waits = site.wait_reason(&bed, OUT_OF_SERVICE, "WaitingForMembers", 2 * MINUTE).await?;
+    assert!(waits["message"].as_str().unwrap_or_default().contains("Node kn-1 is cordoned"), "{waits}");
+    bed.kubectl(&["uncordon", "kn-1"]).await?;
+    site.wait_reason(&bed, OUT_OF_SERVICE, "WaitingForProof", 2 * MINUTE).await?;
+    bed.kubectl(&["uncordon", "kn-3"]).await?;
     // Another hold is refused while this one stands.
     let said = site.annotate(&bed, HOLD, Some("fast/kn-2")).await.expect_err("a second hold was accepted");
     assert!(said.to_string().contains("kn-3"), "{said}");

@@ -7,12 +7,13 @@
 use std::time::Duration;
 
 use holdfast_crds::conditions::{self, OutOfServiceReason as Reason};
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{KubernetesNodeName, NodeId, Pair};
 use holdfast_crds::names::annotation::cluster::REPLACE_IDENTITY;
 use holdfast_crds::status::{NodeLocalService, ServiceOperation, ServicePhase as Phase, Time};
 
 use crate::act::{Action, Kind, PatchBuilder, Target};
 
+mod cordon;
 mod end;
 mod off;
 mod others;
@@ -105,6 +106,8 @@ pub struct Facts {
     pub rest_layout: Judged,
     /// Every other selected member is active and up.
     pub members: Judged,
+    /// The Nodes of other members that are cordoned.
+    pub cordoned: Vec<KubernetesNodeName>,
     /// Every other storage node has room.
     pub room: Judged,
     /// `FullyReplicated` is True/Verified for the current layout version.
@@ -229,9 +232,10 @@ pub fn step(facts: &Facts, previous: &NodeLocalService) -> HoldStep {
     if previous.phase == Phase::Terminating && next.phase == Phase::Terminating && facts.free.is_ok() {
         actions.extend(never_ran(facts));
     }
-    let Some(condition) = condition else {
+    let Some(mut condition) = condition else {
         return HoldStep { service: None, condition: None, actions: Vec::new(), wake_after: None };
     };
+    cordon::warn(facts, next.phase, &mut condition);
     let wake = if next.phase == previous.phase { 10 } else { 2 };
     let wake_after = (next.phase != Phase::InService).then_some(Duration::from_secs(wake));
     HoldStep { service: Some(next), condition: Some(condition), actions, wake_after }
@@ -279,6 +283,7 @@ fn judge(facts: &Facts) -> Result<(), (Reason, String)> {
     named(&facts.layout, Reason::WaitingForLayout)?;
     named(&facts.members, Reason::WaitingForMembers)?;
     named(&facts.room, Reason::WaitingForRoom)?;
+    cordon::check(facts)?;
     named(&facts.proof, Reason::WaitingForProof)
 }
 
@@ -455,7 +460,8 @@ fn may_remove_returned_label(facts: &Facts) -> Result<(), (Reason, String)> {
     let named = |judged: &Judged| judged.clone().map_err(|why| (Reason::QuorumLost, why));
     named(&facts.free)?;
     named(&facts.observed)?;
-    named(&facts.rest)
+    named(&facts.rest)?;
+    cordon::check_unless_broken(facts)
 }
 
 /// The member serves nobody: it is down, or its process runs on a disk that is not its own.

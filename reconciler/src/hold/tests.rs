@@ -33,6 +33,7 @@ fn whole() -> Facts {
         layout: Ok(()),
         rest_layout: Ok(()),
         members: Ok(()),
+        cordoned: Vec::new(),
         room: Ok(()),
         proof: Ok(()),
         one_copy: false,
@@ -883,6 +884,7 @@ fn a_broken_member_without_a_pod_is_held_and_kept_off_its_disk() {
     assert_eq!(phase(&ending), Phase::Terminating);
 }
 
+mod cordon;
 mod sweep;
 mod world;
 

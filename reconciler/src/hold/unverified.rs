@@ -5,7 +5,7 @@ use holdfast_crds::conditions::OutOfServiceReason as Reason;
 use holdfast_crds::names::annotation::cluster::ACKNOWLEDGE_UNVERIFIED;
 use holdfast_crds::status::NodeLocalService;
 
-use super::{Condition, Facts};
+use super::{Condition, Facts, cordon};
 
 /// Somebody has said that exactly this identity may be stopped without a proof.
 pub(super) fn is_acknowledged(facts: &Facts) -> bool {
@@ -25,7 +25,8 @@ pub(super) fn judge(facts: &Facts) -> Result<(), (Reason, String)> {
     named(&facts.members, Reason::WaitingForMembers)?;
     named(&facts.rest, Reason::WaitingForMembers)?;
     named(&facts.rest_layout, Reason::WaitingForLayout)?;
-    named(&facts.room, Reason::WaitingForRoom)
+    named(&facts.room, Reason::WaitingForRoom)?;
+    cordon::check_unless_broken(facts)
 }
 
 /// What a person can do where the member itself keeps its hold from beginning.

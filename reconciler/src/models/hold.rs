@@ -21,6 +21,7 @@ const MADE_UP: i64 = 1;
 const SAFE: &str = "safe to touch only while no process of the member runs";
 const COPIES: &str = "safe to touch only while the others have what is on its disk";
 const GATE: &str = "the label goes only while the others carry the site";
+const CORDON: &str = "a member that serves is not stopped while another member's Node is cordoned";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Bug {
@@ -39,6 +40,8 @@ enum Bug {
     IgnoresMissedWrites,
     /// That a Pod was seen to end is believed of whichever came after it.
     BelievesAnyEnd,
+    /// A cordon is only checked before the intent is written.
+    IgnoresALateCordon,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -83,6 +86,8 @@ struct World {
     /// Somebody sees the identity up.
     up: bool,
     others: bool,
+    /// Another member's Node is cordoned.
+    cordoned: bool,
     proof: bool,
     /// It served under a label that came back while another was down: nothing less than a new proof makes it safe.
     missed: bool,
@@ -98,6 +103,7 @@ struct World {
     unsafe_true: bool,
     only_copy: bool,
     ungated: bool,
+    stopped_beside_a_cordon: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -131,6 +137,8 @@ enum Action {
     Gossip,
     OtherDown,
     OtherUp,
+    /// Another member's Node is cordoned, and stays so.
+    Cordons,
     /// A client writes, and another member misses it.
     OtherMisses,
     Proves,
@@ -185,6 +193,7 @@ impl Hold {
         let since = if self.bug == Bug::TrustsTheFirstHeartbeat { -100 } else { world.ready_since };
         let announced = world.service().is_some_and(|service| service.phase == Phase::Deactivating);
         let old = self.bug == Bug::ActsOnAnOldGate && announced;
+        let cordoned = world.cordoned && !(self.bug == Bug::IgnoresALateCordon && announced);
         Facts {
             clock: None,
             now: at(world.now),
@@ -200,6 +209,7 @@ impl Hold {
             layout: Ok(()),
             rest_layout: Ok(()),
             members: no(old || others, "another is down"),
+            cordoned: Vec::from_iter(cordoned.then(|| "kn-1".parse().unwrap())),
             room: Ok(()),
             proof: no(old || world.proof, "void"),
             one_copy: false,
@@ -266,6 +276,7 @@ impl Hold {
         world.unsafe_true |= (safe || stopped) && (world.process || world.label || world.pod.is_some());
         world.only_copy |= safe && world.lacking.is_some();
         world.ungated |= remove && !world.others;
+        world.stopped_beside_a_cordon |= remove && world.cordoned && world.up;
         let next = Stored::new(decided.service);
         if remove || safe || next != world.stored {
             world.pass = Some(Pass::Decided { next, remove, safe });
@@ -281,6 +292,7 @@ impl Hold {
     fn settles(&self, world: &World, asked: bool) -> bool {
         let mut world = world.clone();
         (world.asked, world.others, world.pass, world.lacking) = (asked, true, None, None);
+        world.cordoned = false;
         for _ in 0..16 {
             for action in [
                 Action::Linked,
@@ -345,6 +357,7 @@ impl Model for Hold {
             orphan: None,
             up: true,
             others: true,
+            cordoned: false,
             proof: true,
             missed: false,
             counted: 0,
@@ -356,6 +369,7 @@ impl Model for Hold {
             unsafe_true: false,
             only_copy: false,
             ungated: false,
+            stopped_beside_a_cordon: false,
         }]
     }
 
@@ -379,6 +393,7 @@ impl Model for Hold {
                 Cut,
                 OtherDown,
                 OtherMisses,
+                Cordons,
             ]);
         }
     }
@@ -505,6 +520,10 @@ impl Model for Hold {
                 world.faults -= 1;
                 (world.others, world.proof) = (false, false);
             }
+            Action::Cordons if !world.cordoned => {
+                world.faults -= 1;
+                world.cordoned = true;
+            }
             Action::OtherUp if !world.others => world.others = true,
             Action::OtherMisses if world.others && world.process && world.linked => {
                 world.faults -= 1;
@@ -523,6 +542,7 @@ impl Model for Hold {
             Property::always(SAFE, |_, world: &World| !world.unsafe_true),
             Property::always(COPIES, |_, world: &World| !world.only_copy),
             Property::always(GATE, |_, world: &World| !world.ungated),
+            Property::always(CORDON, |_, world: &World| !world.stopped_beside_a_cordon),
             Property::always("it becomes safe when nothing fails any more", |model: &Self, world: &World| {
                 !model.is_tried(world) || model.settles(world, true)
             }),
@@ -567,6 +587,7 @@ fn the_model_of_the_hold_finds_each_seeded_bug() {
         (Bug::IgnoresTheRest, 2, GATE),
         (Bug::IgnoresMissedWrites, 1, COPIES),
         (Bug::BelievesAnyEnd, 2, SAFE),
+        (Bug::IgnoresALateCordon, 1, CORDON),
     ] {
         catches(&format!("{bug:?}"), Hold { bug, bounds: Bounds { end: 2, faults } }, property);
     }

@@ -98,6 +98,11 @@ impl Member<'_> {
         self.token.is_some() && self.label(site) == self.token.as_deref()
     }
 
+    /// Whether its Node is cordoned, which is how reboot tools announce a reboot.
+    pub(crate) fn is_cordoned(&self) -> bool {
+        self.node.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true)
+    }
+
     /// The identity that its process answers with, where it contradicts no record.
     pub fn identity(&self) -> Option<NodeId> {
         let id = self.process.as_ref()?.id?;

@@ -64,6 +64,7 @@ pub(super) fn of_hold(
         layout: unasked(),
         rest_layout: unasked(),
         members: Err("the members of the pools are not known".to_owned()),
+        cordoned: Vec::new(),
         room: unasked(),
         proof: proof(input),
         one_copy: has_one_copy(kubernetes),
@@ -343,6 +344,7 @@ fn with_members(input: &Input<'_>, facts: &mut Facts) -> Known {
         }
         let core = input.observation.garage.core.as_ref().ok();
         let others = || members.all.values().filter(|member| member.pair != facts.pair);
+        facts.cordoned = others().filter(|it| it.is_cordoned()).map(|it| it.pair.node.clone()).collect();
         known.elsewhere = others().filter_map(|member| member.process.as_ref()?.id).collect();
         let wrong = others().find_map(|member| wrong_with(site, member, core, now));
         facts.rest = wrong.clone().map_or(Ok(()), Err);

@@ -94,6 +94,21 @@ fn another_member_that_fails_after_any_write_makes_nothing_safe_and_it_goes_on_w
 }
 
 #[test]
+fn a_cordon_after_any_write_stops_no_member_that_still_serves() {
+    for at in 0..writes().len() {
+        // The reconcile itself asserts that no label is removed beside a cordon.
+        interrupted(
+            at,
+            |w| w.cordoned = true,
+            |w| w.cordoned = false,
+            |_, safe| {
+                assert!(!safe || at > 0, "safe, although the cordon came before the member was stopped")
+            },
+        );
+    }
+}
+
+#[test]
 fn an_annotation_that_goes_or_changes_after_any_write_removes_no_label_any_more() {
     for at in 0..writes().len() {
         for change in [(|w: &mut World| w.request = Request::Gone) as fn(&mut World), |w| {

@@ -16,6 +16,8 @@ pub(super) struct World {
     pub(super) up: bool,
     pub(super) ready: bool,
     pub(super) others: bool,
+    /// Another member's Node is cordoned.
+    pub(super) cordoned: bool,
     pub(super) proof: bool,
     pub(super) stored: Option<NodeLocalService>,
     pub(super) faults: Faults,
@@ -34,6 +36,7 @@ impl World {
             up: true,
             ready: true,
             others: true,
+            cordoned: false,
             proof: true,
             stored: None,
             faults,
@@ -64,6 +67,7 @@ impl World {
         facts.health = judged(self.others && self.up, "degraded");
         facts.members = judged(self.others, "another is down");
         facts.rest = judged(self.others, "another is down");
+        facts.cordoned = Vec::from_iter(self.cordoned.then(|| "kn-1".parse().unwrap()));
         facts.proof = judged(self.proof, "void");
         (facts.is_up, facts.own_served) = (Some(self.up), self.up);
         facts.is_back = judged(self.up, "down");
@@ -119,6 +123,7 @@ impl World {
             let again = previous.activation_returns.is_some();
             assert!(self.others && (again || (self.proof && self.up)), "the label goes outside of the gate");
             assert_eq!(self.request, Request::Stands, "the label goes although nobody asks for it");
+            assert!(!(self.cordoned && self.up), "a member that serves is stopped beside a cordon");
             assert_eq!(previous.phase, Phase::Deactivating, "the intent was not written before");
             assert!(self.label, "a patch that tests the label cannot go through without it");
             self.write("label", |world| {
@@ -168,6 +173,7 @@ fn whatever_fails_between_any_two_writes_no_label_goes_outside_the_gate_and_no_d
                 8 => world.ready = !world.ready,
                 9 if !world.ready => world.pod = false,
                 10 | 11 if world.others && world.up => world.proof = true,
+                12 => world.cordoned = !world.cordoned && rng.one_in(2),
                 _ => {}
             }
             let seconds = rng.between(1, 40);

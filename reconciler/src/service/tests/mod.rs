@@ -2,6 +2,7 @@
 //! patches that are really written, and the annotations as a person changes them.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod cordon;
 mod factor;
 mod hands;
 mod returning;

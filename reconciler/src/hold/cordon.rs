@@ -1,0 +1,53 @@
+//! A cordon on another member's Node announces a reboot or a drain. With this member stopped, that would cost the site its quorum.
+
+use holdfast_crds::conditions::OutOfServiceReason as Reason;
+use holdfast_crds::status::ServicePhase as Phase;
+
+use super::{Condition, Facts, is_away};
+
+/// "Node a" or "Nodes a, b", with the verb that follows it; `None` if no other member's Node is cordoned.
+fn nodes(facts: &Facts) -> Option<(String, &'static str)> {
+    const NAMED: usize = 4;
+    let names: Vec<&str> = facts.cordoned.iter().take(NAMED).map(|node| node.as_str()).collect();
+    let names = names.join(", ");
+    match facts.cordoned.len() {
+        0 => None,
+        1 => Some((format!("Node {names}"), "is")),
+        2..=NAMED => Some((format!("Nodes {names}"), "are")),
+        all => Some((format!("Nodes {names} and {} more", all - NAMED), "are")),
+    }
+}
+
+/// H24: a member that serves is not stopped while another member's Node is cordoned.
+pub(super) fn check(facts: &Facts) -> Result<(), (Reason, String)> {
+    let Some((nodes, are)) = nodes(facts) else { return Ok(()) };
+    Err((
+        Reason::WaitingForMembers,
+        format!(
+            "{nodes} {are} cordoned, as before a reboot or a drain, and two members must not be down at once. Finish or cancel \
+             that maintenance, then run `kubectl uncordon`; the hold continues automatically"
+        ),
+    ))
+}
+
+/// H25: a broken member does not count towards the quorum, so stopping it does not have to wait.
+pub(super) fn check_unless_broken(facts: &Facts) -> Result<(), (Reason, String)> {
+    if facts.broken.is_some() || is_away(facts) { Ok(()) } else { check(facts) }
+}
+
+/// H25: once the member is stopped, or about to be, a cordon only adds a warning.
+pub(super) fn warn(facts: &Facts, phase: Phase, condition: &mut Condition) {
+    let is_out = match phase {
+        // The message of a hold that the cordon stops names the Node already.
+        Phase::Deactivating => check_unless_broken(facts).is_ok(),
+        Phase::Terminating | Phase::OutOfService | Phase::Restoring => true,
+        _ => false,
+    };
+    if let Some((nodes, are)) = nodes(facts).filter(|_| is_out) {
+        condition.message = format!(
+            "do not reboot or drain {nodes}, which {are} cordoned, until this member is back in service: the site may lose its \
+             quorum; {}",
+            condition.message
+        );
+    }
+}
