@@ -28,3 +28,4 @@ pub mod units;
 pub mod v1beta1;
 pub mod v1beta2;
 pub mod validate;
+pub mod version;

@@ -33,6 +33,11 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
         "GarageCluster. Authorizes replacing exactly that identity, once. One that is left behind or applied again does nothing more.",
     ),
     (
+        cluster::UPGRADE_WITHOUT_SNAPSHOT,
+        "the exact image",
+        "GarageCluster. Allows this image to start on members whose metadata snapshot cannot be taken. It has no effect on any other image.",
+    ),
+    (
         cluster::V1BETA2_NODE_LOCAL_POOLS,
         "JSON",
         "GarageCluster, v1beta1 view. Reserved for conversion: leave it alone.",

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::ids::Pair;
+use crate::ids::{NodeId, Pair};
 use crate::status::Time;
 
 /// What a roll remembers from pass to pass.
@@ -21,6 +21,26 @@ pub struct MemberRollout {
     /// The member that is being renewed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<RenewedMember>,
+    /// The image with another Garage version that may enter the Pod templates, because the members have their snapshots.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prepared_image: Option<String>,
+    /// The latest metadata snapshot of each member that has yet to start another Garage version.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub snapshots: Vec<MemberSnapshot>,
+}
+
+/// One of `memberRollout.snapshots`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberSnapshot {
+    /// The member, as `pool/kubernetes-node`.
+    pub member: String,
+    /// The identity whose database it holds.
+    pub node_id: NodeId,
+    /// When it was complete.
+    pub completed_at: Time,
+    /// Garage reported success. False if the snapshot outlasted Garage's RPC timeout, so that only its end was observed.
+    pub confirmed: bool,
 }
 
 /// `memberRollout.member`.

@@ -1,6 +1,7 @@
 //! `garage-holdfast postpone-lifecycle`: what runs before Garage in each new Pod of a pool (N23).
 //!
-//! It never keeps Garage from starting: whatever is not as expected stays as it is, is said, and is no failure.
+//! It never keeps Garage from starting: whatever is not as expected stays as it is. A failure is reported in the container's
+//! termination message, which the operator copies into a condition (N56).
 
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, Read as _, Write as _};
@@ -10,6 +11,9 @@ use std::process::ExitCode;
 
 use holdfast_reconciler::pool::lifecycle::{FILE, LONGEST, Note, put_off};
 use jiff::Timestamp;
+
+/// The file from which a kubelet reads the termination message.
+const TERMINATION_LOG: &str = "/dev/termination-log";
 
 /// Flags of `postpone-lifecycle`.
 #[derive(Debug, clap::Args)]
@@ -23,8 +27,17 @@ pub struct Args {
 
 /// Puts Garage's lifecycle worker off until the tables of a member that was away are compared.
 pub fn main(args: &Args) -> ExitCode {
+    postpone(args, Path::new(TERMINATION_LOG))
+}
+
+fn postpone(args: &Args, termination_log: &Path) -> ExitCode {
     let file = args.metadata_dir.join(FILE);
     let said = run(&file, args.local_days, Timestamp::now()).unwrap_or_else(|error| {
+        // The file is never created: outside of a Pod there is none.
+        let log = File::options().write(true).truncate(true).open(termination_log);
+        if let Err(unreported) = log.and_then(|mut log| write!(log, "{FILE}: {error}")) {
+            println!("{}: {unreported}", termination_log.display());
+        }
         format!("stays as it is ({error}): if this member was away over midnight, Garage may delete what was written meanwhile")
     });
     println!("{}: {said}", file.display());
@@ -67,11 +80,12 @@ fn replace(file: &Path, before: &Metadata, content: &[u8]) -> io::Result<()> {
 
 fn write(next: &Path, before: &Metadata, content: &[u8]) -> io::Result<()> {
     let mut file = File::create_new(next)?;
+    // The mode comes first: changing it for another owner would need one more capability.
+    file.set_permissions(Permissions::from_mode(before.mode() & 0o7777))?;
     let made = file.metadata()?;
     if (made.uid(), made.gid()) != (before.uid(), before.gid()) {
         fchown(&file, Some(before.uid()), Some(before.gid()))?;
     }
-    file.set_permissions(Permissions::from_mode(before.mode() & 0o7777))?;
     file.write_all(content)?;
     file.sync_all()
 }
@@ -110,13 +124,26 @@ mod tests {
         assert!(run(&file, false, now()).unwrap().contains("late enough"));
     }
 
+    #[test]
+    fn only_a_failure_is_written_to_the_termination_message() {
+        let (folder, log) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+        let args = Args { metadata_dir: folder.path().to_owned(), local_days: false };
+        for (note, reported) in
+            [(OLD, ""), (b"text", "lifecycle_worker_state: it is not in the form that Garage 2 gives it")]
+        {
+            fs::write(folder.path().join(FILE), note).unwrap();
+            assert_eq!(postpone(&args, log.path()), ExitCode::SUCCESS);
+            assert_eq!(fs::read_to_string(log.path()).unwrap(), reported);
+        }
+    }
+
     /// An emptied disk, a directory that is not mounted, and one that is not there.
     #[test]
     fn where_there_is_no_note_nothing_is_made() {
         let folder = tempfile::tempdir().unwrap();
         for directory in [folder.path().to_owned(), folder.path().join("none")] {
             let args = Args { metadata_dir: directory, local_days: false };
-            assert_eq!(main(&args), ExitCode::SUCCESS);
+            assert_eq!(postpone(&args, &folder.path().join("log")), ExitCode::SUCCESS);
         }
         assert_eq!(names(folder.path()), [""; 0]);
     }
@@ -130,7 +157,10 @@ mod tests {
             fs::write(&file, content).unwrap();
             assert!(run(&file, false, now()).unwrap_err().to_string().contains("not in the form"));
             assert_eq!(
-                main(&Args { metadata_dir: folder.path().to_owned(), local_days: false }),
+                postpone(
+                    &Args { metadata_dir: folder.path().to_owned(), local_days: false },
+                    &folder.path().join("log")
+                ),
                 ExitCode::SUCCESS
             );
             assert_eq!(fs::read(&file).unwrap(), content);

@@ -182,7 +182,31 @@ async fn an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken
     let _comparisons = Comparisons::begin(&bed, &site);
     rolled_out(&bed, &site).await?;
     let (runs, missing) = (garage_image(assets::GARAGE), "dxflrs/garage:v2.5.99");
+    // While one member has no space for its snapshot, an evicted Pod returns with the version that it had.
+    let metadata = site.pools[0].metadata();
+    bed.disks.fill("kn-3", &metadata, 4 << 20)?;
+    // Garage reports its free space every 10 s.
+    site.wait_condition(&bed, ALLOWED, "False", CAUGHT_UP).await?;
+    sleep(Duration::from_secs(12)).await;
     take_image(&bed, &site, missing).await?;
+    site.wait(&bed, "the missing space to be named", CAUGHT_UP, |object| {
+        let said = condition(object, "StorageRolloutReady")["message"].to_string();
+        if said.contains("fast/kn-3") && said.contains("of free space are missing") {
+            Ok(())
+        } else {
+            Err(said)
+        }
+    })
+    .await?;
+    let evicted = site.member(&bed, "kn-2").await?;
+    bed.kubectl(&["-n", &site.namespace, "delete", "pod", &evicted.pod]).await?;
+    let deadline = Instant::now() + CAUGHT_UP;
+    while pods(&bed, &site).await?.get("kn-2").is_none_or(|uid| *uid == evicted.uid) {
+        assert!(Instant::now() < deadline, "kn-2 does not return\n{}", bed.state().await);
+        sleep(Duration::from_secs(1)).await;
+    }
+    assert_eq!(images(&bed, &site).await?, ["kn-1", "kn-2", "kn-3"].map(|node| format!("{node} {runs}")));
+    bed.disks.free("kn-3", &metadata)?;
     let deadline = Instant::now() + CAUGHT_UP;
     while !images(&bed, &site).await?.contains(&format!("kn-1 {missing}")) {
         assert!(Instant::now() < deadline, "nobody takes it\n{}", bed.state().await);
@@ -193,6 +217,10 @@ async fn an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken
         images(&bed, &site).await?,
         [format!("kn-1 {missing}"), format!("kn-2 {runs}"), format!("kn-3 {runs}")]
     );
+    for node in ["kn-1", "kn-2", "kn-3"] {
+        let snapshots = bed.disks.path(node, &format!("{metadata}/snapshots"));
+        assert!(std::fs::read_dir(&snapshots)?.count() > 0, "no snapshot on {node}");
+    }
     take_image(&bed, &site, &runs).await?;
     rolled_out(&bed, &site).await?;
     assert_eq!(images(&bed, &site).await?, ["kn-1", "kn-2", "kn-3"].map(|node| format!("{node} {runs}")));

@@ -45,6 +45,8 @@ webhooks:
           : ({{ $ours }}.exists(k, object.metadata.?annotations[?k] != oldObject.metadata.?annotations[?k])
           || {{ $pools }} != oldObject.?spec.?storage.?nodeLocalPools
           || {{ $gateway }} != oldObject.?spec.?gateway
+          || ({{ $pools }}.hasValue() && object.?spec.?image != oldObject.?spec.?image
+          && object.?spec.?image.hasValue() && !object.spec.image.matches(':v?[0-9]+[.][0-9]+([.+@-][^/]*)?$'))
           || (({{ $pools }}.hasValue() || {{ $gateway }}.hasValue())
           && object.metadata.?annotations != oldObject.metadata.?annotations))
   - name: garagenodes.holdfast.garage.rajsingh.info

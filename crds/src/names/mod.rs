@@ -59,6 +59,8 @@ pub mod annotation {
             ACKNOWLEDGE_UNVERIFIED = "node-local-out-of-service-acknowledge-unverified";
             /// `pool/kubernetes-node/old-64-hex-id`: authorizes replacing exactly that identity, once.
             REPLACE_IDENTITY = "node-local-replace-identity";
+            /// The exact image that may start on members without a metadata snapshot.
+            UPGRADE_WITHOUT_SNAPSHOT = "upgrade-without-snapshot";
             /// Conversion: JSON array of `spec.storage.nodeLocalPools` in a v1beta1 view.
             V1BETA2_NODE_LOCAL_POOLS = "v1beta2-node-local-pools";
             /// Conversion: JSON of `spec.gateway` in a v1beta1 view.

@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 
 use super::view::{ClusterView, Service};
-use super::{Change, Fact, Lookup, Member, Refusal, Rule, Verdict, acknowledge, disks, flux, transport};
+use super::{
+    Change, Fact, Lookup, Member, Refusal, Rule, Verdict, acknowledge, disks, flux, image, transport,
+};
 use crate::convert::Version;
 use crate::ids::{Pair, Quoted, Whole};
 use crate::names::HAND_FIELD_MANAGER;
@@ -82,6 +84,7 @@ pub(super) fn validate(addressed: Version, change: &Change<ClusterView<'_>>, loo
             if let Some(old) = &change.old {
                 warnings.extend(disks::validate(old, new, lookup)?);
             }
+            warnings.extend(image::warning(change.old.as_ref(), new));
             Ok(warnings)
         });
     match judged {
@@ -502,7 +505,8 @@ fn service_asked_for(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<String> {
     if let Some(pair) = edits.hold.set() {
         warnings.push(format!(
             "{}: while {} is held, no other Node of the site may be drained, rebooted or serviced: a second member down \
-             stops the writes, and a drain asks no PodDisruptionBudget about Pods of a pool",
+             stops the writes, and a drain asks no PodDisruptionBudget about Pods of a pool. The hold waits while another \
+             member's Node is cordoned",
             edits.hold.key,
             Quoted(pair)
         ));

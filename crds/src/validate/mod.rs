@@ -13,6 +13,7 @@ mod acknowledge;
 mod cluster;
 mod disks;
 mod flux;
+mod image;
 mod node;
 mod sent;
 #[cfg(test)]

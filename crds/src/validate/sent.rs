@@ -126,6 +126,8 @@ struct ClusterSpec<'a> {
     #[serde(borrow)]
     layout_management: Option<LayoutManagement<'a>>,
     workers: Option<Workers>,
+    #[serde(borrow)]
+    image: Option<Text<'a>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -296,6 +298,7 @@ impl<'a> SentCluster<'a> {
             factor: replication.factor.unwrap_or(3),
             consistency_mode: replication.consistency_mode.map_or(Cow::Borrowed("consistent"), |m| m.0),
             pools,
+            image: spec.image.map(|image| image.0),
             resync_tranquility: spec.workers.and_then(|w| w.resync_tranquility),
             service: status.node_local_service.map(Service::from),
             spent: status.spent_requests.unwrap_or_default(),

@@ -201,6 +201,8 @@ pub struct ClusterView<'a> {
     pub consistency_mode: Cow<'a, str>,
     /// Names in `nodeLocalPools`, from the carrier in v1beta1.
     pub pools: Vec<Cow<'a, str>>,
+    /// `spec.image`.
+    pub image: Option<Cow<'a, str>>,
     /// `spec.workers.resyncTranquility`.
     pub resync_tranquility: Option<i64>,
     /// `status.nodeLocalService`.
@@ -230,6 +232,7 @@ impl Default for ClusterView<'_> {
             factor: 3,
             consistency_mode: Cow::Borrowed("consistent"),
             pools: Vec::new(),
+            image: None,
             resync_tranquility: None,
             service: None,
             spent: SpentRequests::default(),

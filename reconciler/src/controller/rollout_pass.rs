@@ -21,11 +21,11 @@ use crate::act::{Event, Outcome};
 use crate::garage::Client;
 use crate::observe::{self, KubernetesView, Observation};
 use crate::places::Places;
-use crate::rollout::{self, Copied, Facts, First, NamedPod, PodName, Pools, Step};
+use crate::rollout::{self, Copied, Facts, First, NamedPod, Pending, PodName, Pools, Step};
 use crate::status::Parts;
 use crate::{cluster_facts, disruption, pool, proof, reading, service};
 
-/// Copies of metadata that were asked for since this process leads, by the UID of the Pod. Losing it costs another copy.
+/// Snapshot requests since this process leads, by run of the Garage process. Losing one costs another snapshot.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Copies(Arc<Mutex<BTreeMap<String, Copied>>>);
 
@@ -34,23 +34,28 @@ impl Copies {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn set(&self, pod: &str, copied: Copied) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(pod.to_owned(), copied);
+    /// Returns the previous state.
+    fn set(&self, run: &str, copied: Copied) -> Option<Copied> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(run.to_owned(), copied)
     }
 
-    /// Asks for one. It takes as long as the database is large, so that no pass waits for it.
-    fn begin(&self, client: Client, pod: &str, node: NodeId) {
-        // Nobody asks for that of a member before it any more.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
-        self.set(pod, Copied::Making);
-        let (copies, pod) = (self.clone(), pod.to_owned());
+    /// Forgets the processes that no longer need a snapshot.
+    fn retain(&self, pending: &[Pending]) {
+        let is_pending = |run: &String| pending.iter().any(|member| member.run.as_ref() == Some(run));
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|run, _| is_pending(run));
+    }
+
+    /// Sends a request. It takes as long as the database is large, so no reconcile waits for it.
+    fn begin(&self, client: Client, run: &str, node: NodeId) {
+        let before = self.set(run, Copied::Making);
+        let (copies, run) = (self.clone(), run.to_owned());
         tokio::spawn(async move {
-            let result = match client.snapshot_metadata(node).await {
-                Ok(()) => Copied::Made { at: Time::new(Timestamp::now()) },
-                Err(error) => Copied::Failed { why: error.to_string(), at: Time::new(Timestamp::now()) },
-            };
-            tracing::info!(node = %node.short(), ?result, "metadata snapshot before another Garage");
-            copies.set(&pod, result);
+            let asked = Time::new(Timestamp::now());
+            let answer = client.request_snapshot(node).await;
+            let state = Copied::after(before.as_ref(), asked, answer, Time::new(Timestamp::now()));
+            tracing::info!(node = %node.short(), ?state, "metadata snapshot before an upgrade");
+            copies.set(&run, state);
         });
     }
 }
@@ -129,6 +134,9 @@ pub(super) struct Input<'a> {
 /// Decides one pass; `None` where the pools are not run here.
 pub(super) fn judge(observation: &Observation, input: &Input<'_>, now: Timestamp) -> Option<Step> {
     let pools = input.pools?;
+    if pools.members.is_some() {
+        input.copies.retain(&pools.upgrade.pending);
+    }
     let allowed = match (observation.kubernetes.clock, input.disruption) {
         // How long ago a member was named is not known then.
         (Some(why), _) => Err(why.to_owned()),
@@ -189,11 +197,11 @@ pub(super) async fn act(
     places: &Places,
 ) -> Result<bool, Error> {
     publish(shared, live, step, places).await?;
-    if let Some((pod, node)) = &step.copy
+    if let Some((run, node)) = &step.copy
         && let endpoints = reading::endpoints(&observation.kubernetes, memory)
         && let Some(endpoint) = endpoints.iter().find(|endpoint| endpoint.node == Some(*node))
     {
-        copies.begin(Client::new(&shared.http, endpoint.address, endpoint.admin.clone()), pod, *node);
+        copies.begin(Client::new(&shared.http, endpoint.address, endpoint.admin.clone()), run, *node);
     }
     let namespace = observation.kubernetes.cluster.namespace().unwrap_or_default();
     let Some(action) = step.action(&namespace) else { return Ok(step.copy.is_some()) };

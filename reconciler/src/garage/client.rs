@@ -112,6 +112,17 @@ impl fmt::Display for Nodes {
     }
 }
 
+/// Garage's answer to a request for a metadata snapshot (G45, G61).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Snapshot {
+    /// The snapshot is complete.
+    Complete,
+    /// Garage's RPC timeout passed. It continues to write the snapshot and never reports the result.
+    Continues,
+    /// Another snapshot is being written, and none was started.
+    Locked,
+}
+
 /// What each node answered. A node without an entry is in neither map of the answer.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Multi<T>(pub BTreeMap<NodeId, Result<T, Silence>>);
@@ -372,9 +383,26 @@ impl Client {
 
     /// `CreateMetadataSnapshot` on one node; answers when the copy is whole. A second one at a time is refused.
     pub async fn snapshot_metadata(&self, node: NodeId) -> Result<(), Error> {
+        match self.request_snapshot(node).await? {
+            Snapshot::Complete => Ok(()),
+            Snapshot::Continues => Err(Error::Node(Silence::TimedOut)),
+            Snapshot::Locked => Err(Error::Node(Silence::Failed)),
+        }
+    }
+
+    /// The same call, telling a snapshot that is still being written from one that failed. Ask the node's own process: through
+    /// another node, a timeout may also mean that the request never arrived.
+    pub(crate) async fn request_snapshot(&self, node: NodeId) -> Result<Snapshot, Error> {
         let path = format!("CreateMetadataSnapshot?node={node}");
         let body = self.call(Method::POST, &path, None::<&()>, SNAPSHOT_DEADLINE).await?;
-        Multi(wire::multi(&body, |_| Ok(()))?).into_one(node)
+        if wire::is_snapshot_locked(&body, node)? {
+            return Ok(Snapshot::Locked);
+        }
+        match Multi(wire::multi(&body, |_| Ok(()))?).into_one(node) {
+            Ok(()) => Ok(Snapshot::Complete),
+            Err(Error::Node(Silence::TimedOut)) => Ok(Snapshot::Continues),
+            Err(error) => Err(error),
+        }
     }
 
     // ---- the wire

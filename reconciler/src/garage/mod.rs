@@ -18,6 +18,7 @@ pub use answers::{
     LayoutParameters, NodeState, Partition, RepairKind, Requests, Role, Silence, StagedChange, Tracker,
     Worker, WorkerState, ZoneRedundancy, same_role,
 };
+pub(crate) use client::Snapshot;
 pub use client::{
     Client, Connected, Deadlines, Http, Multi, NodeInfo, Nodes, Preview, PreviewRefusal, SkippedDeadNodes,
 };

@@ -440,6 +440,29 @@ async fn a_launch_on_a_node_that_is_down_was_certainly_not_executed() {
 }
 
 #[tokio::test]
+async fn a_snapshot_that_is_still_being_written_is_told_from_one_that_failed() {
+    let fake = Fake::start(1, 3).await;
+    let locked =
+        "InternalError (500): Internal error: Cannot acquire lock, another snapshot might be in progress";
+    for (text, expected) in [
+        ("Timeout", Ok(Snapshot::Continues)),
+        (locked, Ok(Snapshot::Locked)),
+        (
+            "InternalError (500): Internal error: DB error: No space left on device",
+            Err(Error::Node(Silence::Failed)),
+        ),
+    ] {
+        let answer = json!({"success": {}, "error": {node(1).to_string(): text}});
+        fake.set("CreateMetadataSnapshot", Reply::Body(200, answer.to_string()));
+        assert_eq!(client(&fake).request_snapshot(node(1)).await, expected);
+        assert!(client(&fake).snapshot_metadata(node(1)).await.is_err());
+    }
+    let answer = json!({"success": {node(1).to_string(): null}, "error": {}});
+    fake.set("CreateMetadataSnapshot", Reply::Body(200, answer.to_string()));
+    assert_eq!(client(&fake).request_snapshot(node(1)).await, Ok(Snapshot::Complete));
+}
+
+#[tokio::test]
 async fn the_own_identity_is_believed_only_when_the_answer_agrees_with_itself() {
     let fake = Fake::start(2, 3).await;
     assert_eq!(client(&fake).own_info().await.unwrap().node_id, node(2));

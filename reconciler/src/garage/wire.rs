@@ -422,6 +422,14 @@ pub fn multi<T>(
     Ok(by_node(answer, |value| read(value.get()).ok()))
 }
 
+/// Whether a node refused `CreateMetadataSnapshot` because it is writing another one. Garage has no error code for that.
+pub fn is_snapshot_locked(body: &[u8], node: NodeId) -> Result<bool, Error> {
+    let answer: MultiAnswer<Box<RawValue>> = json(body)?;
+    let mut errors = answer.error.0.into_iter();
+    Ok(errors
+        .any(|(id, text)| id == node.to_string() && text.contains("another snapshot might be in progress")))
+}
+
 fn by_node<V, T>(
     answer: MultiAnswer<V>,
     read: impl Fn(V) -> Option<T>,

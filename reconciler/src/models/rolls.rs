@@ -168,6 +168,7 @@ impl World {
             members: Some(self.seen.iter().enumerate().map(member).collect()),
             refused: None,
             by_hand: false,
+            ..Pools::default()
         };
         let facts = Facts {
             now: at(self.now),

@@ -250,8 +250,12 @@ const LEAST_ROOM: u64 = 256 << 20;
 
 /// Less than 1 % or 256 MiB available, whichever is more, but never more than a quarter of the total.
 pub fn has_room(partition: Partition) -> bool {
-    let needed = (partition.total / 100).max(LEAST_ROOM).min(partition.total / 4);
-    partition.total > 0 && partition.available >= needed
+    partition.total > 0 && partition.available >= least_room(partition.total)
+}
+
+/// The free space, in bytes, below which a file system of this size counts as full.
+pub(crate) fn least_room(total: u64) -> u64 {
+    (total / 100).max(LEAST_ROOM).min(total / 4)
 }
 
 /// Whether a file system is another than one of the `wanted` size. Disks of one kind differ a little, and a file system

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::condition::Problem;
 use super::membership::{Member, Members, is_pool_pod};
 use super::site::Site;
-use super::{Input, PoolStep, image};
+use super::{Input, PoolStep, image, upgrade};
 use crate::act::{Action, Kind, PatchBuilder, Target};
 
 /// Whether the Pod's controller is exactly this DaemonSet.
@@ -116,7 +116,7 @@ pub fn plan(
                     uid: pod.metadata.uid.clone().unwrap_or_default(),
                     dry_run: false,
                 });
-            } else if may_run(site, member, pod) {
+            } else if may_run(site, member, pod) && !upgrade::is_unwanted(member.pool, pod) {
                 step.actions.push(release(pod));
             }
         } else {

@@ -14,6 +14,7 @@ pub mod identity;
 pub mod image;
 pub mod layout;
 pub mod lifecycle;
+mod lifecycle_guard;
 pub mod membership;
 pub mod node_status;
 pub mod record;
@@ -24,6 +25,7 @@ pub mod site;
 pub mod speed;
 pub mod status;
 mod unmade;
+mod upgrade;
 pub mod workers;
 pub mod workloads;
 
@@ -161,6 +163,7 @@ pub fn keep(
 ) {
     image::keep(site, kubernetes, records, problems);
     disks::keep(site, kubernetes, records, problems);
+    upgrade::keep(site, kubernetes, records);
 }
 
 /// Plans one pass of the pools.
@@ -235,6 +238,9 @@ pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
     let hands = condition::other_hands(&cluster, &records, &members);
     problems.extend(hands.iter().cloned());
     members.plan(&site, input, hands.is_empty(), &mut step, &mut problems);
+    if hands.is_empty() {
+        lifecycle_guard::plan(&site, &members, input, now, &mut step.actions);
+    }
     let apart = connect::apart(&members, input);
     connect::plan(&members, &apart, input, &mut step.actions);
     workers::plan(&site, &members, input, &mut step);
@@ -248,6 +254,8 @@ pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
     step.rolling = Some(rolling::read(&site, &members, input.observation, &step.actions, &problems));
     let mut condition = condition::from_problems(problems, members.all.len());
     condition::note_outdated(&mut condition, &members);
+    lifecycle_guard::note(&mut condition, &site, &members, input, now);
+    upgrade::note(&mut condition, &site, kubernetes);
     condition::note_small(&mut condition, &members, &input.observation.garage);
     condition::note_apart(&mut condition, &apart);
     condition::note_ignored(&mut condition, cluster.annotations());

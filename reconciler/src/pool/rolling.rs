@@ -11,9 +11,8 @@ use super::condition::Problem;
 use super::membership::{Member, Members};
 use super::render::config::KEY;
 use super::site::Site;
-use super::{gate, image};
+use super::{gate, image, upgrade};
 use crate::act::{Action, Kind};
-use crate::garage::Version;
 use crate::observe::{Core, KubernetesView, Observation, judge};
 use crate::rollout::{self, PodName, Pools};
 
@@ -60,6 +59,7 @@ pub fn read(
             differ.find_map(|member| needs_all(member, &observation.kubernetes))
         }),
         by_hand: site.by_hand,
+        upgrade: upgrade::read(site, members, observation),
     }
 }
 
@@ -78,7 +78,7 @@ fn look_at(member: &Member<'_>, core: Option<&Core>) -> rollout::Member {
         is_stuck: !runs && !is_seen && pod.is_some_and(is_stuck),
         node: member.identity(),
         changes_version: pod.is_some_and(|pod| changes_version(pod, &member.pool.image)),
-        is_cordoned: member.node.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true),
+        is_cordoned: member.is_cordoned(),
     }
 }
 
@@ -130,9 +130,7 @@ fn is_stuck(pod: &Pod) -> bool {
     backs_off || !image::was_started(garage)
 }
 
-/// Whether another Garage comes. Two images that name no version may be two.
+/// Whether another Garage comes.
 fn changes_version(pod: &Pod, next: &str) -> bool {
-    let Some(runs) = pod.spec.as_ref().and_then(image::of_garage) else { return false };
-    let (old, new) = (Version::of_image(runs), Version::of_image(next));
-    runs != next && (old.is_none() || old != new)
+    pod.spec.as_ref().and_then(image::of_garage).is_some_and(|runs| image::is_another_version(runs, next))
 }

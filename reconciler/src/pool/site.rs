@@ -130,6 +130,8 @@ pub struct Pool {
     pub template: PodTemplate,
     /// Image of its `garage` containers.
     pub image: String,
+    /// The image that replaces `image` once the members have their metadata snapshots (N51).
+    pub withheld_image: Option<String>,
     /// The newest Garage that ran on a disk of its members, where one is known.
     pub newest: Option<Version>,
     /// Its workload stays as it is, whatever the spec says.

@@ -265,6 +265,7 @@ fn pool(pool: &NodeLocalPool, image: &str) -> Result<Pool, Invalid> {
             .and_then(|network| network.rpc_public_addr_template.clone()),
         template: template(pool.pod_template.as_ref()),
         image: image.to_owned(),
+        withheld_image: None,
         newest: None,
         stays: false,
     })

@@ -4,6 +4,7 @@
 //! The DaemonSets are `OnDelete`: whoever deletes a Pod renews it. Here that is done when the site can do without one more node
 //! (`disruption`), for one member at a time. What is under way is in `status.memberRollout` before anything is done.
 
+mod snapshots;
 #[cfg(test)]
 mod tests;
 
@@ -16,13 +17,10 @@ use holdfast_crds::rollout::{MemberRollout, RenewalPhase as Phase, RenewedMember
 use holdfast_crds::status::Time;
 
 use crate::act::{Action, Kind, Target};
+pub use snapshots::{Copied, Pending, Space, Upgrade};
 
 /// So many seconds after a Pod was to be deleted no request of that time is under way any more.
 const DELETED_WITHIN: i64 = 30;
-/// A copy of the metadata that failed is tried again after so many seconds.
-const COPY_AGAIN: i64 = 600;
-/// A copy of the metadata that is so many seconds old is made anew.
-const COPY_LASTS: i64 = 3600;
 /// Where several sites share a layout, each storage node has a turn of so many seconds...
 const TURN: i64 = 300;
 /// ...and its Pod is deleted in the first of them. In the others every site sees that it is away: Garage keeps the connection of a
@@ -72,6 +70,8 @@ pub struct Pools {
     pub refused: Option<String>,
     /// `spec.updateStrategy` leaves the Pods to a person.
     pub by_hand: bool,
+    /// The change of Garage's version, if there is one.
+    pub upgrade: Upgrade,
 }
 
 /// The Pod that `status.memberRollout` names.
@@ -83,25 +83,6 @@ pub enum NamedPod {
     Cached {
         /// Whether the API server has it too, where that was asked (see [`is_overdue`]).
         is_there: Option<bool>,
-    },
-}
-
-/// What became of the copy of a member's metadata, by its Pod.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Copied {
-    /// Garage makes it.
-    Making,
-    /// It is made.
-    Made {
-        /// When.
-        at: Time,
-    },
-    /// It failed.
-    Failed {
-        /// Why.
-        why: String,
-        /// When.
-        at: Time,
     },
 }
 
@@ -140,7 +121,7 @@ pub struct Facts<'a> {
     pub first: Option<First>,
     /// All storage nodes of a layout that other sites share; empty where this site is alone.
     pub shared_with: &'a BTreeSet<NodeId>,
-    /// Copies of metadata, by the UID of the Pod.
+    /// Snapshot requests, by [`Pending::run`].
     pub copies: &'a BTreeMap<String, Copied>,
 }
 
@@ -156,7 +137,7 @@ pub struct Step {
     pub condition: Condition,
     /// The Pod that is to be deleted, after the record was written and if it stood.
     pub delete: Option<PodName>,
-    /// The node whose metadata is to be copied, with the UID of its Pod.
+    /// The node whose metadata is to be copied, with its [`Pending::run`].
     pub copy: Option<(String, NodeId)>,
     /// Another pass is due then at the latest.
     pub wake_after: Option<Duration>,
@@ -223,8 +204,17 @@ fn judge(facts: &Facts<'_>, step: &mut Step) -> Result<String, (Reason, String)>
         1 => format!("1 of {all} members runs an older configuration"),
         many => format!("{many} of {all} members run an older configuration"),
     };
+    let withheld = snapshots::prepare(facts, step);
     if let Some(why) = &facts.pools.refused {
         return Err((Reason::Refused, why.clone()));
+    }
+    let rolls = !outdated.is_empty()
+        && !facts.pools.by_hand
+        && facts.no_spare.is_none()
+        && facts.generation > step.record.settled_generation;
+    // The generation is not settled while its image is withheld: it has yet to be rolled out.
+    if let Some(wait) = withheld.as_ref().filter(|_| !rolls) {
+        return Err(wait.clone());
     }
     if outdated.is_empty() {
         step.record.settled_generation = facts.generation;
@@ -270,6 +260,12 @@ fn judge(facts: &Facts<'_>, step: &mut Step) -> Result<String, (Reason, String)>
     if let Some((stuck, pod)) = stuck {
         delete(facts, stuck, pod, step);
         return Err((Reason::RollingOut, format!("{old}: {} does not run, and is renewed", stuck.pair)));
+    }
+    // Snapshots go first, so that each member restarts once. If they are blocked, the rest of the spec may be what unblocks them,
+    // but a version that the spec no longer asks for is not rolled out any further.
+    let is_superseded = outdated.iter().any(|member| member.changes_version);
+    if let Some(wait) = withheld.filter(|(reason, _)| *reason == Reason::RollingOut || is_superseded) {
+        return Err(wait);
     }
     renew(facts, members, &outdated, leaving, &old, step)
 }
@@ -376,7 +372,8 @@ fn renew(
     };
     let pair = &member.pair;
     if member.changes_version {
-        copied(facts, member, pod, old, step)?;
+        snapshots::before_deletion(facts, pair, step)
+            .map_err(|(reason, why)| (reason, format!("{old}: {why}")))?;
     }
     let turn = || rolling(format!("{pair} is next, and waits for its turn among the nodes of all sites"));
     // Another one has to be named first.
@@ -412,33 +409,6 @@ fn delete(facts: &Facts<'_>, member: &Member, pod: &PodName, step: &mut Step) {
     step.record.member = Some(renewed(facts, member, pod, Phase::Deleting));
     step.delete = Some(pod.clone());
     step.wake_after = Some(SOON);
-}
-
-/// N35: whether its metadata was copied lately, or what is done about it.
-fn copied(
-    facts: &Facts<'_>,
-    member: &Member,
-    pod: &PodName,
-    old: &str,
-    step: &mut Step,
-) -> Result<(), (Reason, String)> {
-    let pair = &member.pair;
-    let ask = member.node.map(|node| (pod.uid.clone(), node));
-    match facts.copies.get(&pod.uid) {
-        Some(Copied::Made { at }) if facts.now.seconds_since(*at) < COPY_LASTS => return Ok(()),
-        Some(Copied::Making) => {}
-        Some(Copied::Failed { why, at }) => {
-            step.copy = ask.filter(|_| facts.now.seconds_since(*at) >= COPY_AGAIN);
-            return Err((
-                Reason::Waiting,
-                format!(
-                    "{old}, and {pair} could not copy its metadata before another Garage starts on it: {why}. Is there room on its metadata disk?"
-                ),
-            ));
-        }
-        None | Some(Copied::Made { .. }) => step.copy = ask,
-    }
-    Err((Reason::RollingOut, format!("{old}: {pair} is next, and copies its metadata first")))
 }
 
 /// Sites that share a layout get a change at the same moment, and each sees late what another does. So their nodes take turns by

@@ -1,5 +1,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod snapshots;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::conditions::RolloutReason as Reason;
@@ -53,7 +55,7 @@ impl Site {
             now: 0,
             generation: 1,
             observed_generation: None,
-            pools: Pools { members, refused: None, by_hand: false },
+            pools: Pools { members, ..Pools::default() },
             allowed: Ok(()),
             no_spare: None,
             behind: None,
@@ -281,6 +283,7 @@ fn a_member_that_is_named_gets_another_garage_only_with_a_copy_of_its_metadata()
     site.pass();
     assert_eq!(site.phase(), Some(Phase::Leaving));
     site.members().iter_mut().for_each(|member| member.changes_version = true);
+    site.all_pending();
     for _ in 0..50 {
         let step = site.pass();
         assert_eq!((step.delete, step.copy.is_some()), (None, true));
@@ -467,12 +470,16 @@ fn metadata_is_copied_before_another_garage_comes() {
     let mut site = Site::new();
     site.change();
     site.members().iter_mut().for_each(|member| member.changes_version = true);
+    site.all_pending();
     let asked = site.pass();
     assert_eq!(asked.copy, Some(("old-1".to_owned(), NodeId::from_bytes([1; 32]))));
     site.copies.insert("old-1".to_owned(), Copied::Making);
     for _ in 0..100 {
         let step = site.pass();
         assert_eq!((step.copy, step.delete), (None, None));
+    }
+    for other in ["old-2", "old-3"] {
+        site.copies.insert(other.to_owned(), Copied::Made { at: at(site.now) });
     }
     let failed = Copied::Failed { why: "answered with an error".to_owned(), at: at(site.now) };
     site.copies.insert("old-1".to_owned(), failed);

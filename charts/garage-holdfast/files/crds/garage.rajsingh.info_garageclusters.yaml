@@ -2322,6 +2322,9 @@ spec:
                       another operator was in charge meanwhile.
                     format: int64
                     type: integer
+                  preparedImage:
+                    description: The image with another Garage version that may enter the Pod templates, because the members have their snapshots.
+                    type: string
                   settledGeneration:
                     description: What differs of the spec up to this `metadata.generation` is not rolled by itself.
                     format: int64
@@ -2330,6 +2333,33 @@ spec:
                     description: Since when a roll has renewed no further member; absent while there is none.
                     format: date-time
                     type: string
+                  snapshots:
+                    description: The latest metadata snapshot of each member that has yet to start another Garage version.
+                    items:
+                      description: One of `memberRollout.snapshots`.
+                      properties:
+                        completedAt:
+                          description: When it was complete.
+                          format: date-time
+                          type: string
+                        confirmed:
+                          description: Garage reported success. False if the snapshot outlasted Garage's RPC timeout, so that only its end was observed.
+                          type: boolean
+                        member:
+                          description: The member, as `pool/kubernetes-node`.
+                          type: string
+                        nodeId:
+                          description: The identity whose database it holds.
+                          pattern: '^[0-9a-f]{64}$'
+                          type: string
+                      required:
+                      - completedAt
+                      - confirmed
+                      - member
+                      - nodeId
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
                 required:
                 - observedGeneration
                 - settledGeneration
@@ -7381,6 +7411,9 @@ spec:
                       another operator was in charge meanwhile.
                     format: int64
                     type: integer
+                  preparedImage:
+                    description: The image with another Garage version that may enter the Pod templates, because the members have their snapshots.
+                    type: string
                   settledGeneration:
                     description: What differs of the spec up to this `metadata.generation` is not rolled by itself.
                     format: int64
@@ -7389,6 +7422,33 @@ spec:
                     description: Since when a roll has renewed no further member; absent while there is none.
                     format: date-time
                     type: string
+                  snapshots:
+                    description: The latest metadata snapshot of each member that has yet to start another Garage version.
+                    items:
+                      description: One of `memberRollout.snapshots`.
+                      properties:
+                        completedAt:
+                          description: When it was complete.
+                          format: date-time
+                          type: string
+                        confirmed:
+                          description: Garage reported success. False if the snapshot outlasted Garage's RPC timeout, so that only its end was observed.
+                          type: boolean
+                        member:
+                          description: The member, as `pool/kubernetes-node`.
+                          type: string
+                        nodeId:
+                          description: The identity whose database it holds.
+                          pattern: '^[0-9a-f]{64}$'
+                          type: string
+                      required:
+                      - completedAt
+                      - confirmed
+                      - member
+                      - nodeId
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
                 required:
                 - observedGeneration
                 - settledGeneration

@@ -24,6 +24,9 @@ pub const RESERVED_ENV: [&str; 8] = [
 /// The init container, and the subcommand of this program that runs in it.
 pub const POSTPONE_LIFECYCLE: &str = "postpone-lifecycle";
 
+/// What root needs to replace a file in a directory of another owner, and to give it that owner.
+const FILE_CAPABILITIES: [&str; 2] = ["CHOWN", "DAC_OVERRIDE"];
+
 /// Where the marker of volume `V` is mounted: `<this>/V`.
 pub const MARKERS: &str = "/var/run/garage-volume-markers";
 
@@ -86,12 +89,14 @@ fn template(
     })
 }
 
-/// Tells Pods of an older configuration. This program's own image is none: an upgrade makes no member outdated.
+/// Tells Pods of an older configuration. The init container's image and added capabilities are left out: they depend on the operator's
+/// release, and an upgrade of the operator makes no member outdated.
 fn hash(spec: &Value) -> String {
     let mut spec = spec.clone();
     for init in spec.get_mut("initContainers").and_then(Value::as_array_mut).into_iter().flatten() {
         if init["name"] == POSTPONE_LIFECYCLE {
             init["image"] = Value::Null;
+            init["securityContext"]["capabilities"] = json!({ "drop": ["ALL"] });
         }
     }
     h16(&spec.to_string())
@@ -215,7 +220,7 @@ fn postpone_lifecycle(site: &Site, pool: &Pool, image: &str) -> Value {
     container.into()
 }
 
-/// Garage's user, who owns the disk, without any right beyond that.
+/// Garage's user, with no right that Garage does not have.
 fn as_garage(pool: &Pool) -> Value {
     let of_container = pool.template.container_security_context.as_ref();
     let of_pod = pool.template.security_context.as_ref();
@@ -231,8 +236,28 @@ fn as_garage(pool: &Pool) -> Value {
     }
     context.insert("allowPrivilegeEscalation".into(), false.into());
     context.insert("readOnlyRootFilesystem".into(), true.into());
-    context.insert("capabilities".into(), json!({ "drop": ["ALL"] }));
+    let mut capabilities = json!({ "drop": ["ALL"] });
+    // Capabilities have no effect for another user than root.
+    let is_root = context.get("runAsUser") == Some(&json!(0));
+    let kept: Vec<&str> =
+        FILE_CAPABILITIES.into_iter().filter(|name| is_root && has_capability(of_container, name)).collect();
+    if !kept.is_empty() {
+        capabilities["add"] = json!(kept);
+    }
+    context.insert("capabilities".into(), capabilities);
     context.into()
+}
+
+/// Whether a container with this security context has a capability that runtimes grant by default.
+fn has_capability(context: Option<&Value>, name: &str) -> bool {
+    let Some(context) = context else { return true };
+    let lists = |list: &str, wanted: &str| {
+        let entries =
+            context["capabilities"][list].as_array().into_iter().flatten().filter_map(Value::as_str);
+        entries.map(str::to_ascii_uppercase).any(|entry| entry.trim_start_matches("CAP_") == wanted)
+    };
+    let is_granted = lists("add", name) || lists("add", "ALL") || !lists("drop", "ALL");
+    context["privileged"] == true || is_granted && !lists("drop", name)
 }
 
 /// The environment in the full operator's order (N2).

@@ -8,6 +8,7 @@ mod hands;
 mod reasons;
 mod returns;
 mod speed;
+mod upgrade;
 mod vectors;
 mod versions;
 

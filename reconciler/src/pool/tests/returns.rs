@@ -1,10 +1,11 @@
 //! What a member's Pod runs before Garage, so that one that was away undoes nothing.
 
 use holdfast_crds::conditions::{ConditionStatus, PoolsReason};
+use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::world::World;
-use crate::act::Kind;
+use crate::act::{Action, Kind};
 
 const SET: &str = "site-a-storage-fast";
 const POD: &str = "site-a-storage-fast-kn-3";
@@ -42,7 +43,7 @@ fn each_pod_of_a_pool_runs_this_program_before_garage_with_no_right_but_to_the_m
                 "runAsUser": 0,
                 "allowPrivilegeEscalation": false,
                 "readOnlyRootFilesystem": true,
-                "capabilities": {"drop": ["ALL"]},
+                "capabilities": {"drop": ["ALL"], "add": ["CHOWN", "DAC_OVERRIDE"]},
             },
             "volumeMounts": [{"name": "metadata", "mountPath": "/data/metadata"}],
         })
@@ -153,4 +154,81 @@ fn a_disk_that_is_not_mounted_is_told_from_a_garage_that_is_about_to_start() {
     assert_eq!(shown(ended.clone(), json!({})), PoolsReason::WaitingForMembers);
     // Its Node restarted: what the containers did before says nothing of now.
     assert_eq!(shown(ended, json!({"terminated": {"exitCode": 255}})), PoolsReason::MarkerMissing);
+}
+
+#[rstest]
+#[case::another_user(json!({"runAsUser": 1000}), Value::Null)]
+#[case::all_dropped(json!({"capabilities": {"drop": ["ALL"]}}), Value::Null)]
+#[case::one_dropped(json!({"capabilities": {"drop": ["CAP_CHOWN"]}}), json!(["DAC_OVERRIDE"]))]
+#[case::one_added(json!({"capabilities": {"drop": ["ALL"], "add": ["CHOWN", "NET_RAW"]}}), json!(["CHOWN"]))]
+fn it_has_only_capabilities_that_garage_has_too(#[case] context: Value, #[case] added: Value) {
+    let world = site(|spec| in_template(spec, json!({"containerSecurityContext": context})));
+    assert_eq!(first(&world, Kind::DaemonSet, SET)["securityContext"]["capabilities"]["add"], added);
+}
+
+/// Earlier releases added no capabilities, and their Pods carry the hash of that.
+#[test]
+fn the_added_capabilities_make_no_member_outdated() {
+    let world = site(|_| {});
+    let template = &world.get(Kind::DaemonSet, SET).unwrap()["spec"]["template"];
+    let mut earlier = template["spec"].clone();
+    earlier["initContainers"][0]["image"] = Value::Null;
+    earlier["initContainers"][0]["securityContext"]["capabilities"]
+        .as_object_mut()
+        .unwrap()
+        .remove("add")
+        .unwrap();
+    let hash =
+        &template["metadata"]["annotations"][holdfast_crds::names::annotation::workload::POD_SPEC_HASH];
+    assert_eq!(*hash, holdfast_crds::names::h16(&earlier.to_string()));
+}
+
+/// The init container of kn-3 ended at this time, with this termination message.
+fn ran(world: &mut World, at: &str, message: Option<&str>) {
+    world.edit(Kind::Pod, POD, |pod| {
+        pod["status"]["initContainerStatuses"] = json!([{
+            "name": "postpone-lifecycle", "image": IMAGE, "imageID": "i", "ready": true, "restartCount": 0,
+            "state": {"terminated": {"exitCode": 0, "finishedAt": at, "message": message}},
+        }]);
+    });
+}
+
+#[test]
+fn a_failure_of_the_init_container_is_named_in_the_condition() {
+    let mut world = site(|_| {});
+    ran(&mut world, "2026-11-01T00:00:00Z", None);
+    assert!(!world.plan().condition.unwrap().message.contains("postpone-lifecycle"));
+    ran(&mut world, "2026-11-01T00:00:00Z", Some("lifecycle_worker_state: Permission denied"));
+    let planned = world.plan();
+    let said = planned.condition.unwrap().message;
+    for words in ["postpone-lifecycle failed", "fast/kn-3", "Permission denied"] {
+        assert!(said.contains(words), "{words}: {said}");
+    }
+    assert_eq!(planned.actions, [], "a member that runs is left alone");
+}
+
+#[rstest]
+#[case::long_ago("2026-11-29T18:00:00Z", json!({}), true, false)]
+#[case::recently("2026-11-29T20:00:00Z", json!({}), false, false)]
+#[case::on_delete("2026-11-29T18:00:00Z", json!({"updateStrategy": {"type": "OnDelete"}}), false, true)]
+#[case::outdated("2026-11-29T18:00:00Z", json!({"network": {"rpcTimeout": "20s"}}), false, true)]
+fn the_init_container_runs_again_for_a_member_in_a_long_crash_loop(
+    #[case] at: &str,
+    #[case] change: Value,
+    #[case] is_deleted: bool,
+    #[case] is_told: bool,
+) {
+    let mut world = site(|_| {});
+    world.edit(Kind::GarageCluster, "site-a", |cluster| json_patch::merge(&mut cluster["spec"], &change));
+    world.settle();
+    ran(&mut world, at, None);
+    world.edit(Kind::Pod, POD, |pod| {
+        pod["status"]["containerStatuses"][0]["state"] = json!({"waiting": {"reason": "CrashLoopBackOff"}});
+    });
+    let deletes = |action: &Action| matches!(action, Action::Delete { target, .. } if target.name == POD);
+    assert!(!world.plan().actions.iter().any(deletes), "its peers still see it up");
+    world.connected.remove(&world.disks["kn-3"].id);
+    let planned = world.plan();
+    assert_eq!(planned.actions.iter().any(deletes), is_deleted);
+    assert_eq!(planned.condition.unwrap().message.contains("before you fix its crash loop"), is_told);
 }

@@ -21,8 +21,13 @@ fn image(object: &Value) -> &str {
     spec["containers"][0]["image"].as_str().unwrap()
 }
 
+/// The members have their snapshots for it.
 fn in_spec(world: &mut World, image: &str) {
-    world.edit(Kind::GarageCluster, "site-a", |c| c["spec"]["image"] = image.into());
+    world.edit(Kind::GarageCluster, "site-a", |c| {
+        c["spec"]["image"] = image.into();
+        c["status"]["memberRollout"] =
+            json!({"settledGeneration": 0, "observedGeneration": 1, "preparedImage": image});
+    });
     world.settle();
 }
 
