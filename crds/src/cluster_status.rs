@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::disruption::{self, Disruption};
 use crate::rollout::{self, MemberRollout};
+use crate::running::RunningConfig;
 use crate::schema;
 use crate::status::{NodeLocalService, Redundancy, SpentRequests, Time};
 use crate::units::Quantity;
@@ -112,6 +113,9 @@ pub struct GarageClusterStatus {
     /// How far a change of the spec has come to the pools' members.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rollout::read")]
     pub member_rollout: Option<MemberRollout>,
+    /// The database engine, replication factor and consistency modes that the pools' members run with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub running_config: Option<RunningConfig>,
     /// Conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]

@@ -318,7 +318,7 @@ table! {
             "A record on a Node (the HostPath claim or the identity) cannot be read."
             "Look at the annotation that the message names. It is not overwritten: it may be the only record of who lives on that disk.";
         UnsafeChange False Act
-            "The spec would start members on other disks than those that hold their data, or with an older Garage than the one that wrote them. What runs is kept as it is."
+            "The spec contains a change that would harm running members: other disks, an older Garage, another database engine or replication factor, or scheduling rules that exclude their Nodes. The operator does not apply it."
             "Take the change back, or make it on purpose as the message says.";
         MemberFails False Act
             "A member runs and answers its clients with errors."
@@ -386,7 +386,7 @@ table! {
             "Nothing.";
         NoSpareNode False Good
             "With this replication.factor and consistencyMode each node that goes away stops some reads or writes, so this is never True."
-            "Stop the clients before a reboot, or raise the factor.";
+            "Stop the clients before a reboot. Editing the factor in the spec does not help: the running members keep theirs.";
         PreconditionsNotMet False Waiting
             "A member is held or replaced, another operator is at work, the layout changes, or a node has no room; the message names it."
             "Finish or mend what the message names; the rest comes by itself.";

@@ -21,6 +21,7 @@ pub mod node;
 pub mod reference;
 pub mod requests;
 pub mod rollout;
+pub mod running;
 pub mod schema;
 pub mod spec;
 pub mod status;

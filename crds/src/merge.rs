@@ -50,6 +50,7 @@ const FIELDS: &[(&str, &str, Owner)] = &[
     ("/properties/status", "spentRequests", Owner::Us),
     ("/properties/status", "disruption", Owner::Us),
     ("/properties/status", "memberRollout", Owner::Us),
+    ("/properties/status", "runningConfig", Owner::Us),
     ("/properties/spec", "updateStrategy", Owner::Both),
     ("/properties/spec/properties/layoutManagement", "siteRole", Owner::Both),
     ("/properties/spec/properties/layoutManagement", "redundancyVerification", Owner::Both),

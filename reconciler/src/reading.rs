@@ -1,6 +1,7 @@
 //! Reads what a pass needs of Kubernetes, and asks each new process who it is.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,13 +11,15 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::DaemonSet;
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use k8s_openapi::api::events::v1::Event;
 use kube::api::{Api, ListParams};
+use serde::de::DeserializeOwned;
 
 use crate::garage::Http;
-use crate::observe::kubernetes::{Stores, ready_condition, started_at};
+use crate::observe::kubernetes::{Stores, container_port, ready_condition, started_at};
 use crate::observe::{Endpoint, KubernetesView};
+use crate::pool::running::{self, Source};
 use crate::pool::{Incarnation, Memory, Settings, identity, secrets_to_read};
 
 /// How long one read of a Secret may take.
@@ -54,26 +57,23 @@ pub async fn load(
     if settings.manage {
         view.refused_pods = refused_pods(&view, client, &namespace).await;
     }
+    if let Err(why) = read_config_maps(&mut view, client, &namespace).await {
+        view.unread = Some(why);
+        return view;
+    }
     let api: Api<Secret> = Api::namespaced(client.clone(), &namespace);
     // Twice: the name of the copied credentials follows from what the sources hold.
     for _ in 0..2 {
         let mut wanted = secrets_to_read(&view.cluster, settings, &view.secrets);
         let of_pods = |which| view.pods.iter().filter_map(move |pod| token_key(pod, which));
         wanted.extend(of_pods(ADMIN_TOKEN).chain(of_pods(METRICS_TOKEN)).map(|(secret, _)| secret));
+        wanted.extend(running::sources(&view).filter_map(|source| match source {
+            Source::Secret(name) => Some(name.to_owned()),
+            Source::ConfigMap(_) => None,
+        }));
         wanted.retain(|name| !view.secrets.contains_key(name));
-        let read = wanted.into_iter().map(|name| async {
-            let why = match tokio::time::timeout(SECRET_DEADLINE, api.get_opt(&name)).await {
-                Ok(Ok(secret)) => return Ok((name, secret)),
-                Ok(Err(kube::Error::Api(status))) => status.message.clone(),
-                Ok(Err(_)) => "the connection to the API server broke".to_owned(),
-                Err(_) => "the API server did not answer in time".to_owned(),
-            };
-            Err(format!("Secret {name} could not be read: {why}"))
-        });
-        match futures::future::try_join_all(read).await {
-            Ok(read) => view
-                .secrets
-                .extend(read.into_iter().filter_map(|(name, secret)| Some((name, Arc::new(secret?))))),
+        match read_by_name(&api, wanted).await {
+            Ok(read) => view.secrets.extend(read),
             Err(why) => {
                 view.unread = Some(why);
                 break;
@@ -81,6 +81,41 @@ pub async fn load(
         }
     }
     view
+}
+
+/// Reads the mounted configurations that the cache lacks. ConfigMaps are watched only where the operator runs the pools.
+async fn read_config_maps(
+    view: &mut KubernetesView,
+    client: &kube::Client,
+    namespace: &str,
+) -> Result<(), String> {
+    let missing = running::sources(view).filter_map(|source| match source {
+        Source::ConfigMap(name) if !view.config_maps.contains_key(name) => Some(name.to_owned()),
+        _ => None,
+    });
+    let api: Api<ConfigMap> = Api::namespaced(client.clone(), namespace);
+    let missing = missing.collect();
+    for (name, map) in read_by_name(&api, missing).await? {
+        Arc::make_mut(&mut view.config_maps).insert(name, map);
+    }
+    Ok(())
+}
+
+/// Reads objects from the API server. One that does not exist is left out; one that cannot be read is an error.
+async fn read_by_name<K>(api: &Api<K>, names: BTreeSet<String>) -> Result<Vec<(String, Arc<K>)>, String>
+where
+    K: k8s_openapi::Resource + Clone + DeserializeOwned + Debug,
+{
+    let read = names.into_iter().map(|name| async {
+        let why = match tokio::time::timeout(SECRET_DEADLINE, api.get_opt(&name)).await {
+            Ok(Ok(found)) => return Ok(found.map(|found| (name, Arc::new(found)))),
+            Ok(Err(kube::Error::Api(status))) => status.message.clone(),
+            Ok(Err(_)) => "the connection to the API server broke".to_owned(),
+            Err(_) => "the API server did not answer in time".to_owned(),
+        };
+        Err(format!("{} {name} could not be read: {why}", K::KIND))
+    });
+    Ok(futures::future::try_join_all(read).await?.into_iter().flatten().collect())
 }
 
 /// Asks the Events of each DaemonSet that lacks a Pod why: nothing else says it. In steady state there is none to ask about.
@@ -160,18 +195,7 @@ fn token(view: &KubernetesView, pod: &Pod, which: (&str, &str)) -> Option<crate:
 /// The Admin API address of a running Pod.
 pub fn admin_address(pod: &Pod) -> Option<SocketAddr> {
     let run = identity::incarnation(pod)?;
-    let port = pod
-        .spec
-        .as_ref()?
-        .containers
-        .iter()
-        .find(|container| container.name == "garage")?
-        .ports
-        .iter()
-        .flatten()
-        .find(|port| port.name.as_deref() == Some("admin"))
-        .and_then(|port| u16::try_from(port.container_port).ok())
-        .unwrap_or(3903);
+    let port = container_port(pod, "admin").unwrap_or(3903);
     Some(SocketAddr::new(run.address, port))
 }
 

@@ -29,7 +29,8 @@ pub struct Parts {
 }
 
 /// What a pass remembers for the next one, as fields of `status`. Actions rest on them.
-const RECORDS: [&str; 5] = ["redundancy", "nodeLocalService", "spentRequests", "disruption", "memberRollout"];
+const RECORDS: [&str; 6] =
+    ["redundancy", "nodeLocalService", "spentRequests", "disruption", "memberRollout", "runningConfig"];
 
 impl Parts {
     /// Remembers something for the next pass; `None` removes what was.
@@ -68,6 +69,7 @@ impl Parts {
     pub fn pools(&mut self, step: &crate::pool::PoolStep) {
         self.set_or_remove(ConditionType::NodeLocalPoolsReady, step.condition.clone());
         self.removed_conditions.extend(step.left_behind.iter().map(ToString::to_string));
+        self.records.insert("runningConfig", step.running.as_ref().map(|running| serde_json::json!(running)));
         self.pool.clone_from(&step.status);
         for (kind, condition) in step.status.iter().flat_map(|part| &part.conditions) {
             self.set(*kind, condition.clone());

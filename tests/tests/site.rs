@@ -17,7 +17,11 @@ use holdfast_tests::test;
 use holdfast_tests::times::sleep;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use template::an_edit_that_would_harm_the_members_never_reaches_them;
 use tokio::time::{Instant, timeout};
+
+#[path = "site/template.rs"]
+mod template;
 
 const MINUTE: Duration = Duration::from_secs(60);
 /// Two passes of an idle cluster, and what a loaded machine adds.
@@ -45,6 +49,8 @@ fn main() -> ExitCode {
             test!(an_api_server_that_goes_away_for_a_while_changes_nothing),
             test!(bad_input_has_one_clear_condition_and_changes_nothing),
             test!(a_changed_admin_token_is_named_and_nothing_is_lost),
+            // Last: it edits the spec.
+            test!(an_edit_that_would_harm_the_members_never_reaches_them),
         ],
     )
 }

@@ -115,11 +115,12 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get{{ if .Values.pools.manage }}, create{{ end }}]
-  {{- if .Values.pools.manage }}
-  # What the pools made: watched for them alone.
+  # The garage.toml that a Pod mounts says which quorum it needs. Without pools it is read by name only.
   - apiGroups: [""]
     resources: [configmaps]
-    verbs: [list, watch, create, delete]
+    verbs: [get{{ if .Values.pools.manage }}, list, watch, create, delete{{ end }}]
+  {{- if .Values.pools.manage }}
+  # What the pools made: watched for them alone.
   - apiGroups: [""]
     resources: [services]
     verbs: [list, watch, create, update]

@@ -48,7 +48,11 @@ webhooks:
           || ({{ $pools }}.hasValue() && object.?spec.?image != oldObject.?spec.?image
           && object.?spec.?image.hasValue() && !object.spec.image.matches(':v?[0-9]+[.][0-9]+([.+@-][^/]*)?$'))
           || (({{ $pools }}.hasValue() || {{ $gateway }}.hasValue())
-          && object.metadata.?annotations != oldObject.metadata.?annotations))
+          && object.metadata.?annotations != oldObject.metadata.?annotations)
+          || (({{ $pools }}.hasValue() || object.metadata.?annotations[?'garage.rajsingh.info/v1beta2-node-local-pools'].hasValue())
+          && (object.?spec.?database.?engine != oldObject.?spec.?database.?engine
+          || object.?spec.?replication.?factor != oldObject.?spec.?replication.?factor
+          || object.?spec.?updateStrategy != oldObject.?spec.?updateStrategy)))
   - name: garagenodes.holdfast.garage.rajsingh.info
     admissionReviewVersions: [v1]
     sideEffects: None

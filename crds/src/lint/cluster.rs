@@ -64,7 +64,7 @@ fn report(subject: &mut Subject<'_>, verdict: Verdict, fallback: &'static str) {
     if let Some(refusal) = verdict.refusal {
         let named = REQUESTS.into_iter().chain(RESERVED).find(|k| refusal.message.contains(k));
         let at = match refusal.rule {
-            Rule::V14 => pools_at(subject),
+            Rule::V14 | Rule::V24 => pools_at(subject),
             _ => subject.annotation_at(named.unwrap_or(fallback)),
         };
         subject.refuse(at, refusal);

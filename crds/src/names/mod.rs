@@ -127,6 +127,8 @@ pub mod annotation {
             POD_SPEC_HASH = "pod-spec-hash";
             /// 16 hex characters, on a Pod with containers or volumes of a user's own: a field that is taken out of them shows.
             POD_EXTRAS_HASH = "pod-extras-hash";
+            /// 16 hex characters, on a Pod template whose labels or annotations were edited: older Pods are outdated.
+            POD_METADATA_HASH = "pod-metadata-hash";
             /// On a ConfigMap: its name without the content's hash.
             CONFIG_BASE_NAME = "garage-config-base-name";
             /// `"true"` on a configuration that is a Secret.

@@ -4,7 +4,8 @@ use std::borrow::Cow;
 
 use super::view::{ClusterView, Service};
 use super::{
-    Change, Fact, Lookup, Member, Refusal, Rule, Verdict, acknowledge, disks, flux, image, transport,
+    Change, Fact, Lookup, Member, Refusal, Rule, Verdict, acknowledge, disks, flux, image, settings,
+    transport,
 };
 use crate::convert::Version;
 use crate::ids::{Pair, Quoted, Whole};
@@ -66,12 +67,15 @@ fn edits<'v>(change: &'v Change<ClusterView<'_>>) -> Edits<'v> {
     Edits { hold, acknowledge, replace, verify }
 }
 
-/// The cluster whose members V4, V5, V14 and V17 need: only where an update sets such a request, or touches disks.
+/// The cluster whose members V4, V5, V14, V17 and V24 need: only where an update sets such a request, or changes disks,
+/// the engine or the factor.
 pub(super) fn needs_members<'r>(change: &'r Change<ClusterView<'_>>) -> Option<(&'r str, &'r str)> {
     let (old, new) = (change.old.as_ref()?, change.new.as_ref()?);
     let edits = edits(change);
     let requests = [edits.hold, edits.acknowledge, edits.replace];
-    let needs = requests.iter().any(|edit| edit.set().is_some()) || disks::move_in(old, new);
+    let needs = requests.iter().any(|edit| edit.set().is_some())
+        || disks::move_in(old, new)
+        || settings::needs_members(old, new);
     needs.then_some((&*new.namespace, &*new.name))
 }
 
@@ -83,6 +87,7 @@ pub(super) fn validate(addressed: Version, change: &Change<ClusterView<'_>>, loo
         .and_then(|mut warnings| {
             if let Some(old) = &change.old {
                 warnings.extend(disks::validate(old, new, lookup)?);
+                warnings.extend(settings::validate(old, new, lookup)?);
             }
             warnings.extend(image::warning(change.old.as_ref(), new));
             Ok(warnings)
@@ -346,26 +351,22 @@ fn who_may(cluster: &ClusterView<'_>, edit: Edit<'_>) -> Result<(), Refusal> {
 /// V9. From factor 3 on one node less keeps the write quorum in every mode. With factor 2 a node that is down is missed
 /// already: a broken one is held on its acknowledgement, and the reconciler sees to it that nobody sees it up.
 fn quorum(cluster: &ClusterView<'_>, edit: Edit<'_>, acknowledge: Edit<'_>) -> Result<(), Refusal> {
-    let Some(why) = ReplicationSpec::needs_every_node(cluster.factor, &cluster.consistency_mode) else {
-        return Ok(());
-    };
-    let next = match cluster.factor {
+    let (factor, mode) = (cluster.factor, &cluster.consistency_mode);
+    let of_spec = ReplicationSpec::needs_every_node(factor, mode)
+        .map(|why| format!("spec.replication.factor {factor} with consistencyMode {} {why}", Quoted(mode)));
+    let running = cluster.running.as_ref();
+    let Some(why) = of_spec.or_else(|| running?.needs_every_node(mode)) else { return Ok(()) };
+    let next = match running.map_or(factor, |running| running.replication_factor.min(factor)) {
         2 if acknowledge.new.is_some() => return Ok(()),
         2 => {
-            "a node that is down already is held with its acknowledgement (kubectl holdfast hold --unverified); to stop one \
-              that runs, stop the writers and Garage by hand, or raise the factor first"
+            "a member that is already down can be held with kubectl holdfast hold --unverified; to service one that runs, \
+              stop the clients and Garage manually"
         }
-        _ => "stop the writers and service the node with Garage stopped, or raise the factor first",
+        _ => "stop the clients and service the node with Garage stopped",
     };
     Err(Refusal::new(
         Rule::V9,
-        format_args!(
-            "{} cannot be set to {}: spec.replication.factor {} with consistencyMode {} {why}; {next}",
-            edit.key,
-            Quoted(edit.new.unwrap_or_default()),
-            cluster.factor,
-            Quoted(&cluster.consistency_mode),
-        ),
+        format_args!("{} cannot be set to {}: {why}; {next}", edit.key, Quoted(edit.new.unwrap_or_default())),
     ))
 }
 

@@ -1,4 +1,4 @@
-//! Admission rules V1 to V17 as pure functions over plain data. Each with its reason: `docs/src/rules/admission.md`.
+//! Admission rules as pure functions over plain data. Each with its reason: `docs/src/rules/admission.md`.
 //!
 //! The webhook runs them at apply time, the reconciler again before it acts: a webhook that was down cannot let
 //! a bad request act. The steps of a caller:
@@ -16,6 +16,7 @@ mod flux;
 mod image;
 mod node;
 mod sent;
+mod settings;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -62,11 +63,13 @@ pub enum Rule {
     V14,
     /// An acknowledgement goes with its hold and names exactly its member.
     V17,
+    /// The database engine and the replication factor of a site with members.
+    V24,
 }
 
 impl Rule {
     /// Every rule that can refuse.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::V1,
         Self::V2,
         Self::V4,
@@ -80,9 +83,10 @@ impl Rule {
         Self::V12,
         Self::V14,
         Self::V17,
+        Self::V24,
     ];
 
-    /// `V1` to `V17`.
+    /// The code of the rule, such as `V1`.
     pub const fn id(self) -> &'static str {
         match self {
             Self::V1 => "V1",
@@ -98,6 +102,7 @@ impl Rule {
             Self::V12 => "V12",
             Self::V14 => "V14",
             Self::V17 => "V17",
+            Self::V24 => "V24",
         }
     }
 
@@ -117,6 +122,7 @@ impl Rule {
             Self::V12 => "reserved transport is not for hand edits",
             Self::V14 => "members of a pool keep their disks",
             Self::V17 => "an acknowledgement goes with its hold",
+            Self::V24 => "members keep their database engine and replication factor",
         }
     }
 }
@@ -422,7 +428,7 @@ pub fn needs<'r>(request: &'r Request<'_>) -> Needs<'r> {
     }
 }
 
-/// Judges a request by V1 to V17. Dry runs get the same verdict: nothing here has an effect.
+/// Validates a request by every rule. Dry runs get the same verdict: nothing here has an effect.
 pub fn validate(request: &Request<'_>, lookup: &Lookup) -> Verdict {
     match &request.subject {
         Subject::Cluster(change) => cluster::validate(request.addressed, change, lookup),

@@ -13,6 +13,8 @@ use super::view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unrea
 use super::{Change, Subject};
 use crate::convert::Version;
 use crate::json::{self, Ahead, Raw, Text};
+use crate::running::RunningConfig;
+use crate::spec::DatabaseEngine;
 use crate::status::SpentRequests;
 
 /// An object within a text that [`json::from_str`] reads. What is wrong with it shows only when a rule wants it.
@@ -128,6 +130,24 @@ struct ClusterSpec<'a> {
     workers: Option<Workers>,
     #[serde(borrow)]
     image: Option<Text<'a>>,
+    #[serde(borrow)]
+    database: Option<Database<'a>>,
+    #[serde(borrow)]
+    update_strategy: Option<UpdateStrategy<'a>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Database<'a> {
+    #[serde(borrow)]
+    engine: Option<Text<'a>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct UpdateStrategy<'a> {
+    #[serde(borrow, rename = "type")]
+    kind: Option<Text<'a>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -172,6 +192,7 @@ struct ClusterStatus {
     node_local_service: Option<ServiceStatus>,
     spent_requests: Option<SpentRequests>,
     redundancy: Option<RedundancyStatus>,
+    running_config: Option<RunningConfig>,
 }
 
 #[derive(Default, Deserialize)]
@@ -297,6 +318,12 @@ impl<'a> SentCluster<'a> {
             follower: spec.layout_management.and_then(|l| l.site_role).is_some_and(|r| r.0 == "Follower"),
             factor: replication.factor.unwrap_or(3),
             consistency_mode: replication.consistency_mode.map_or(Cow::Borrowed("consistent"), |m| m.0),
+            engine: spec
+                .database
+                .and_then(|d| d.engine)
+                .map_or(Cow::Borrowed(DatabaseEngine::default().as_str()), |e| e.0),
+            on_delete: spec.update_strategy.and_then(|s| s.kind).is_some_and(|kind| kind.0 == "OnDelete"),
+            running: status.running_config,
             pools,
             image: spec.image.map(|image| image.0),
             resync_tranquility: spec.workers.and_then(|w| w.resync_tranquility),

@@ -7,6 +7,8 @@ use crate::json;
 use crate::names::annotation::{cluster as key, node as node_key};
 use crate::names::flux;
 use crate::requests::ReplaceRequest;
+use crate::running::RunningConfig;
+use crate::spec::DatabaseEngine;
 use crate::status::{NodeLocalService, ServiceOperation, ServicePhase, SpentRequests};
 
 /// Why a request or object could not be read. The text never holds a value of the payload.
@@ -71,6 +73,8 @@ pub struct Annotations<'a> {
     pub marker: Option<Cow<'a, str>>,
     /// How Flux applies the object: `kustomize.toolkit.fluxcd.io/ssa`.
     pub flux_ssa: Option<Cow<'a, str>>,
+    /// `purge-cluster-layout` is set.
+    pub purge_layout: bool,
     /// Bytes of all keys and values, as Kubernetes counts them against 262144.
     pub bytes: usize,
 }
@@ -90,6 +94,7 @@ impl<'a> Annotations<'a> {
             key::HOLDFAST_CARRIED => &mut self.carried,
             key::V1BETA2_ONLY => &mut self.marker,
             flux::SSA => &mut self.flux_ssa,
+            key::PURGE_CLUSTER_LAYOUT => return !std::mem::replace(&mut self.purge_layout, true),
             _ => return true,
         };
         slot.replace(value).is_none()
@@ -199,6 +204,12 @@ pub struct ClusterView<'a> {
     pub factor: i64,
     /// `spec.replication.consistencyMode`; absent means `consistent`.
     pub consistency_mode: Cow<'a, str>,
+    /// `spec.database.engine`; the default is `lmdb`.
+    pub engine: Cow<'a, str>,
+    /// `spec.updateStrategy.type` is `OnDelete`.
+    pub on_delete: bool,
+    /// `status.runningConfig`.
+    pub running: Option<RunningConfig>,
     /// Names in `nodeLocalPools`, from the carrier in v1beta1.
     pub pools: Vec<Cow<'a, str>>,
     /// `spec.image`.
@@ -231,6 +242,9 @@ impl Default for ClusterView<'_> {
             follower: false,
             factor: 3,
             consistency_mode: Cow::Borrowed("consistent"),
+            engine: Cow::Borrowed(DatabaseEngine::default().as_str()),
+            on_delete: false,
+            running: None,
             pools: Vec::new(),
             image: None,
             resync_tranquility: None,

@@ -30,7 +30,7 @@ pub(super) fn judge(
         facts: facts.as_ref().map_err(String::as_str),
         machines: &disruption::machines(kubernetes, memory),
         service,
-        no_spare: disruption::no_spare(&kubernetes.cluster),
+        no_spare: disruption::needs_every_node(kubernetes),
         verified_at: verification.filter(|v| v.phase == Phase::Verified).and_then(|v| v.verified_at),
         timings: &settings.timings,
     };

@@ -7,7 +7,7 @@ use std::time::Duration;
 use holdfast_crds::conditions::{Condition, ConditionType, DisruptionReason, RolloutReason};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_IDENTITY, VERIFY_REDUNDANCY};
-use holdfast_crds::rollout::RenewalPhase;
+use holdfast_crds::rollout::{MemberRollout, RenewalPhase};
 use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
@@ -152,14 +152,25 @@ pub(super) fn judge(observation: &Observation, input: &Input<'_>, now: Timestamp
         observed_generation: status.and_then(|status| status.observed_generation),
         pools,
         allowed,
-        no_spare: disruption::no_spare(cluster),
+        no_spare: disruption::needs_every_node(&observation.kubernetes),
         leaves: input.timings.leaves,
         named: input.named,
         first: first(cluster, input.service, input.proof),
         shared_with: &shared_with(pools, observation),
         copies: &input.copies.now(),
     };
-    Some(rollout::step(&facts, status.and_then(|status| status.member_rollout.as_ref())))
+    let previous = status.and_then(|status| status.member_rollout.as_ref());
+    Some(rollout::step(&facts, previous.map(|record| after_upgrade(record, cluster)).as_ref()))
+}
+
+/// A release that wrote no `runningConfig` refused to roll out a configuration in a Secret. Such a change is treated as settled,
+/// because an upgrade of the operator must not restart members.
+fn after_upgrade(record: &MemberRollout, cluster: &GarageCluster) -> MemberRollout {
+    let status = cluster.status.as_ref().filter(|status| status.running_config.is_none());
+    let condition = status.and_then(|status| status.condition(ConditionType::StorageRolloutReady.as_str()));
+    let was_refused = condition.is_some_and(|condition| condition.reason == RolloutReason::Refused.as_str());
+    let settled_generation = if was_refused { record.observed_generation } else { record.settled_generation };
+    MemberRollout { settled_generation, ..record.clone() }
 }
 
 /// Puts it into the pass's one status write. Where the pools are another operator's, so is the condition, and what this product
@@ -251,4 +262,30 @@ async fn publish(shared: &Shared, live: &Live, step: &Step, places: &Places) -> 
         tracing::debug!(?outcome, "event");
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod upgrade_tests {
+    #![allow(clippy::unwrap_used)]
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_change_that_an_earlier_release_refused_is_not_rolled_out_by_the_upgrade() {
+        let settled = |reason: &str, running: Value| {
+            let condition = json!({"type": "StorageRolloutReady", "status": "False", "reason": reason, "message": "",
+                "lastTransitionTime": "2026-01-01T00:00:00Z"});
+            let cluster = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "metadata": {},
+                "spec": {}, "status": {"conditions": [condition], "runningConfig": running}});
+            let record =
+                MemberRollout { settled_generation: 4, observed_generation: 5, ..MemberRollout::default() };
+            after_upgrade(&record, &serde_json::from_value(cluster).unwrap()).settled_generation
+        };
+        let running =
+            json!({"databaseEngine": "lmdb", "replicationFactor": 3, "consistencyModes": ["consistent"]});
+        assert_eq!(settled("Refused", Value::Null), 5);
+        assert_eq!(settled("RollingOut", Value::Null), 4);
+        assert_eq!(settled("Refused", running), 4);
+    }
 }

@@ -172,7 +172,12 @@ fn catching_up(record: &Disruption, waits: &catch_up::Waits) -> String {
     }
 }
 
-/// Why no node of the site may ever go.
+/// Explains why the site needs every node: by its spec, or by the settings that its processes still run with.
+pub(crate) fn needs_every_node(view: &KubernetesView) -> Option<String> {
+    no_spare(&view.cluster).or_else(|| pool::running::needs_every_node(view))
+}
+
+/// Explains why a site that runs as its spec says needs every node.
 pub fn no_spare(cluster: &GarageCluster) -> Option<String> {
     let (factor, mode) = (cluster.spec.replication_factor(), cluster.spec.consistency_mode());
     let why = ReplicationSpec::needs_every_node(factor.into(), mode.as_str())?;

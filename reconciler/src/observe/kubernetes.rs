@@ -50,3 +50,10 @@ pub fn started_at(pod: &Pod) -> Option<Timestamp> {
     let garage = containers.iter().flatten().find(|container| container.name == "garage")?;
     garage.state.as_ref()?.running.as_ref()?.started_at.as_ref().map(|at| at.0)
 }
+
+/// A named port of the `garage` container. A Pod keeps its ports until it is replaced, whatever the spec says.
+pub(crate) fn container_port(pod: &Pod, name: &str) -> Option<u16> {
+    let garage = pod.spec.as_ref()?.containers.iter().find(|container| container.name == "garage")?;
+    let port = garage.ports.iter().flatten().find(|port| port.name.as_deref() == Some(name))?;
+    u16::try_from(port.container_port).ok()
+}

@@ -22,9 +22,7 @@ pub fn keep(
 ) {
     for pool in &mut site.pools {
         // Before the first identity nothing is on these disks, and a path that was mistyped at first can be corrected.
-        let has_data = |(pair, record): (&Pair, &Record)| {
-            pair.pool == pool.name && record.node_id().or_else(|| record.pin()).is_some()
-        };
+        let has_data = |(pair, record): (&Pair, &Record)| pair.pool == pool.name && record.has_data();
         let set = kubernetes.daemon_sets.get(&names::daemon_set_name(&site.id.name, &pool.name));
         let runs = set.and_then(|set| {
             serde_json::from_str::<DiskLayout>(set.annotations().get(workload::DISK_LAYOUT)?).ok()

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::condition::Problem;
 use super::membership::{Member, Members, is_pool_pod};
 use super::site::Site;
-use super::{Input, PoolStep, image, upgrade};
+use super::{Input, PoolStep, image, running, upgrade};
 use crate::act::{Action, Kind, PatchBuilder, Target};
 
 /// Whether the Pod's controller is exactly this DaemonSet.
@@ -116,7 +116,10 @@ pub fn plan(
                     uid: pod.metadata.uid.clone().unwrap_or_default(),
                     dry_run: false,
                 });
-            } else if may_run(site, member, pod) && !upgrade::is_unwanted(member.pool, pod) {
+            } else if may_run(site, member, pod)
+                && !upgrade::is_unwanted(member.pool, pod)
+                && running::fits(site, pod, kubernetes)
+            {
                 step.actions.push(release(pod));
             }
         } else {
@@ -138,6 +141,8 @@ pub fn is_from_template(member: &Member<'_>, pod: &Pod) -> bool {
     ]
     .iter()
     .all(|key| pod.annotations().get(*key) == from_template(key))
+        && from_template(annotation::workload::POD_METADATA_HASH)
+            .is_none_or(|hash| pod.annotations().get(annotation::workload::POD_METADATA_HASH) == Some(hash))
 }
 
 /// Whether it has an older Garage than the one that wrote the disk: its template was changed by another hand, or is being

@@ -19,6 +19,7 @@ use super::record::Record;
 use super::site::{Pool, Site};
 use super::{Incarnation, Input, PoolStep, gate, identity, unmade};
 use crate::act::{Action, PatchBuilder, Target};
+use crate::observe::kubernetes::container_port;
 
 /// Most Nodes that the pools of a cluster may select.
 pub const MEMBER_LIMIT: usize = 255;
@@ -587,8 +588,9 @@ impl Process {
     fn read(site: &Site, pod: &Pod, input: &Input<'_>) -> Option<Self> {
         let incarnation = identity::incarnation(pod)?;
         let id = input.memory.identities.get(&incarnation).copied();
-        let rpc = SocketAddr::new(incarnation.address, site.ports.rpc);
-        let admin = SocketAddr::new(incarnation.address, site.ports.admin);
+        let rpc = SocketAddr::new(incarnation.address, container_port(pod, "rpc").unwrap_or(site.ports.rpc));
+        let admin =
+            SocketAddr::new(incarnation.address, container_port(pod, "admin").unwrap_or(site.ports.admin));
         Some(Self { incarnation, id, rpc, admin })
     }
 }

@@ -17,13 +17,16 @@ pub mod lifecycle;
 mod lifecycle_guard;
 pub mod membership;
 pub mod node_status;
+mod placement;
 pub mod record;
 pub mod render;
 pub mod rolling;
+pub(crate) mod running;
 pub mod secrets;
 pub mod site;
 pub mod speed;
 pub mod status;
+mod template;
 mod unmade;
 mod upgrade;
 pub mod workers;
@@ -39,6 +42,7 @@ use std::sync::Arc;
 
 use holdfast_crds::conditions::{OF_THE_FULL_OPERATOR, PoolsReason};
 use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::running::RunningConfig;
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
@@ -109,6 +113,8 @@ pub struct PoolStep {
     pub condition: Option<Condition>,
     /// What a roll has to know; `None` where pools are not run here.
     pub rolling: Option<rollout::Pools>,
+    /// The next `status.runningConfig`; `None` removes it.
+    pub running: Option<RunningConfig>,
     /// What the pools fill in the GarageCluster's status; `None` leaves those fields alone.
     pub status: Option<status::ClusterPart>,
     /// Conditions that another operator left: where this product runs the whole site, nobody renews them.
@@ -151,7 +157,9 @@ pub fn secrets_to_read(
     if !settings.manage || view.is_handle() || !view.has_pools() {
         return BTreeSet::new();
     }
-    spec::read(&view, settings).map(|site| secrets::to_read(&site, have)).unwrap_or_default()
+    let Ok(site) = spec::read(&view, settings) else { return BTreeSet::new() };
+    let kept = running::as_recorded(&site, cluster);
+    kept.iter().chain([&site]).flat_map(|site| secrets::to_read(site, have)).collect()
 }
 
 /// Takes back what the spec asks for where it would cost data, and says so.
@@ -164,6 +172,9 @@ pub fn keep(
     image::keep(site, kubernetes, records, problems);
     disks::keep(site, kubernetes, records, problems);
     upgrade::keep(site, kubernetes, records);
+    running::keep(site, kubernetes, records, problems);
+    running::keep_logging(site, kubernetes, problems);
+    placement::keep(site, kubernetes, records, problems);
 }
 
 /// Plans one pass of the pools.
@@ -173,13 +184,18 @@ pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
     if !input.settings.manage || cluster.is_deleted() || cluster.is_handle() || !cluster.has_pools() {
         return PoolStep::default();
     }
+    PoolStep { running: running::observe(kubernetes), ..plan(input, &cluster, now) }
+}
+
+fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> PoolStep {
+    let kubernetes = &input.observation.kubernetes;
     if cluster.is_suspended() {
         return refused(
             PoolsReason::Suspended,
             "maintenance.suspended is set: nothing is written or launched; unset it to go on",
         );
     }
-    let mut site = match spec::read(&cluster, input.settings) {
+    let mut site = match spec::read(cluster, input.settings) {
         Ok(site) => site,
         Err((reason, message)) => return refused(reason, &message),
     };
@@ -235,7 +251,7 @@ pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
     if secrets.is_some() && !members.stopped {
         workloads::budget(&site, members.all.len(), kubernetes, &mut step.actions, &mut problems);
     }
-    let hands = condition::other_hands(&cluster, &records, &members);
+    let hands = condition::other_hands(cluster, &records, &members);
     problems.extend(hands.iter().cloned());
     members.plan(&site, input, hands.is_empty(), &mut step, &mut problems);
     if hands.is_empty() {
@@ -245,7 +261,7 @@ pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
     connect::plan(&members, &apart, input, &mut step.actions);
     workers::plan(&site, &members, input, &mut step);
     let refills = speed::plan(&site, &members, input, now, &mut step);
-    layout::plan(&site, &members, input, &cluster, hands.is_empty(), &mut step.actions, &mut problems);
+    layout::plan(&site, &members, input, cluster, hands.is_empty(), &mut step.actions, &mut problems);
     clients::plan(&members, input, now, &mut step, &mut problems);
     if let Some(time) = condition::waiting(&site, &members, input, now, &mut problems) {
         step.wake_within(time);
@@ -262,7 +278,7 @@ pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
     if site.not_managed.is_empty() && hands.is_empty() {
         step.left_behind = &OF_THE_FULL_OPERATOR;
     }
-    step.status = Some(status::fill(&site, &members, input, &condition, &cluster, now));
+    step.status = Some(status::fill(&site, &members, input, &condition, cluster, now));
     step.condition = Some(condition);
     node_status::plan(&site, &members, input, &refills, now, &mut step.actions);
     step

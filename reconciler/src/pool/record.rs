@@ -46,6 +46,11 @@ impl Record {
         self.value[parent][key].as_str().filter(|text| !text.is_empty())
     }
 
+    /// Whether the member has an identity, and so may have data on its disks.
+    pub(super) fn has_data(&self) -> bool {
+        self.node_id().or_else(|| self.pin()).is_some()
+    }
+
     /// An annotation.
     pub fn annotation(&self, key: &str) -> Option<&str> {
         self.value["metadata"]["annotations"][key].as_str()

@@ -1,29 +1,16 @@
 //! What a roll has to know of the pools' members (`rollout`).
 
-use std::collections::BTreeMap;
-
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::names::annotation;
-use k8s_openapi::api::core::v1::{ConfigMapVolumeSource, Pod, PodSpec};
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use super::condition::Problem;
 use super::membership::{Member, Members};
-use super::render::config::KEY;
 use super::site::Site;
 use super::{gate, image, upgrade};
 use crate::act::{Action, Kind};
-use crate::observe::{Core, KubernetesView, Observation, judge};
+use crate::observe::{Core, Observation, judge};
 use crate::rollout::{self, PodName, Pools};
-
-/// Settings with which no member starts beside others that have another.
-const TOGETHER: [(&str, &str); 2] = [
-    (
-        "db_engine",
-        "each member would start with an empty database, so convert them first, see Garage's documentation",
-    ),
-    ("replication_factor", "all members have to change it together, see Garage's documentation"),
-];
 
 /// Reads it. `planned` is what this pass is about to do: a workload that is yet to follow the spec makes nobody current, and a
 /// layout that changes needs everybody.
@@ -54,10 +41,7 @@ pub fn read(
     let rolled = || members.all.values().filter(|member| !member.is_left_alone());
     Pools {
         members: is_known.then(|| rolled().map(|member| look_at(member, core)).collect()),
-        refused: refused.map(|problem| problem.message.clone()).or_else(|| {
-            let mut differ = rolled().filter(|_| !site.by_hand);
-            differ.find_map(|member| needs_all(member, &observation.kubernetes))
-        }),
+        refused: refused.map(|problem| problem.message.clone()),
         by_hand: site.by_hand,
         upgrade: upgrade::read(site, members, observation),
     }
@@ -80,41 +64,6 @@ fn look_at(member: &Member<'_>, core: Option<&Core>) -> rollout::Member {
         changes_version: pod.is_some_and(|pod| changes_version(pod, &member.pool.image)),
         is_cordoned: member.is_cordoned(),
     }
-}
-
-/// What of its next configuration its Garage would not start with beside the others (N37), and what to do.
-fn needs_all(member: &Member<'_>, kubernetes: &KubernetesView) -> Option<String> {
-    let pod = member.pod.filter(|pod| !gate::is_from_template(member, pod))?;
-    let template = &member.daemon_set?.spec.as_ref()?.template;
-    let hash = |annotations: Option<&BTreeMap<String, String>>| {
-        annotations.and_then(|map| map.get(annotation::workload::CONFIG_HASH)).cloned()
-    };
-    if hash(Some(pod.annotations())) == hash(template.metadata.as_ref()?.annotations.as_ref()) {
-        return None;
-    }
-    let by_hand = "with spec.updateStrategy.type OnDelete each Pod takes it when you delete it";
-    let (Some(runs), Some(next)) =
-        (text(pod.spec.as_ref(), kubernetes), text(template.spec.as_ref(), kubernetes))
-    else {
-        return Some(format!(
-            "{} cannot be compared with its next configuration, which is in a Secret for its Consul token: {by_hand}",
-            member.pair
-        ));
-    };
-    let line = |text: &str, key: &str| text.lines().find(|line| line.starts_with(key)).map(str::to_owned);
-    TOGETHER.into_iter().find_map(|(key, why)| {
-        let (runs, next) = (line(runs, key)?, line(next, key)?);
-        (runs != next).then(|| {
-            format!("{} runs with {runs}, and the spec asks for {next}: {why}; {by_hand}", member.pair)
-        })
-    })
-}
-
-/// The garage.toml of a Pod, where it is in a ConfigMap.
-fn text<'a>(pod: Option<&PodSpec>, kubernetes: &'a KubernetesView) -> Option<&'a str> {
-    let mut maps = pod?.volumes.iter().flatten().filter_map(|volume| volume.config_map.as_ref());
-    let text = |map: &ConfigMapVolumeSource| kubernetes.config_maps.get(&map.name)?.data.as_ref()?.get(KEY);
-    maps.find_map(text).map(String::as_str)
 }
 
 /// Its Garage never started, or its kubelet has given up starting it again at once.

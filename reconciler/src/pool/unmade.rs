@@ -19,12 +19,9 @@ pub fn why(set: &DaemonSet, node: &Node, refused: Option<&str>) -> Option<String
     let pod = set.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
     let tolerations = pod.and_then(|pod| pod.tolerations.as_deref()).unwrap_or_default();
     let taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
-    let repels = |taint: &&Taint| {
-        matches!(taint.effect.as_str(), "NoSchedule" | "NoExecute")
-            && !BORNE.contains(&taint.key.as_str())
-            && !tolerations.iter().any(|toleration| bears(toleration, taint))
-    };
-    if let Some(taint) = taints.filter(repels).min_by_key(|taint| &taint.key) {
+    let untolerated =
+        |taint: &&Taint| repels(taint) && !tolerations.iter().any(|toleration| bears(toleration, taint));
+    if let Some(taint) = taints.filter(untolerated).min_by_key(|taint| &taint.key) {
         let value = taint.value.as_ref().map(|value| format!("={value}")).unwrap_or_default();
         // Such a one says that a machine is off or not set up yet, and nothing should run there.
         let next =
@@ -54,8 +51,13 @@ pub fn why(set: &DaemonSet, node: &Node, refused: Option<&str>) -> Option<String
     Some(format!("the API server takes none: {refused}{next}"))
 }
 
+/// Whether the Pod of a DaemonSet needs a toleration from the user for this taint.
+pub(super) fn repels(taint: &Taint) -> bool {
+    matches!(taint.effect.as_str(), "NoSchedule" | "NoExecute") && !BORNE.contains(&taint.key.as_str())
+}
+
 /// As Kubernetes matches them.
-fn bears(toleration: &Toleration, taint: &Taint) -> bool {
+pub(super) fn bears(toleration: &Toleration, taint: &Taint) -> bool {
     let named = |of: &Option<String>| of.clone().filter(|text| !text.is_empty());
     let exists = toleration.operator.as_deref() == Some("Exists");
     named(&toleration.effect).is_none_or(|effect| effect == taint.effect)

@@ -19,8 +19,10 @@ use super::render::config::PoolConfig;
 use super::render::{config, garage_toml, services, workload};
 use super::secrets::Ready;
 use super::site::{Pool, Site};
+use super::template;
 use crate::act::{Action, Kind, Object, Target};
 use crate::observe::KubernetesView;
+use crate::observe::kubernetes::container_port;
 
 /// A pool's configuration, rendered.
 pub fn pool_config(site: &Site, pool: &Pool, ready: &Ready) -> PoolConfig {
@@ -42,7 +44,8 @@ pub fn plan(
     actions: &mut Vec<Action>,
     problems: &mut Vec<Problem>,
 ) {
-    for wanted in [services::api(site, clients::selection(kubernetes)), services::headless(site)] {
+    for mut wanted in [services::api(site, clients::selection(kubernetes)), services::headless(site)] {
+        follow_running_ports(&mut wanted, kubernetes);
         let found = kubernetes
             .services
             .get(&wanted.target().name)
@@ -65,6 +68,18 @@ pub fn plan(
     }
     if rolled_out {
         drop_old_configs(site, &current, kubernetes, actions);
+    }
+}
+
+/// A Service changes at once, but a Pod keeps its ports until it is replaced. While they differ, the Service targets the port
+/// by name, which Kubernetes resolves for each Pod.
+fn follow_running_ports(service: &mut Object, kubernetes: &KubernetesView) {
+    for port in service.value["spec"]["ports"].as_array_mut().into_iter().flatten() {
+        let name = port["name"].as_str().unwrap_or_default().to_owned();
+        let mut running = kubernetes.pods.iter().filter_map(|pod| container_port(pod, &name));
+        if running.any(|number| port["targetPort"] != number) {
+            port["targetPort"] = name.into();
+        }
     }
 }
 
@@ -223,7 +238,8 @@ fn daemon_set(
         }
         token = names::workload_token(found.metadata.uid.as_deref().unwrap_or_default());
     }
-    let wanted = workload::daemon_set(site, pool, config, &ready.mounted, &token);
+    let mut wanted = workload::daemon_set(site, pool, config, &ready.mounted, &token);
+    template::mark_edited_metadata(&value, &mut wanted.value);
     if !same_selector(found, &wanted) {
         problems.push(Problem::new(
             PoolsReason::ConfigurationInvalid,
@@ -231,7 +247,7 @@ fn daemon_set(
         ));
         return false;
     }
-    if !is_current(&value, &wanted.value) {
+    if !template::is_current(&value, &wanted.value) {
         let mut next = value;
         merge(&mut next, "labels", &wanted.value["metadata"]["labels"]);
         merge(&mut next, "annotations", &wanted.value["metadata"]["annotations"]);
@@ -265,49 +281,6 @@ fn same_selector(found: &DaemonSet, wanted: &Object) -> bool {
         }
         _ => false,
     }
-}
-
-/// Parts of a Pod template that the API server never adds by itself.
-const NEVER_DEFAULTED: [&str; 7] = [
-    "tolerations",
-    "affinity",
-    "topologySpreadConstraints",
-    "priorityClassName",
-    "serviceAccountName",
-    "imagePullSecrets",
-    "initContainers",
-];
-
-/// Whether a DaemonSet has the wanted template, by content: the full operator's `pod-spec-hash` is of its
-/// own JSON form and says nothing here.
-fn is_current(found: &Value, wanted: &Value) -> bool {
-    let (have, want) = (&found["spec"]["template"], &wanted["spec"]["template"]);
-    let without_hash = |value: &Value| {
-        let mut map = value.as_object().cloned().unwrap_or_default();
-        map.remove(annotation::workload::POD_SPEC_HASH);
-        Value::Object(map)
-    };
-    let present = |value: &Value| match value {
-        Value::Null => false,
-        Value::Array(list) => !list.is_empty(),
-        Value::Object(map) => !map.is_empty(),
-        _ => true,
-    };
-    let container = |template: &Value| template["spec"]["containers"][0].clone();
-    found["spec"]["updateStrategy"]["type"] == "OnDelete"
-        && has_texts(&found["metadata"]["labels"], &wanted["metadata"]["labels"])
-        && has_texts(&found["metadata"]["annotations"], &wanted["metadata"]["annotations"])
-        && same_map(Some(&have["metadata"]["labels"]), Some(&want["metadata"]["labels"]))
-        && same_map(
-            Some(&without_hash(&have["metadata"]["annotations"])),
-            Some(&without_hash(&want["metadata"]["annotations"])),
-        )
-        && same_map(Some(&have["spec"]["nodeSelector"]), Some(&want["spec"]["nodeSelector"]))
-        && covers(&have["spec"], &want["spec"])
-        && NEVER_DEFAULTED.iter().all(|key| present(&have["spec"][key]) == present(&want["spec"][key]))
-        && ["resources", "securityContext", "envFrom"]
-            .iter()
-            .all(|key| present(&container(have)[key]) == present(&container(want)[key]))
 }
 
 /// Old revisions go when no Pod mounts them and the rollout is complete.

@@ -6,7 +6,6 @@ use holdfast_crds::conditions::{ConditionStatus, FullyReplicatedReason};
 use holdfast_crds::ids::{NodeId, Pair};
 use holdfast_crds::names::annotation;
 use holdfast_crds::requests::Acknowledgement;
-use holdfast_crds::spec::ConsistencyMode;
 use holdfast_crds::status::{NodeLocalService, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use holdfast_crds::validate::{self, ClusterView, Fact, Lookup};
@@ -25,6 +24,7 @@ use crate::pool::clients;
 use crate::pool::condition::hindrance;
 use crate::pool::gate;
 use crate::pool::membership::Member;
+use crate::pool::running;
 use crate::pool::site::Site;
 
 /// Kubernetes' own statement that a machine is off.
@@ -108,7 +108,7 @@ pub(super) fn of_hold(
             facts.other_serves = other.is_some_and(|id| storage.contains(&id));
             facts.is_back = is_back(garage, core, &storage, id);
             let rest: BTreeSet<NodeId> = storage.iter().copied().filter(|other| *other != id).collect();
-            facts.rest = match disruption::no_spare(cluster) {
+            facts.rest = match disruption::needs_every_node(kubernetes) {
                 None => facts.rest.and_then(|()| keeps_quorum(garage, core, &rest)),
                 // Its quorum is lost already, and comes back with this member alone.
                 Some(_) if !is_up => facts.rest.and_then(|()| see_each_other(garage, &rest)),
@@ -211,12 +211,7 @@ pub(super) fn allowed(input: &Input<'_>) -> Judged {
 /// H15: whether Garage acknowledges a write that a single node has. A process keeps the mode that it was started with,
 /// whatever the spec says since.
 fn has_one_copy(kubernetes: &KubernetesView) -> bool {
-    let mode = format!("consistency_mode = \"{}\"", ConsistencyMode::Dangerous.as_str());
-    let volumes = kubernetes.pods.iter().filter_map(|pod| pod.spec.as_ref()?.volumes.as_ref()).flatten();
-    let mut mounted =
-        volumes.filter_map(|volume| kubernetes.config_maps.get(&volume.config_map.as_ref()?.name));
-    kubernetes.cluster.spec.consistency_mode() == ConsistencyMode::Dangerous
-        || mounted.any(|map| map.data.iter().flatten().any(|(_, text)| text.lines().any(|line| line == mode)))
+    running::acknowledges_one_copy(kubernetes)
 }
 
 /// `FullyReplicated` is True/Verified for the layout that this pass saw.
@@ -476,8 +471,7 @@ fn others(garage: &GarageView, others: &BTreeSet<NodeId>, made_up_after: i64) ->
 /// V9, where an acknowledgement let the hold through.
 fn runs_and_is_needed(pair: &Pair, why: &str) -> String {
     format!(
-        "{why}, and {pair} is still seen up: it is held as soon as it is down. Stop the writers and switch its machine off, or \
-         raise the factor first"
+        "{why}, and {pair} is still seen up: it is held as soon as it is down. Stop the clients, then switch its machine off"
     )
 }
 

@@ -2943,6 +2943,27 @@ spec:
                 description: Blocks in resync queues of the cluster; absent unless every storage node answered.
                 format: int64
                 type: integer
+              runningConfig:
+                description: The database engine, replication factor and consistency modes that the pools' members run with.
+                properties:
+                  consistencyModes:
+                    description: Every consistency mode that a member runs with.
+                    items:
+                      type: string
+                    type: array
+                  databaseEngine:
+                    description: The database engine of the member that has run longest.
+                    type: string
+                  replicationFactor:
+                    description: The replication factor of the member that has run longest.
+                    format: int64
+                    type: integer
+                required:
+                - consistencyModes
+                - databaseEngine
+                - replicationFactor
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               scaleReplicas:
                 description: For the scale subresource.
                 format: int32
@@ -8032,6 +8053,27 @@ spec:
                 description: Blocks in resync queues of the cluster; absent unless every storage node answered.
                 format: int64
                 type: integer
+              runningConfig:
+                description: The database engine, replication factor and consistency modes that the pools' members run with.
+                properties:
+                  consistencyModes:
+                    description: Every consistency mode that a member runs with.
+                    items:
+                      type: string
+                    type: array
+                  databaseEngine:
+                    description: The database engine of the member that has run longest.
+                    type: string
+                  replicationFactor:
+                    description: The replication factor of the member that has run longest.
+                    format: int64
+                    type: integer
+                required:
+                - consistencyModes
+                - databaseEngine
+                - replicationFactor
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               scaleReplicas:
                 description: For the scale subresource.
                 format: int32

@@ -256,6 +256,26 @@ async fn site(annotations: &Value) -> (Server, Arc<Shared>, Vec<Fake>) {
     (server, shared, garages)
 }
 
+/// Nothing watches ConfigMaps where another operator runs the Pods, and a Secret is never watched.
+#[tokio::test]
+async fn the_quorum_comes_from_the_mounted_configuration_when_it_is_not_in_a_cache() {
+    let text = "replication_factor = 2\nconsistency_mode = \"consistent\"\n";
+    let encoded = base64::engine::general_purpose::STANDARD.encode(text);
+    for (kind, path, volume, stored) in [
+        ("ConfigMap", "configmaps", json!({"name": "config", "configMap": {"name": "c"}}), text),
+        ("Secret", "secrets", json!({"name": "config", "secret": {"secretName": "c"}}), encoded.as_str()),
+    ] {
+        let (server, shared, _garages) = site(&json!({})).await;
+        let object = json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": "c"}, "data": {"garage.toml": stored}});
+        with(&server, |api| api.others.insert(format!("/api/v1/namespaces/objects/{path}/c"), object));
+        let mut pod = with(&server, |api| api.others["/api/v1/namespaces/objects/pods/garage-2"].clone());
+        pod["spec"]["volumes"] = json!([volume]);
+        shared.stores.pods.put("objects", "site-a", "garage-2", serde_json::from_value(pod).unwrap());
+        pass(&shared, &server).await.unwrap();
+        assert_eq!(condition(&server, "DisruptionAllowed")["reason"], "NoSpareNode", "{kind}");
+    }
+}
+
 #[tokio::test]
 async fn a_proof_whose_status_an_older_definition_cuts_is_never_launched_and_a_person_is_told() {
     for cuts in [None, Some("redundancy")] {

@@ -5,6 +5,7 @@ mod crash;
 mod disks;
 mod extras;
 mod hands;
+mod live_template;
 mod reasons;
 mod returns;
 mod speed;

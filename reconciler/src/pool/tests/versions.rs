@@ -144,8 +144,8 @@ fn a_garage_that_ended_at_once_has_been_on_the_disk_too() {
 #[test]
 fn a_setting_that_all_members_take_together_is_not_rolled_out() {
     for (change, said) in [
-        (json!({"database": {"engine": "sqlite"}}), "db_engine = \"sqlite\""),
-        (json!({"replication": {"factor": 2}}), "replication_factor = 2"),
+        (json!({"database": {"engine": "sqlite"}}), "It is sqlite"),
+        (json!({"replication": {"factor": 2}}), "It is 2"),
     ] {
         let mut world = site();
         world.edit(Kind::GarageCluster, "site-a", |cluster| json_patch::merge(&mut cluster["spec"], &change));

@@ -1,0 +1,116 @@
+//! `status.runningConfig`: the settings that the members run with, which can differ from the spec.
+//!
+//! A Garage process keeps its database engine, replication factor and consistency mode from its start. Admission and the
+//! reconciler both decide from these values, never from the spec alone.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::spec::ReplicationSpec;
+
+/// The settings that the members run with.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RunningConfig {
+    /// The database engine of the member that has run longest.
+    pub database_engine: String,
+    /// The replication factor of the member that has run longest.
+    pub replication_factor: i64,
+    /// Every consistency mode that a member runs with.
+    pub consistency_modes: Vec<String>,
+}
+
+/// A difference between the spec and a setting that cannot be changed one member at a time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Difference {
+    /// Which setting differs.
+    pub setting: Setting,
+    /// The value that the members run with.
+    pub running: String,
+    /// The value in the spec.
+    pub requested: String,
+}
+
+/// A setting that cannot be changed one member at a time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Setting {
+    /// `spec.database.engine`.
+    Engine,
+    /// `spec.replication.factor`.
+    Factor,
+}
+
+impl RunningConfig {
+    /// Compares the running engine and factor with those of a spec.
+    pub fn differences(&self, engine: &str, factor: i64) -> Vec<Difference> {
+        let all = [
+            (Setting::Engine, self.database_engine.clone(), engine.to_owned()),
+            (Setting::Factor, self.replication_factor.to_string(), factor.to_string()),
+        ];
+        let differing = all.into_iter().filter(|(_, running, requested)| running != requested);
+        differing.map(|(setting, running, requested)| Difference { setting, running, requested }).collect()
+    }
+
+    /// Explains why these members need every node to be up, if they do. `next_mode` is the consistency mode of the spec,
+    /// which any member takes when it restarts.
+    pub fn needs_every_node(&self, next_mode: &str) -> Option<String> {
+        let factor = self.replication_factor;
+        let mut modes = self.consistency_modes.iter().map(String::as_str).chain([next_mode]);
+        modes.find_map(|mode| {
+            let why = ReplicationSpec::needs_every_node(factor, mode)?;
+            Some(format!("the running replication factor {factor} with consistencyMode {mode} {why}"))
+        })
+    }
+}
+
+impl Difference {
+    /// The spec field.
+    pub const fn field(&self) -> &'static str {
+        match self.setting {
+            Setting::Engine => "spec.database.engine",
+            Setting::Factor => "spec.replication.factor",
+        }
+    }
+
+    /// What happens to a member that starts with the requested value.
+    pub const fn consequence(&self) -> &'static str {
+        match self.setting {
+            Setting::Engine => "a member that restarts with it opens an empty database",
+            Setting::Factor => "Garage exits when it meets another factor",
+        }
+    }
+
+    /// What the administrator must do before any member starts with the requested value.
+    pub const fn preparation(&self) -> &'static str {
+        match self.setting {
+            Setting::Engine => "convert each database with `garage convert-db` before its Pod restarts",
+            Setting::Factor => "follow Garage's procedure for changing the replication factor",
+        }
+    }
+
+    /// The refusal: the values, the reason and the deliberate way.
+    pub fn refusal(&self) -> String {
+        format!(
+            "set {} back to {}, which the members run with. It is {}, and {}. To change it on purpose, set \
+             spec.updateStrategy.type to OnDelete and {}",
+            self.field(),
+            self.running,
+            self.requested,
+            self.consequence(),
+            self.preparation(),
+        )
+    }
+
+    /// The warning for a change that `OnDelete` permits.
+    pub fn warning(&self) -> String {
+        format!(
+            "{} changes from {} to {}, and {}: {}. With updateStrategy OnDelete every new Pod takes the new value, also \
+             after an eviction, a Node shutdown or the release of a hold",
+            self.field(),
+            self.running,
+            self.requested,
+            self.consequence(),
+            self.preparation(),
+        )
+    }
+}

@@ -1,0 +1,51 @@
+//! V24: the database engine and the replication factor of a site with members change only on purpose.
+
+use super::view::ClusterView;
+use super::{Fact, Lookup, Refusal, Rule};
+use crate::running::{Difference, RunningConfig, Setting};
+
+/// What this update newly asks for and the members do not run with. A difference that the stored object already has is
+/// skipped, so that unrelated edits pass, unless the update removes the `OnDelete` that permitted it.
+fn requested(old: &ClusterView<'_>, new: &ClusterView<'_>) -> Vec<Difference> {
+    let unguarded = old.on_delete && !new.on_delete;
+    let touches = |setting: Setting| match setting {
+        Setting::Engine => unguarded || old.engine != new.engine,
+        // The full operator changes the factor itself when it is asked by that annotation.
+        Setting::Factor => (unguarded || old.factor != new.factor) && !new.annotations.purge_layout,
+    };
+    if !touches(Setting::Engine) && !touches(Setting::Factor) {
+        return Vec::new();
+    }
+    let running = old.running.clone().unwrap_or_else(|| RunningConfig {
+        database_engine: old.engine.to_string(),
+        replication_factor: old.factor,
+        consistency_modes: Vec::new(),
+    });
+    let mut differences = running.differences(&new.engine, new.factor);
+    differences.retain(|difference| touches(difference.setting));
+    differences
+}
+
+/// Whether [`validate`] needs the members of the site.
+pub(super) fn needs_members(old: &ClusterView<'_>, new: &ClusterView<'_>) -> bool {
+    !requested(old, new).is_empty()
+}
+
+/// Returns the warnings of an update that is allowed.
+pub(super) fn validate(
+    old: &ClusterView<'_>,
+    new: &ClusterView<'_>,
+    lookup: &Lookup,
+) -> Result<Vec<String>, Refusal> {
+    let differences = requested(old, new);
+    let Some(first) = differences.first() else { return Ok(Vec::new()) };
+    let has_members = match &lookup.members {
+        Fact::Known(members) => members.iter().any(|m| m.node_id.is_some() || m.pin.is_some()),
+        Fact::Unknown(why) => return Err(Refusal::undecided(Rule::V24, why)),
+    };
+    match (has_members, new.on_delete) {
+        (false, _) => Ok(Vec::new()),
+        (true, true) => Ok(differences.iter().map(Difference::warning).collect()),
+        (true, false) => Err(Refusal::new(Rule::V24, format_args!("{}", first.refusal()))),
+    }
+}
