@@ -107,7 +107,8 @@ pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, li
     let clock = clocks.get(clocks.len() / 2).copied();
 
     let endpoints: Vec<Endpoint> = met.values().map(|one| one.endpoint.clone()).collect();
-    let ask = Ask { peer_views: true, metrics: true, rpc_timeouts: true, block_errors: listed };
+    let ask =
+        Ask { peer_views: true, metrics: true, rpc_timeouts: true, block_errors: listed, databases: true };
     let mut garage = Box::pin(observe_garage(http, &endpoints, known, ask, &Limits::default())).await;
     if endpoints.is_empty() {
         garage.core = Err(NotObserved { what: "any of the addresses".to_owned() });

@@ -177,6 +177,8 @@ reasons! {
         WaitingForOtherSite,
         /// Unknown: something must be mended or finished first, or there is no local node.
         PreconditionsNotMet,
+        /// False: a node's metadata may be lost, so no blocks repair is launched.
+        MetadataMayBeLost,
         /// False: 30 minutes without progress, errors of a repair, or growing block errors.
         Stalled,
         /// False: block errors that do not grow.

@@ -116,6 +116,9 @@ table! {
         PreconditionsNotMet Unknown Waiting
             "A proof is asked for and something must be mended or finished first; the message names the first such thing and the node."
             "Mend what the message names (a node without room, staged layout changes, a drain, a suspended cluster, clocks that differ); the proof then goes on by itself. For room see 'A disk is full' in the documentation on troubleshooting.";
+        MetadataMayBeLost False Act
+            "A storage node's metadata database is empty, far smaller than recorded, or uses another engine. A blocks repair would delete every block that it does not reference, so none is launched."
+            "Do not wipe a disk or run `garage repair blocks`. Restore the previous database, or accept the loss with the code in the message. See 'Metadata may be lost' in the troubleshooting guide.";
         Stalled False Act
             "The proof makes no progress: 30 minutes without any, errors of a repair, or block errors that grow."
             "Look at the node in the message: its Pod's log, its disk, its network. The proof goes on by itself once work moves; a new verify-redundancy token starts it over.";

@@ -6,6 +6,7 @@ pub mod cluster_status;
 pub mod conditions;
 pub mod convert;
 pub mod crd;
+pub mod databases;
 pub mod disks;
 pub mod disruption;
 pub mod explain;

@@ -18,6 +18,11 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
         "GarageCluster. A value that was not handled yet requests one full proof; an empty one is ignored. Never removed by us.",
     ),
     (
+        cluster::ACCEPT_METADATA_LOSS,
+        "the code in the `FullyReplicated` message",
+        "GarageCluster. Accepts the current metadata after `MetadataMayBeLost`: a proof then deletes every block that it does not reference. A code is valid for one incident only.",
+    ),
+    (
         cluster::OUT_OF_SERVICE,
         "`pool/kubernetes-node`",
         "GarageCluster. Hold this member out of service while the annotation is there.",

@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use crate::cluster_status::GarageClusterStatus;
+use crate::databases::DatabaseRecord;
 use crate::ids::{LayoutVersion, NodeId, Pair};
 use crate::schema;
 
@@ -100,6 +101,10 @@ pub struct Redundancy {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["nodeId"]))]
     pub nodes: Vec<NodeRedundancy>,
+    /// Each local storage node's metadata database, sorted by node ID. No blocks repair starts while one has `suspectedLoss`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["nodeId"]))]
+    pub databases: Vec<DatabaseRecord>,
 }
 
 /// `status.redundancy.scope`.
@@ -229,6 +234,12 @@ pub struct Verification {
     /// When a proof last completed; kept across invalidation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verified_at: Option<Time>,
+    /// No block scan of this proof began before this time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oldest_scan_at: Option<Time>,
+    /// This proof made no progress for a day, so it starts again when it can continue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expired: Option<bool>,
     /// Layout version that the proof or baseline is about.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub layout_version: Option<LayoutVersion>,

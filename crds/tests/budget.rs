@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_crds::databases::{DatabaseRecord, DatabaseState};
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::status::{
     Coordination, DeferReason, DeferredNode, Evidence, Incarnation, NodeRedundancy, NodeStage, Phase,
@@ -34,6 +35,21 @@ enum Moment {
     Settling,
     /// Half of the nodes are another site's.
     Federated,
+}
+
+fn database(node_id: NodeId) -> DatabaseRecord {
+    let intact = DatabaseState {
+        engine: Some("sqlite".to_owned()),
+        blocks: 1_234_567_890,
+        block_refs: 1_234_567_890,
+        process: None,
+    };
+    DatabaseRecord {
+        node_id,
+        intact: Some(intact),
+        data_used: Some(17_592_186_044_416),
+        suspected_loss: None,
+    }
 }
 
 /// Every list and map of that moment, full, with every counter as long as it gets in practice.
@@ -80,7 +96,10 @@ fn full(moment: Moment) -> Redundancy {
                 block_repair_progress: (Some(node_id) == ids().next()).then(|| "x".repeat(64)),
             })
             .collect(),
+        databases: local.iter().copied().map(database).collect(),
         verification: Some(Verification {
+            oldest_scan_at: Some(time()),
+            expired: Some(true),
             phase: Phase::ScanningBlocks,
             trigger: Some(Trigger::LayoutChanged),
             started_at: Some(time()),

@@ -53,6 +53,8 @@ pub mod annotation {
         keys! {
             /// Any token of at most 253 characters; one not handled yet requests one full proof.
             VERIFY_REDUNDANCY = "verify-redundancy";
+            /// The code in the `FullyReplicated` message: accepts that one suspected loss of metadata.
+            ACCEPT_METADATA_LOSS = "accept-metadata-loss";
             /// `pool/kubernetes-node`: hold this member out of service while present.
             OUT_OF_SERVICE = "node-local-out-of-service";
             /// The held member's 64-hex ID: hold it also where nothing can be proven.

@@ -368,7 +368,7 @@ async fn observe(
             let settings = proof::Settings { timings: shared.timings() };
             // A disk is safe only while no other member lists a block that it lacks.
             let block_errors = serving || proof::needs_block_errors(previous, Time::new(now), &settings);
-            let ask = Ask { peer_views, metrics, rpc_timeouts: proving, block_errors };
+            let ask = Ask { peer_views, metrics, rpc_timeouts: proving, block_errors, databases: proving };
             let known = recorded_version(&view.cluster);
             let limits = Limits::default();
             // Its answers would be most of a pass's memory while it waits for anything else.

@@ -21,6 +21,7 @@ use super::answers::{
     BlockErrors, Health, History, Layout, LayoutParameters, NodeState, RepairKind, Requests, Silence,
     StagedChange, Worker,
 };
+use super::database::TableSizes;
 use super::error::{Error, StatusKind};
 use super::metrics::{self, FailedCalls};
 use super::secret::Secret;
@@ -256,6 +257,12 @@ impl Client {
             (Some((_, Err(silence))), None) => Err(Error::Node(silence)),
             _ => Err(Error::Malformed),
         }
+    }
+
+    /// `GetNodeStatistics` of one node. SQLite counts every row for it.
+    pub async fn table_sizes(&self, node: NodeId) -> Result<TableSizes, Error> {
+        let body = self.get(&format!("GetNodeStatistics?node={node}")).await?;
+        Multi(wire::multi(&body, TableSizes::from_statistics)?).into_one(node)
     }
 
     /// `GetWorkerVariable`: all variables of one node.

@@ -7,6 +7,7 @@
 
 mod answers;
 mod client;
+mod database;
 mod error;
 mod metrics;
 mod secret;
@@ -22,8 +23,10 @@ pub(crate) use client::Snapshot;
 pub use client::{
     Client, Connected, Deadlines, Http, Multi, NodeInfo, Nodes, Preview, PreviewRefusal, SkippedDeadNodes,
 };
+pub use database::{Database, TableSizes};
 pub use error::{Error, StatusKind, silence_phrase};
 pub use metrics::FailedCalls;
+pub(crate) use metrics::requests;
 pub use secret::Secret;
 pub use version::Version;
 

@@ -18,9 +18,9 @@ use tokio::time::Instant;
 use super::garage::{
     BlockErrors, Core, GarageView, Health, NodeState, NotObserved, PeerView, Requests, Silence, Worker,
 };
-use super::judge;
+use super::{databases, judge};
 pub use crate::garage::Endpoint;
-use crate::garage::{Client, Error, FailedCalls, Http, Multi, Nodes, StatusKind};
+use crate::garage::{self, Client, Error, FailedCalls, Http, Multi, Nodes, StatusKind, TableSizes};
 
 /// What a pass asks beyond its five calls.
 #[expect(clippy::struct_excessive_bools, reason = "each is one question more")]
@@ -34,6 +34,8 @@ pub struct Ask {
     pub rpc_timeouts: bool,
     /// The list of blocks in error also of nodes whose workers count none: what is decided now rests on them.
     pub block_errors: bool,
+    /// Each endpoint's database engine, and its table sizes also where no metrics page shows them.
+    pub databases: bool,
 }
 
 /// Bounds of a pass.
@@ -98,12 +100,17 @@ pub async fn observe_garage(
             } else {
                 Ok(answers.core)
             };
-            let rpc_timeouts = answers
-                .node_info
-                .into_iter()
-                .flat_map(|multi| multi.0)
-                .filter_map(|(id, info)| Some((id, info.ok()?.rpc_timeout?)))
+            let infos = answers.node_info.into_iter().flat_map(|multi| multi.0);
+            let infos: BTreeMap<_, _> = infos.filter_map(|(id, info)| Some((id, info.ok()?))).collect();
+            let rpc_timeouts = infos.iter().filter_map(|(id, info)| Some((*id, info.rpc_timeout?))).collect();
+            // A page counts only for an identity that answers: another one may have started at its address.
+            let answering = endpoints
+                .iter()
+                .filter_map(|endpoint| endpoint.node)
+                .filter(|id| workers.get(id).is_some_and(Result::is_ok))
+                .map(|id| (id, pages.get(&id).and_then(|page| page.sizes)))
                 .collect();
+            let databases = databases::complete(client, answering, &infos, ask.databases, limits, end).await;
             GarageView {
                 core,
                 workers,
@@ -115,6 +122,7 @@ pub async fn observe_garage(
                 rpc_timeouts,
                 requests: BTreeMap::new(),
                 worker_variables: BTreeMap::new(),
+                databases,
                 calls: 0,
             }
         }
@@ -132,7 +140,7 @@ pub async fn observe_garage(
         for site in &sites {
             site.tell_room_if_new(core);
         }
-        for (id, (failed, requests)) in pages {
+        for (id, Page { failed, requests, .. }) in pages {
             view.requests.insert(id, requests);
             view.sync_rpc_errors.insert(id, failed.syncs.to(judge::storage_nodes(core)));
             view.sync_rpc_peers.extend(failed.syncs.most(judge::storage_nodes(core)).map(|peer| (id, peer)));
@@ -316,7 +324,9 @@ async fn ask_site(site: &Site<'_>, ask: Ask) -> Result<Answers, Refusal> {
         client.layout(),
         client.history(),
         client.list_workers(Nodes::All),
-        async { if ask.rpc_timeouts { client.node_info(Nodes::All).await.ok() } else { None } },
+        async {
+            if ask.rpc_timeouts || ask.databases { client.node_info(Nodes::All).await.ok() } else { None }
+        },
     );
     // In a fixed order, so that the same trouble is told in the same words in every pass.
     let health = health.clone().map_err(|e| Refusal::Call("GetClusterHealth", e))?;
@@ -439,7 +449,7 @@ async fn block_errors(
 }
 
 /// Runs bounded in number (from a list: a lazy iterator's closures would keep the future from being `Send`), and keeps what is there when the pass's time is over.
-async fn until<K: Ord, T, F: Future<Output = (K, T)>>(
+pub(super) async fn until<K: Ord, T, F: Future<Output = (K, T)>>(
     end: Instant,
     limits: &Limits,
     asks: Vec<F>,
@@ -568,21 +578,34 @@ pub(crate) fn believed_peers(
     views
 }
 
+/// What one metrics page says.
+struct Page {
+    failed: FailedCalls,
+    requests: Requests,
+    sizes: Option<TableSizes>,
+}
+
+impl Page {
+    fn read(text: &str) -> Option<Self> {
+        let (requests, sizes) = (garage::requests(text), TableSizes::from_metrics(text));
+        Some(Self { failed: FailedCalls::read(text)?, requests, sizes })
+    }
+}
+
 /// The metrics pages that could be read. A page carries no identity that can be trusted more than the
 /// endpoint's own, so only endpoints whose identity is known are asked.
-async fn metrics(
-    sites: &[Site<'_>],
-    limits: &Limits,
-    end: Instant,
-) -> BTreeMap<NodeId, (FailedCalls, Requests)> {
+async fn metrics(sites: &[Site<'_>], limits: &Limits, end: Instant) -> BTreeMap<NodeId, Page> {
     let asks = sites
         .iter()
         .filter_map(|site| {
             let id = site.endpoint.node?;
-            Some(async move { (id, site.client.metrics(site.endpoint.metrics.as_ref()).await) })
+            Some(async move {
+                let text = site.client.metrics_page(site.endpoint.metrics.as_ref()).await;
+                (id, text.ok().and_then(|text| Page::read(&text)))
+            })
         })
         .collect();
-    until(end, limits, asks).await.into_iter().filter_map(|(id, page)| Some((id, page.ok()?))).collect()
+    until(end, limits, asks).await.into_iter().filter_map(|(id, page)| Some((id, page?))).collect()
 }
 
 #[cfg(test)]

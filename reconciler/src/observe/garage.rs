@@ -6,9 +6,9 @@ use std::time::Duration;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 
 pub use crate::garage::{
-    BlockError, BlockErrors, Health, History, HistoryStatus, HistoryVersion, Layout, LayoutParameters,
-    NodeState, Partition, Requests, Role, Silence, StagedChange, Tracker, Worker, WorkerState,
-    ZoneRedundancy,
+    BlockError, BlockErrors, Database, Health, History, HistoryStatus, HistoryVersion, Layout,
+    LayoutParameters, NodeState, Partition, Requests, Role, Silence, StagedChange, TableSizes, Tracker,
+    Worker, WorkerState, ZoneRedundancy,
 };
 
 /// What Garage said in one pass.
@@ -39,6 +39,9 @@ pub struct GarageView {
     pub requests: BTreeMap<NodeId, Requests>,
     /// Garage's worker variables, of the nodes that were asked for them.
     pub worker_variables: BTreeMap<NodeId, BTreeMap<String, String>>,
+    /// The metadata database of each node whose table sizes are known: from its metrics page, or because [`super::Ask::databases`]
+    /// asked for them.
+    pub databases: BTreeMap<NodeId, Database>,
     /// Admin API calls this pass made (their number does not grow with the nodes).
     pub calls: u32,
 }
@@ -57,6 +60,7 @@ impl GarageView {
             rpc_timeouts: BTreeMap::new(),
             requests: BTreeMap::new(),
             worker_variables: BTreeMap::new(),
+            databases: BTreeMap::new(),
             calls: 0,
         }
     }

@@ -153,12 +153,16 @@ pub fn is_up(core: &Core, node: NodeId) -> bool {
 
 /// How many writes did not reach each node as they should, as `writers` have counted them since each started; `None` while
 /// one of these does not tell. A node that is not in it missed none.
+///
+/// Garage counts a failed write on the node that sends it, so the counts of every gateway whose metrics page was read are added (O23).
 pub fn missed_writes(
     view: &GarageView,
     writers: impl Iterator<Item = NodeId>,
 ) -> Option<BTreeMap<NodeId, i64>> {
     let mut missed = BTreeMap::new();
-    for writer in writers {
+    let roles = view.core.iter().flat_map(|core| &core.layout.roles);
+    let gateways = roles.filter(|(id, role)| !role.is_storage() && view.missed_writes.contains_key(id));
+    for writer in writers.chain(gateways.map(|(id, _)| *id)).collect::<BTreeSet<_>>() {
         for (node, count) in view.missed_writes.get(&writer)? {
             let sum: &mut i64 = missed.entry(*node).or_default();
             *sum = sum.saturating_add(i64::try_from(*count).unwrap_or(i64::MAX));

@@ -3,6 +3,7 @@
 //! Nothing here is a decision. Absence is never zero: what was not observed is `None` or an `Err`
 //! that says what did not answer.
 
+pub mod databases;
 pub mod fetch;
 pub mod garage;
 pub mod judge;
@@ -11,9 +12,9 @@ pub mod locality;
 
 pub use fetch::{Ask, Endpoint, Limits, observe_garage, worker_variables};
 pub use garage::{
-    BlockError, BlockErrors, Core, GarageView, Health, History, HistoryStatus, HistoryVersion, Layout,
-    LayoutParameters, NodeState, NotObserved, Partition, PeerView, Requests, Role, Silence, StagedChange,
-    Tracker, Worker, WorkerState, ZoneRedundancy,
+    BlockError, BlockErrors, Core, Database, GarageView, Health, History, HistoryStatus, HistoryVersion,
+    Layout, LayoutParameters, NodeState, NotObserved, Partition, PeerView, Requests, Role, Silence,
+    StagedChange, TableSizes, Tracker, Worker, WorkerState, ZoneRedundancy,
 };
 pub use kubernetes::KubernetesView;
 pub use locality::Locality;

@@ -9,9 +9,9 @@ use holdfast_crds::ids::LayoutVersion;
 use super::garage::{Alive, FIRST_REPAIR, FaultKind, Garage, GarageVersion, ITEMS, Node};
 use super::rng::Rng;
 use crate::observe::{
-    BlockError, BlockErrors, Core, GarageView, Health, History, HistoryStatus, HistoryVersion, Layout,
-    LayoutParameters, NodeState, NotObserved, Partition, PeerView, Role, Silence, Tracker, Worker,
-    WorkerState, ZoneRedundancy, judge,
+    BlockError, BlockErrors, Core, Database, GarageView, Health, History, HistoryStatus, HistoryVersion,
+    Layout, LayoutParameters, NodeState, NotObserved, Partition, PeerView, Role, Silence, TableSizes,
+    Tracker, Worker, WorkerState, ZoneRedundancy, judge,
 };
 
 const TERABYTE: u64 = 1 << 40;
@@ -50,6 +50,7 @@ pub fn observe(g: &mut Garage, ask_views: bool, fault: ReadFault) -> GarageView 
             rpc_timeouts: BTreeMap::new(),
             requests: BTreeMap::new(),
             worker_variables: BTreeMap::new(),
+            databases: BTreeMap::new(),
             calls: 6,
         };
     };
@@ -67,6 +68,8 @@ pub fn observe(g: &mut Garage, ask_views: bool, fault: ReadFault) -> GarageView 
         workers.insert(node.id, answer.map(|()| list_workers(g, node)));
         block_errors.insert(node.id, answer.map(|()| list_errors(node, g.now)));
     }
+    let reports = |n: &&Node| !n.remote && workers.get(&n.id).is_some_and(Result::is_ok);
+    let databases = g.nodes.iter().filter(reports).map(|n| (n.id, database(n))).collect();
     let peer_views = ask_views.then(|| {
         let local = g.nodes.iter().enumerate().filter(|(_, n)| n.storage && !n.remote);
         local
@@ -112,8 +115,16 @@ pub fn observe(g: &mut Garage, ask_views: bool, fault: ReadFault) -> GarageView 
         rpc_timeouts,
         requests: BTreeMap::new(),
         worker_variables: BTreeMap::new(),
+        databases,
         calls: 6 + u32::from(ask_views) * 3,
     }
+}
+
+/// A node's metadata database as it would report it now.
+pub(crate) fn database(node: &Node) -> Database {
+    let items = u64::from(node.items.count_ones());
+    let sizes = TableSizes { buckets: 1, objects: items, block_refs: items, blocks: items };
+    Database { engine: Some("lmdb".to_owned()), sizes }
 }
 
 /// As the product spares a node the list of its blocks in error where its workers count none.

@@ -345,6 +345,7 @@ impl World {
             rpc_timeouts: BTreeMap::new(),
             requests: self.requests.clone(),
             worker_variables: BTreeMap::new(),
+            databases: BTreeMap::new(),
             calls: 5,
         }
     }

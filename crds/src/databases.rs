@@ -1,0 +1,70 @@
+//! `status.redundancy.databases`: what each storage node's metadata database held, so that its loss is noticed.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::ids::NodeId;
+use crate::status::Time;
+
+/// One local storage node's metadata database when it was last known to be intact. The counts are approximate.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DatabaseRecord {
+    /// The node.
+    pub node_id: NodeId,
+    /// The database. Absent if it was never seen intact.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub intact: Option<DatabaseState>,
+    /// Bytes in use on its data file system when `intact.blocks` was recorded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub data_used: Option<i64>,
+    /// Set while its metadata may be lost. The other fields do not change meanwhile.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub suspected_loss: Option<SuspectedLoss>,
+}
+
+/// The engine and size of a metadata database.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DatabaseState {
+    /// `lmdb`, `sqlite` or `fjall`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
+    pub engine: Option<String>,
+    /// Blocks that it knows of.
+    #[schemars(range(min = 0))]
+    pub blocks: i64,
+    /// References to blocks, including those deleted within the last day.
+    #[schemars(range(min = 0))]
+    pub block_refs: i64,
+    /// A digest that identifies the Garage process, where a later decision depends on it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
+    pub process: Option<String>,
+}
+
+/// Why a node's metadata may be lost, and what its database holds instead.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SuspectedLoss {
+    /// What shows it.
+    pub sign: LossSign,
+    /// When it was first seen.
+    pub since: Time,
+    /// The database as last seen.
+    pub seen: DatabaseState,
+}
+
+/// What shows that metadata may be lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum LossSign {
+    /// The node runs another database engine than recorded.
+    EngineChanged,
+    /// The database is less than half its recorded size, and no deletion explains that.
+    Shrunk,
+    /// The data disk holds far more than the database accounts for.
+    UnaccountedData,
+    /// The database has never had a bucket, although the site is not new.
+    NoBuckets,
+}

@@ -1,0 +1,135 @@
+//! What a node reports about its metadata database.
+
+use serde::Deserialize;
+
+use super::error::Error;
+
+/// A node's metadata database.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Database {
+    /// `lmdb`, `sqlite` or `fjall`; `None` if it was not asked for or not reported.
+    pub engine: Option<String>,
+    /// The sizes of its tables.
+    pub sizes: TableSizes,
+}
+
+impl Database {
+    /// The engine's name in Garage's description of it, such as `sqlite3 v3.50.2 (using rusqlite crate)`. Library versions are left out,
+    /// because they change with an upgrade.
+    pub fn engine_name(description: &str) -> Option<String> {
+        let name: String = description.chars().take_while(char::is_ascii_alphabetic).take(16).collect();
+        (!name.is_empty()).then(|| name.to_ascii_lowercase())
+    }
+}
+
+/// Rows in a node's tables. The rows of deleted objects remain for a day, those of deleted buckets forever.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TableSizes {
+    /// Buckets.
+    pub buckets: u64,
+    /// Objects.
+    pub objects: u64,
+    /// References to blocks.
+    pub block_refs: u64,
+    /// Blocks with a reference count. A blocks repair deletes every other block file.
+    pub blocks: u64,
+}
+
+impl TableSizes {
+    /// Reads them from a metrics page; `None` unless all are there.
+    pub fn from_metrics(page: &str) -> Option<Self> {
+        let value = |series: &str| {
+            page.lines().find_map(|line| first_number(line.strip_prefix(series)?.strip_prefix(' ')?))
+        };
+        Self::read(|table| value(&format!("table_size{{table_name=\"{table}\"}}")), value("block_rc_size"))
+    }
+
+    /// Reads one node's `GetNodeStatistics`. Before 2.3.0 it has the numbers only as text.
+    pub(super) fn from_statistics(answer: &str) -> Result<Self, Error> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Statistics {
+            #[serde(default)]
+            freeform: String,
+            table_stats: Option<Vec<Table>>,
+            block_manager_stats: Option<Blocks>,
+        }
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Table {
+            table_name: String,
+            items: u64,
+        }
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Blocks {
+            rc_entries: u64,
+        }
+        let answer: Statistics = serde_json::from_str(answer).map_err(|_| Error::Malformed)?;
+        let sizes = if let (Some(tables), Some(blocks)) = (&answer.table_stats, &answer.block_manager_stats) {
+            let rows =
+                |name: &str| tables.iter().find(|table| table.table_name == name).map(|table| table.items);
+            Self::read(rows, Some(blocks.rc_entries))
+        } else {
+            let after = |label: &str| {
+                let mut lines = answer.freeform.lines();
+                lines.find_map(|line| first_number(line.trim_start().strip_prefix(label)?.strip_prefix(' ')?))
+            };
+            Self::read(after, after("number of RC entries:"))
+        };
+        sizes.ok_or(Error::Malformed)
+    }
+
+    fn read(rows: impl Fn(&str) -> Option<u64>, blocks: Option<u64>) -> Option<Self> {
+        Some(Self {
+            buckets: rows("bucket_v2")?,
+            objects: rows("object")?,
+            block_refs: rows("block_ref")?,
+            blocks: blocks?,
+        })
+    }
+}
+
+fn first_number(text: &str) -> Option<u64> {
+    text.split_whitespace().next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::garage::wire;
+
+    #[test]
+    fn table_sizes_are_read_from_the_statistics_of_the_oldest_and_the_newest_garage() {
+        for answer in [
+            include_str!("../../../tests/fixtures/garage/2.0.0/GetNodeStatistics.json"),
+            include_str!("../../../tests/fixtures/garage/2.5.0/GetNodeStatistics.json"),
+        ] {
+            let nodes = wire::multi(answer.as_bytes(), TableSizes::from_statistics).unwrap();
+            let sizes = TableSizes { buckets: 1, objects: 200, block_refs: 200, blocks: 200 };
+            assert_eq!(nodes.into_values().next(), Some(Ok(sizes)));
+        }
+        assert!(TableSizes::from_statistics(r#"{"freeform": "  object  3"}"#).is_err());
+    }
+
+    #[test]
+    fn a_metrics_page_gives_table_sizes_only_if_it_has_them_all() {
+        let page = include_str!("../../../tests/fixtures/garage/2.5.0/metrics-resyncing.txt");
+        let sizes = TableSizes::from_metrics(page).unwrap();
+        assert_eq!((sizes.buckets, sizes.block_refs, sizes.blocks), (1, 10, 10));
+        assert_eq!(TableSizes::from_metrics(&page.replace("block_rc_size", "other")), None);
+    }
+
+    #[test]
+    fn an_engine_keeps_its_name_when_its_library_is_upgraded() {
+        for (description, name) in [
+            ("LMDB (using Heed crate)", Some("lmdb")),
+            ("sqlite3 v3.46.0 (using rusqlite crate)", Some("sqlite")),
+            ("sqlite3 v3.50.2 (using rusqlite crate)", Some("sqlite")),
+            ("", None),
+        ] {
+            assert_eq!(Database::engine_name(description).as_deref(), name);
+        }
+    }
+}
