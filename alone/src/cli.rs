@@ -27,6 +27,13 @@ pub struct Verify {
     /// Also wait for what a person must do
     #[arg(long)]
     pub keep_waiting: bool,
+    /// Accept the current metadata after a report that it may be lost, with the code from that message. The proof then deletes every block
+    /// that the metadata does not reference
+    #[arg(long, value_name = "CODE")]
+    pub accept_metadata_loss: Option<String>,
+    /// Run although the layout has an operator's tags, if no operator manages this cluster any more
+    #[arg(long)]
+    pub ignore_operator_tags: bool,
     /// Print the outcome for programs; what happens meanwhile stays on standard error
     #[arg(short = 'o', long, value_enum)]
     pub output: Option<Output>,

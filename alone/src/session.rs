@@ -7,6 +7,7 @@ use holdfast_crds::status::{Phase, Redundancy, Time};
 use holdfast_reconciler::act::{Action, CallFailure, Endpoints, GarageCalls as _};
 use holdfast_reconciler::clock::{Clock, TOLERANCE};
 use holdfast_reconciler::garage::Http;
+use holdfast_reconciler::last_check::may_launch;
 use holdfast_reconciler::observe::judge;
 use holdfast_reconciler::proof::{
     self, Busy, Condition, LaunchOutcome, Member, PodFacts, Settings, Site, Timings, after_launch,
@@ -34,6 +35,8 @@ pub struct Session {
     pub record: Record,
     /// The clock as it stood at the last look.
     pub clock: Clock,
+    /// The code of `--accept-metadata-loss`. It is never stored.
+    pub accepted_loss: Option<String>,
 }
 
 /// What a pass came to.
@@ -68,7 +71,8 @@ impl Session {
         let mut next = self.record.clone();
         remember(&mut next, &look, Time::new(Timestamp::now()));
         let doubt = doubt(&mut self.clock, moment, now, look.clock);
-        let site = site(&next, &look, &self.access, doubt);
+        let site =
+            Site { accepted_loss: self.accepted_loss.clone(), ..site(&next, &look, &self.access, doubt) };
         let step =
             proof::step(&site, &look.garage, self.record.redundancy.as_ref(), Time::new(now), &self.settings);
         let condition = step.condition.unwrap_or_else(nothing_said);
@@ -93,11 +97,15 @@ impl Session {
 
     async fn act(&mut self, action: &Action, look: &Look) -> Result<(), Failure> {
         let Action::LaunchRepair { node, kind } = action else { return Ok(()) };
-        let running = look.met.values().map(|met| met.endpoint.clone()).collect();
-        let outcome = match Endpoints::new(self.http.clone(), running).launch_repair(*node, *kind).await {
-            Ok(()) => LaunchOutcome::Accepted,
-            Err(CallFailure::NotExecuted(_)) => LaunchOutcome::NotExecuted,
-            Err(CallFailure::Unknown(_)) => LaunchOutcome::Unknown,
+        let running: Vec<_> = look.met.values().map(|met| met.endpoint.clone()).collect();
+        let outcome = if may_launch(&self.http, &running, &look.garage, action).await {
+            match Endpoints::new(self.http.clone(), running).launch_repair(*node, *kind).await {
+                Ok(()) => LaunchOutcome::Accepted,
+                Err(CallFailure::NotExecuted(_)) => LaunchOutcome::NotExecuted,
+                Err(CallFailure::Unknown(_)) => LaunchOutcome::Unknown,
+            }
+        } else {
+            LaunchOutcome::NotExecuted
         };
         let mut next = self.record.clone();
         let now = Time::new(Timestamp::now());
@@ -160,6 +168,7 @@ pub fn site(record: &Record, look: &Look, access: &Access, clock: Option<&'stati
     Site {
         storage_tier: true,
         token: record.request.clone(),
+        replication_factor: look.factor.and_then(|factor| usize::try_from(factor).ok()),
         rpc_timeout: access.rpc_timeout,
         members: Some(
             asked.iter().map(|id| Member { id: Some(*id), external: false, gateway: false }).collect(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use holdfast_crds::conditions::{ConditionStatus, FullyReplicatedReason as Reason};
-use holdfast_crds::ids::NodeId;
+use holdfast_crds::ids::{NodeId, is_dns_label, is_dns_subdomain};
 use holdfast_crds::names::{annotation, tag};
 use holdfast_crds::status::{DeferReason, Phase, Time};
 use holdfast_reconciler::clock::Clock;
@@ -40,6 +40,9 @@ pub struct Outcome {
     pub reason: &'static str,
     /// In words.
     pub message: String,
+    /// No block scan of this proof began before this time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oldest_scan_at: Option<Time>,
     /// The file that keeps it.
     pub state: String,
     /// The storage nodes.
@@ -87,7 +90,12 @@ pub async fn run(
             Err(failure) => return Err(alone(failure)),
         }
     };
-    let goes_on = !args.again && is_unfinished(&session.record);
+    let goes_on = continues(args, &session.record);
+    if !goes_on && has_expired(&session.record) {
+        screen.say(Some(
+            "The unfinished proof made no progress for more than a day, so it starts again.".to_owned(),
+        ));
+    }
     screen.say(Some(introduction(&session, timings, goes_on)));
 
     // A node counts as up some seconds after its start, and nobody knows when that was.
@@ -142,6 +150,15 @@ pub async fn run(
     }
 }
 
+/// Whether this run continues the proof in the state file.
+fn continues(args: &Verify, record: &Record) -> bool {
+    !args.again && is_unfinished(record) && !has_expired(record)
+}
+
+fn has_expired(record: &Record) -> bool {
+    record.redundancy.as_ref().is_some_and(|status| proof::has_expired(status, Time::new(Timestamp::now())))
+}
+
 fn show(screen: &mut Screen, session: &Session, outcome: &Outcome) {
     let phase = session.record.redundancy.as_ref().and_then(|r| r.verification.as_ref());
     let phase = phase.map(|v| (v.phase, v.phase_started_at));
@@ -164,7 +181,8 @@ async fn open(
     if let Some(why) = nothing_to_prove(&storage) {
         return Err(Failure::with(code::NOTHING, why.to_owned()));
     }
-    if let Some(why) = operated(core) {
+    if let Some(why) = operated(core).filter(|_| !args.ignore_operator_tags) {
+        let why = format!("{why}; if no operator manages it any more, add --ignore-operator-tags");
         return Err(Failure::with(code::ACT, why));
     }
     let path = args.flags.state.clone().map_or_else(|| place(&storage, variable), Ok)?;
@@ -186,8 +204,9 @@ async fn open(
         store,
         record,
         clock: Clock::default(),
+        accepted_loss: args.accept_metadata_loss.clone(),
     };
-    if (args.again || !is_unfinished(&session.record))
+    if !continues(args, &session.record)
         && let Some(why) = unready(&look, core, access, settings)
     {
         return Err(Failure::with(code::ACT, format!("{why}; nothing was launched")));
@@ -223,14 +242,20 @@ fn nothing_to_prove(storage: &[NodeId]) -> Option<&'static str> {
 
 /// An operator looks after this cluster: two that launch repairs would take each other's for their own.
 pub fn operated(core: &Core) -> Option<String> {
-    let tags = core.layout.roles.values().filter(|role| role.is_storage()).flat_map(|role| &role.tags);
-    let named = tags.into_iter().find_map(|text| text.strip_prefix(tag::CLUSTER)?.split_once('/'));
-    let (name, namespace) = named?;
+    let mut storage = core.layout.roles.values().filter(|role| role.is_storage());
+    let (name, namespace) = storage.find_map(|role| operator_of(&role.tags))?;
     Some(format!(
         "an operator on Kubernetes runs this cluster: ask there, with `kubectl holdfast verify -n {namespace} {name}`, which sets the \
          annotation {} of the GarageCluster",
         annotation::cluster::VERIFY_REDUNDANCY
     ))
+}
+
+/// The name and namespace in an operator's tags (P41). Both are valid Kubernetes names, which are safe in a shell command.
+fn operator_of(tags: &[String]) -> Option<(&str, &str)> {
+    tags.iter().find(|text| text.starts_with(tag::CLUSTER_UID))?;
+    let mut named = tags.iter().filter_map(|text| text.strip_prefix(tag::CLUSTER)?.split_once('/'));
+    named.find(|(name, namespace)| is_dns_subdomain(name) && is_dns_label(namespace))
 }
 
 /// Why a new proof could not begin, in one sentence.
@@ -259,6 +284,8 @@ fn unready(look: &Look, core: &Core, access: &Access, settings: &Settings) -> Op
 /// what is still not known then is said then.
 fn with_disks(garage: &GarageView) -> GarageView {
     let mut garage = garage.clone();
+    // They are judged against the state file once the proof runs, and would hide a precondition here.
+    garage.databases.clear();
     let enough = Partition { available: u64::MAX, total: u64::MAX };
     for node in garage.core.iter_mut().flat_map(|core| core.nodes.values_mut()) {
         node.data_partition.get_or_insert(enough);
@@ -299,7 +326,7 @@ fn judge_pass(condition: &Condition, record: &Record, keep_waiting: bool) -> Ver
         // Who is down is waited for; a repair that failed three times is not tried again by itself.
         Reason::Partial if has_only_failures(record) && !keep_waiting => Verdict::Ends(code::ACT),
         Reason::NotVerified => Verdict::Ends(code::NOTHING),
-        Reason::Stalled if !keep_waiting => Verdict::Ends(code::ACT),
+        Reason::Stalled | Reason::MetadataMayBeLost if !keep_waiting => Verdict::Ends(code::ACT),
         Reason::PreconditionsNotMet if !keep_waiting && !has_launched(record.redundancy.as_ref()) => {
             Verdict::Ends(code::ACT)
         }
@@ -318,6 +345,11 @@ fn outcome(session: &Session, passed: &Passed) -> Outcome {
         proven: passed.condition.status == ConditionStatus::True,
         reason: passed.condition.reason.as_str(),
         message: passed.condition.message.clone(),
+        oldest_scan_at: session
+            .record
+            .redundancy
+            .as_ref()
+            .and_then(|r| r.verification.as_ref()?.oldest_scan_at),
         state: session.store.path().display().to_string(),
         nodes: table(&session.record, &passed.look, silent),
     }
@@ -365,4 +397,23 @@ pub fn names(record: &Record, look: &Look) -> BTreeMap<NodeId, String> {
         names.entry(*id).or_insert_with(|| given.clone());
     }
     names
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_tags_of_an_operator_name_a_cluster() {
+        for (tags, named) in [
+            (&["cluster:site-a/objects", "cluster-uid:1"][..], Some(("site-a", "objects"))),
+            (&["cluster:home/rack-1"], None),
+            (&["cluster:my lab/rack 1; echo hello"], None),
+            (&["cluster:my lab/rack 1; echo hello", "cluster-uid:1"], None),
+            (&["cluster:--all/objects", "cluster-uid:1"], None),
+        ] {
+            let tags: Vec<String> = tags.iter().map(|tag| (*tag).to_owned()).collect();
+            assert_eq!(operator_of(&tags), named, "{tags:?}");
+        }
+    }
 }

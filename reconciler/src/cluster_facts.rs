@@ -38,6 +38,8 @@ pub fn for_proof(view: &KubernetesView, memory: &pool::Memory) -> Site {
             .annotation(annotation::cluster::VERIFY_REDUNDANCY)
             .and_then(|value| RequestToken::parse(value).ok().flatten())
             .map(|token| token.to_string()),
+        accepted_loss: cluster.annotation(annotation::cluster::ACCEPT_METADATA_LOSS).map(str::to_owned),
+        replication_factor: usize::try_from(spec.replication_factor()).ok(),
         rpc_timeout: spec
             .network
             .as_ref()

@@ -42,6 +42,7 @@ pub mod disruption;
 mod finalizers;
 pub mod garage;
 pub mod hold;
+pub mod last_check;
 pub mod lease;
 mod merging;
 #[cfg(test)]

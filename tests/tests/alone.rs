@@ -10,6 +10,8 @@ mod calls;
 mod garages;
 #[path = "alone/long_queue.rs"]
 mod long_queue;
+#[path = "alone/lost_metadata.rs"]
+mod lost_metadata;
 #[path = "alone/refused.rs"]
 mod refused;
 #[path = "alone/sizes.rs"]
@@ -70,6 +72,7 @@ fn main() -> ExitCode {
     }
     let mut trials = trials![
         lost_blocks_come_back_on_two_nodes,
+        lost_metadata::block_files_survive_a_change_of_the_database_engine,
         refused::bad_input_gets_one_clear_sentence_and_launches_nothing,
         a_node_may_stop_only_while_the_others_carry_the_cluster,
     ];
@@ -79,6 +82,8 @@ fn main() -> ExitCode {
         a_garage_that_restarts_or_hangs_in_the_middle_is_noticed_and_the_proof_ends_true,
         three_programs_at_once_leave_each_other_alone,
         with_an_address_too_few_nothing_is_proven_and_the_node_is_named,
+        lost_metadata::an_accepted_loss_lets_the_oldest_garage_delete_its_old_blocks,
+        a_run_that_was_interrupted_weeks_ago_scans_again,
         lost_blocks_come_back_on_the_oldest_garage,
         lost_blocks_come_back_on_the_newest_garage,
         a_purged_block_takes_an_object_with_it_that_was_written_anew,
@@ -231,6 +236,38 @@ async fn refilled(version: &str, count: usize) -> Result<Ground, Error> {
     let seen: Value = serde_json::from_str(&said)?;
     assert_eq!((code, &seen["proof"]["stands"]), (Some(0), &Value::Bool(true)), "{said}");
     Ok(ground)
+}
+
+async fn a_run_that_was_interrupted_weeks_ago_scans_again() -> Result<(), Error> {
+    fn backdate(value: &mut Value) {
+        match value {
+            Value::Object(fields) => fields.values_mut().for_each(backdate),
+            Value::String(text) => {
+                if let Ok(at) = text.parse::<jiff::Timestamp>() {
+                    *text = (at - jiff::SignedDuration::from_hours(21 * 24)).to_string();
+                }
+            }
+            _ => {}
+        }
+    }
+    let ground = Ground::new(assets::GARAGE, 2).await?;
+    let mut first = ground.verify("state.json").spawn()?;
+    ground.phase("state.json", "Settling").await?;
+    first.kill()?;
+    first.wait()?;
+    let mut state = evidence(&ground.state("state.json"));
+    backdate(&mut state);
+    std::fs::write(ground.state("state.json"), state.to_string())?;
+    let node = &ground.garages.nodes[0];
+    std::fs::remove_file(&node.blocks()?[0])?;
+
+    let resumed = jiff::Timestamp::now();
+    let (code, said, log) = end(ground.verify("state.json").args(["-o", "json"]).spawn()?).await?;
+    assert!(code == Some(0) && log.contains("so it starts again"), "{said}{log}");
+    assert_eq!((node.blocks()?.len() as u64, ground.repairs().await?), (OBJECTS, vec![2, 2]));
+    let outcome: Value = serde_json::from_str(&said)?;
+    assert!(outcome["oldestScanAt"].as_str().ok_or("no oldest scan")?.parse::<jiff::Timestamp>()? > resumed);
+    Ok(())
 }
 
 /// What was written while a node was away is missing there without a word.

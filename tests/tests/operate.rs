@@ -116,6 +116,8 @@ async fn the_plugin_shows_and_proves_a_site(bed: Arc<Bed>) -> TestResult {
     }
     plugin(&bed, "release -n objects site-a", 5).await?;
 
+    // A site without blocks has none to scan.
+    Load::new(Arc::new(site.store(&site.members(&bed).await?, "scanned").await?)).write(5, 40_000).await?;
     plugin(&bed, "verify -n objects site-a --dry-run", 0).await?;
     assert_eq!(annotations(&bed, &site).await?.get("garage.rajsingh.info/verify-redundancy"), None);
     says(&plugin(&bed, "verify -n objects site-a", 0).await?, &["kubectl holdfast wait -n objects site-a"]);

@@ -20,6 +20,7 @@ use super::{Error, Shared, disruption_pass, rollout_pass, service_pass};
 use crate::act::{self, Action, Answer, Clients, DEADLINE, Endpoints, Kind, Outcome, Refusal, Target};
 use crate::clock::Clock;
 use crate::finalizers::waits_for;
+use crate::last_check::may_launch;
 use crate::observe::{
     Ask, GarageView, KubernetesView, Limits, NotObserved, Observation, observe_garage, worker_variables,
 };
@@ -368,7 +369,9 @@ async fn observe(
             let settings = proof::Settings { timings: shared.timings() };
             // A disk is safe only while no other member lists a block that it lacks.
             let block_errors = serving || proof::needs_block_errors(previous, Time::new(now), &settings);
-            let ask = Ask { peer_views, metrics, rpc_timeouts: proving, block_errors, databases: proving };
+            let databases = proof::needs_databases(&site, previous);
+            let metrics = metrics || databases;
+            let ask = Ask { peer_views, metrics, rpc_timeouts: proving, block_errors, databases };
             let known = recorded_version(&view.cluster);
             let limits = Limits::default();
             // Its answers would be most of a pass's memory while it waits for anything else.
@@ -579,10 +582,15 @@ async fn act(
         pools.note(index, &outcome, &mut memory.pool);
     }
     for launch in launches {
-        let outcome = match perform(shared, launch, &clients).await? {
-            Outcome::Executed(_) => proof::LaunchOutcome::Accepted,
-            Outcome::NotExecuted(_) => proof::LaunchOutcome::NotExecuted,
-            Outcome::Unknown(_) => proof::LaunchOutcome::Unknown,
+        let endpoints = reading::endpoints(&observation.kubernetes, &memory.pool);
+        let outcome = if may_launch(&shared.http, &endpoints, &observation.garage, launch).await {
+            match perform(shared, launch, &clients).await? {
+                Outcome::Executed(_) => proof::LaunchOutcome::Accepted,
+                Outcome::NotExecuted(_) => proof::LaunchOutcome::NotExecuted,
+                Outcome::Unknown(_) => proof::LaunchOutcome::Unknown,
+            }
+        } else {
+            proof::LaunchOutcome::NotExecuted
         };
         tracing::info!(cluster = %live.cluster.name_any(), ?launch, ?outcome, "repair asked for");
         record_launch(shared, live, redundancy, launch, outcome, memory).await?;

@@ -211,6 +211,7 @@ impl Sites {
             let run = |scan| RepairRun {
                 id: FIRST_REPAIR + scan,
                 ends_at: now,
+                percent: 0,
                 done: done(scan),
                 errors: 0,
                 ours: true,
@@ -337,7 +338,7 @@ fn essence(mut stored: Redundancy, ages_ago: Time) -> Redundancy {
     (stored.progress_observed_at, stored.last_progress_at) = (None, None);
     let mut times = Vec::new();
     if let Some(v) = &mut stored.verification {
-        v.started_at = None;
+        (v.started_at, v.oldest_scan_at) = (None, None);
         times.push(&mut v.phase_started_at);
         times.extend(v.evidence.as_mut().map(|e| &mut e.stage_launched_at));
     }

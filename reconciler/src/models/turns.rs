@@ -201,6 +201,7 @@ impl Turns {
                 .map(|repair| RepairRun {
                     id: FIRST_REPAIR + repair.id,
                     ends_at: now,
+                    percent: 0,
                     done: repair.done,
                     errors: u64::from(repair.errors),
                     ours: repair.ours.is_some(),
@@ -280,6 +281,10 @@ impl Turns {
         }
         let now = time(GARAGE.now + world.now);
         let mut step = proof::step(&site, &view, world.stored.get(), now, &settings);
+        // No turn depends on it: fewer states.
+        if let Some(v) = step.redundancy.as_mut().and_then(|redundancy| redundancy.verification.as_mut()) {
+            v.oldest_scan_at = None;
+        }
         let evidence = step
             .redundancy
             .as_mut()

@@ -4,6 +4,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{DeferReason, NodeStage};
 
 use super::losses::Loss;
+use super::metadata_loss::Scan;
 use super::turns::{Flow, MAX_LAUNCHES, Pass};
 use super::workers::{Repair, Workers};
 use crate::act::{Action, RepairKind};
@@ -83,9 +84,17 @@ impl Pass<'_> {
                     return self.wait_for_repair(busy);
                 }
                 // While this turn waited, somebody may have been missed.
-                if !self.may_scan(node) {
+                if !self.may_scan(node) || self.suspects_metadata_loss() {
                     self.interrupt_waiting_blocks(node);
                     return Flow::Again;
+                }
+                match self.scan(node) {
+                    Scan::Launch => {}
+                    Scan::Skip => {
+                        self.evidence.stage_launched_at = Some(self.now);
+                        return self.finish_blocks(node);
+                    }
+                    Scan::Wait => return Flow::Wait,
                 }
                 self.evidence.launches = Some(used + 1);
                 self.evidence.stage_launched_at = Some(self.now);
@@ -171,7 +180,11 @@ impl Pass<'_> {
     }
 
     fn finish_blocks(&mut self, node: NodeId) -> Flow {
-        self.verification.completed_node_ids.insert(node);
+        let v = &mut self.verification;
+        // An earlier release did not record its scans, which began after its start.
+        let others = v.oldest_scan_at.or(v.started_at).filter(|_| !v.completed_node_ids.is_empty());
+        v.oldest_scan_at = others.or(self.evidence.stage_launched_at).or(v.started_at);
+        v.completed_node_ids.insert(node);
         self.evidence.blocks_launches.remove(&node);
         if let Some(facts) = self.facts.node(node) {
             self.evidence.incarnations.insert(node, facts.incarnation.clone());

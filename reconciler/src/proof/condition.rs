@@ -47,6 +47,11 @@ pub(super) fn judge(pass: &Pass<'_>, r: &Redundancy) -> Condition {
     let (f, v, notes) = (pass.facts, &pass.verification, &pass.notes);
     let (no, unknown) = (Condition::no, Condition::unknown);
     let active = v.phase.is_active();
+    if (notes.metadata_loss || !active)
+        && let Some(message) = pass.metadata_loss_message()
+    {
+        return no(Reason::MetadataMayBeLost, message);
+    }
     if let Some(message) = &notes.other_site {
         return unknown(Reason::WaitingForOtherSite, message.clone());
     }
@@ -134,6 +139,9 @@ fn verifying(pass: &Pass<'_>) -> String {
         pass.evidence.missed_writes_node_id.filter(|_| pass.verification.phase == Phase::Settling)
     {
         let _ = write!(phase, ": node {} missed writes, and is given the time to get them", id.short());
+    }
+    if pass.verification.expired == Some(true) {
+        phase.push_str(" (its scans expired after a day without progress and will be repeated)");
     }
     if let Some(what) = &pass.notes.waits_for {
         return format!("{phase}: {} waits for {what}", pass.stage_words());
@@ -257,6 +265,13 @@ fn verified(pass: &Pass<'_>, r: &Redundancy) -> Condition {
         )
     };
     message.push_str("; presence of blocks is proven, not their content");
+    if pass.databases.are_empty(pass.facts) {
+        message.push_str(
+            "; the metadata references no block, so if this site should hold objects, its metadata is lost",
+        );
+    } else if let Some(at) = pass.verification.oldest_scan_at.or(pass.verification.started_at) {
+        let _ = write!(message, "; the oldest block scan dates from {at}");
+    }
     if pass.evidence.sync_metrics_unread == Some(true) {
         message.push_str(
             "; failed sync calls could not be counted on every node, so tables turns rest on what was observed",

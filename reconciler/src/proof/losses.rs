@@ -120,7 +120,7 @@ impl Pass<'_> {
     }
 
     /// Whether this proof was completed, and only waits to be true again: nothing is launched for it.
-    fn was_true(&self) -> bool {
+    pub(super) fn was_true(&self) -> bool {
         self.verification.phase == Phase::Verified
             || self.verification.phase == Phase::Settling
                 && self.verification.verified_at.is_some_and(|at| Some(at) > self.verification.started_at)

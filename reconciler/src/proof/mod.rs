@@ -6,7 +6,8 @@
 //! 2. [`step`]: the next `status.redundancy`, the `FullyReplicated` condition, and at most one launch;
 //! 3. write the status if it changed (compare-and-swap, [`merge`] on a conflict). **Only if that write
 //!    succeeded and came back whole** perform the actions: `launches` and the blocks baseline are then
-//!    durable before Garage hears of the launch;
+//!    durable before Garage hears of the launch, and
+//!    a blocks repair goes out only if the node's database is still the same ([`is_same_database`]);
 //! 4. feed each launch's [`LaunchOutcome`] to [`after_launch`] and write what it returns.
 //!
 //! A crash between any two of these costs at most one extra repair, which counts: after a
@@ -15,11 +16,14 @@
 
 mod blocks;
 mod condition;
+mod databases;
+mod expiry;
 mod facts;
 mod federation;
 mod launch;
 mod losses;
 mod merge;
+mod metadata_loss;
 mod next_look;
 mod preconditions;
 mod progress;
@@ -38,14 +42,17 @@ mod tests;
 #[cfg(test)]
 mod transitions;
 
+use holdfast_crds::databases::DatabaseRecord;
 use holdfast_crds::requests::RequestToken;
 use holdfast_crds::status::{Phase, Redundancy, Time};
 
 pub use condition::Condition;
+pub use expiry::{EXPIRES_AFTER, has_expired};
 pub use facts::{Facts, NodeFacts};
 pub use federation::hold_down;
 pub use launch::{LaunchOutcome, after_launch};
 pub use merge::{Merged, merge};
+pub use metadata_loss::is_same_database;
 pub use next_look::next_look;
 pub use site::{Busy, Member, PodFacts, PreviousCondition, Site, SiteRole};
 pub use spent::Spent;
@@ -93,6 +100,16 @@ pub fn needs_metrics(site: &Site, status: Option<&Redundancy>) -> bool {
     phase == Some(Phase::Verified) || needs_peer_views(site, status)
 }
 
+/// Whether the next reconcile must ask for the nodes' databases (O22). Otherwise their sizes are followed from the metrics pages.
+pub fn needs_databases(site: &Site, status: Option<&Redundancy>) -> bool {
+    let records = status.map_or(&[][..], |r| &r.databases);
+    let is_complete = |record: &DatabaseRecord| {
+        record.suspected_loss.is_none() && record.intact.as_ref().is_some_and(|state| state.engine.is_some())
+    };
+    let local = status.and_then(|r| r.storage_nodes).and_then(|nodes| usize::try_from(nodes.local).ok());
+    needs_peer_views(site, status) || records.len() < local.unwrap_or(1) || !records.iter().all(is_complete)
+}
+
 /// Whether the next pass must read the blocks in error of every node from its own list: only a quiet period that may be over
 /// ends with them. Before that a block in error shows by the count of its node's workers too.
 pub fn needs_block_errors(status: Option<&Redundancy>, now: Time, settings: &Settings) -> bool {
@@ -138,8 +155,10 @@ pub fn step(
         };
     }
     let mut pass = turns::Pass::new(&facts, settings, previous, coordination);
+    pass.note_expiry(previous);
     pass.start();
     pass.take_losses();
+    pass.take_metadata_losses();
     pass.check_preconditions();
     pass.run();
     pass.finish(previous)

@@ -9,6 +9,7 @@ use holdfast_crds::status::{
 };
 
 use super::Settings;
+use super::databases::Databases;
 use super::facts::Facts;
 use super::turns::Pass;
 use crate::observe::judge::{self, Room};
@@ -36,6 +37,7 @@ pub(super) fn assemble(pass: &Pass<'_>, previous: Option<&Redundancy>) -> Redund
         }),
         deferred_nodes: pass.deferred.values().take(MAX_NODES).cloned().collect(),
         coordination: pass.coordination.record.clone(),
+        databases: pass.databases.records(),
         ..Redundancy::default()
     };
     let nodes = observe_nodes(
@@ -54,7 +56,8 @@ pub(super) fn without_verification(
     coordination: Option<Coordination>,
     settings: &Settings,
 ) -> Redundancy {
-    let next = Redundancy { coordination, ..Redundancy::default() };
+    let databases = Databases::follow(f, previous).records();
+    let next = Redundancy { coordination, databases, ..Redundancy::default() };
     let nodes = observe_nodes(f, previous, &unscrubbed(f, previous), None);
     with_progress(next, nodes, previous, false, f.now, settings)
 }

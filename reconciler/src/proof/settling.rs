@@ -156,6 +156,9 @@ impl Pass<'_> {
     }
 
     fn verified(&mut self) {
+        if self.restart_if_expired() {
+            return;
+        }
         if self.facts.without.is_some() {
             // Never True while a member is missing.
             self.enter(Phase::Partial);

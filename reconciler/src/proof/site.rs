@@ -26,6 +26,10 @@ pub struct Site {
     pub on_topology_change: bool,
     /// `verify-redundancy`, where it is not empty and not longer than 253 characters.
     pub token: Option<String>,
+    /// `accept-metadata-loss`, or the flag of that name.
+    pub accepted_loss: Option<String>,
+    /// The replication factor, where it is known.
+    pub replication_factor: Option<usize>,
     /// `spec.network.rpcTimeout`.
     pub rpc_timeout: Option<Duration>,
     /// Its GarageNodes; `None` when they could not be read.

@@ -122,7 +122,7 @@ impl Pass<'_> {
     }
 
     /// Begins a proof from nothing. `verifiedAt`, the token and the baseline stay.
-    fn restart(&mut self, trigger: Trigger) {
+    pub(super) fn restart(&mut self, trigger: Trigger) {
         self.verification = Verification {
             phase: Phase::Pending,
             trigger: Some(trigger),
@@ -150,6 +150,7 @@ impl Pass<'_> {
         self.enter(Phase::Idle);
         self.clear_turn();
         self.verification.completed_node_ids.clear();
+        self.verification.expired = None;
         self.evidence = Evidence::default();
         self.deferred.clear();
     }

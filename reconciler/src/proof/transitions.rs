@@ -82,6 +82,7 @@ fn events() -> Vec<Event> {
                 w.garage.nodes[x].persistent_shown = 1;
             }
         }),
+        happens("every node restarts with an empty database", |w| w.garage.empty_databases(false)),
         happens("somebody else runs a block repair on a node", |w| w.garage.begin_blocks(1, false, 0)),
         happens("somebody stages a layout change", |w| w.garage.layout.staged = true),
         happens("a member is in hand (a hold, a replacement)", |w| {

@@ -7,6 +7,7 @@ use holdfast_crds::status::{
     DeferReason, DeferredNode, Evidence, NodeStage, Phase, Redundancy, Time, Verification,
 };
 
+use super::databases::Databases;
 use super::facts::Facts;
 use super::federation::Coordinated;
 use super::timings::Timings;
@@ -33,6 +34,8 @@ pub(super) struct Pass<'a> {
     pub(super) unscrubbed: BTreeMap<NodeId, Time>,
     /// Writes that each node had missed at the last look.
     pub(super) missed_before: BTreeMap<NodeId, i64>,
+    /// The record of each node's metadata database.
+    pub(super) databases: Databases,
 }
 
 /// What a pass found out that is not kept in status but shown in the condition.
@@ -40,6 +43,8 @@ pub(super) struct Pass<'a> {
 pub(super) struct Notes {
     /// The first failing precondition, in words.
     pub(super) precondition: Option<String>,
+    /// The proof cannot continue because metadata may be lost.
+    pub(super) metadata_loss: bool,
     /// The site waits for another one, in words.
     pub(super) other_site: Option<String>,
     /// The adopted repair or a sync worker reported errors in this attempt.
@@ -84,6 +89,7 @@ impl<'a> Pass<'a> {
             coordination,
             actions: Vec::new(),
             notes: Notes::default(),
+            databases: Databases::follow(facts, previous),
             unscrubbed: progress::unscrubbed(facts, previous),
             missed_before: previous
                 .map(|r| r.nodes.iter().filter_map(|n| Some((n.node_id, n.missed_writes?))).collect())
@@ -135,7 +141,8 @@ impl<'a> Pass<'a> {
                 | Phase::Settling
                 | Phase::Partial
         );
-        let waits = self.notes.precondition.is_some() || self.notes.waits_for.is_some();
+        let waits =
+            self.notes.metadata_loss || self.notes.precondition.is_some() || self.notes.waits_for.is_some();
         // A precondition pauses in place. Without the nodes' own views nothing can be judged; the next pass has them.
         if !runs || waits || self.facts.blind.is_none() || self.verification.others_verified_at.is_some() {
             return;
@@ -170,6 +177,13 @@ impl<'a> Pass<'a> {
         }
         if let Some(node) = self.next_tables().or_else(|| self.next_recheck()) {
             return self.begin(node, NodeStage::Tables, Phase::SyncingMetadata);
+        }
+        if self.suspects_metadata_loss() {
+            // The tables turns did not refill it.
+            self.clear_turn();
+            self.drop_quiet_period();
+            self.notes.metadata_loss = true;
+            return Flow::Wait;
         }
         if let Some(node) = self.next_blocks() {
             self.clear_turn();
@@ -208,6 +222,9 @@ impl<'a> Pass<'a> {
     }
 
     fn begin(&mut self, node: NodeId, stage: NodeStage, phase: Phase) -> Flow {
+        if self.restart_if_expired() {
+            return Flow::Wait;
+        }
         // A Writer that started never yields.
         if self.must_yield_turn() {
             return Flow::Wait;

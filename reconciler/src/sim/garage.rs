@@ -77,6 +77,8 @@ pub struct RepairRun {
     pub ends_at: i64,
     /// Whether it ended.
     pub done: bool,
+    /// The progress that it shows while it runs.
+    pub percent: u8,
     /// Its errors.
     pub errors: u64,
     /// The proof launched it.
@@ -115,6 +117,10 @@ pub struct Node {
     pub unmounted: Option<Set>,
     /// Items that it has.
     pub items: Set,
+    /// Its database engine.
+    pub engine: &'static str,
+    /// The engine and the items of a database that it no longer opens, and that an administrator can restore.
+    pub old_database: Option<(&'static str, Set)>,
     /// Blocks that it has, or believes to have.
     pub blocks: Set,
     /// Blocks whose write failed unnoticed (2.0.0).
@@ -256,6 +262,8 @@ impl Node {
             read_only: false,
             unmounted: None,
             items: 0,
+            engine: "lmdb",
+            old_database: None,
             blocks: 0,
             corrupt: 0,
             queue: [NEVER; ITEMS],

@@ -36,6 +36,8 @@ pub enum Broken {
     LaunchWhilePaused,
     /// Our repair made a node delete a block that it should keep.
     DeletedBlock(usize, usize),
+    /// A blocks repair on a node that holds blocks which only a lost database references, or True over such a node.
+    IgnoredLostMetadata(usize),
     /// The same input gave two outputs.
     NotDeterministic,
     /// A status was written over another one than the pass had started from.
@@ -53,6 +55,9 @@ pub fn check_step(w: &World, view: &GarageView, step: &Step) -> Result<(), Broke
     let is_true = step.condition.as_ref().is_some_and(|c| c.status == ConditionStatus::True);
     if is_true {
         for (x, node) in w.garage.nodes.iter().enumerate().filter(|(_, n)| n.storage && !n.remote) {
+            if orphans(w, x) != 0 {
+                return Err(Broken::IgnoredLostMetadata(x));
+            }
             let missing = w.garage.missing(x);
             if missing != 0 {
                 return Err(Broken::FalseTrue { node: x, missing });
@@ -120,6 +125,9 @@ pub fn check_launch(w: &World, node: NodeId, kind: RepairKind) -> Result<(), Bro
         return Err(Broken::TooManyLaunches);
     }
     if kind == RepairKind::Blocks {
+        if orphans(w, x) != 0 {
+            return Err(Broken::IgnoredLostMetadata(x));
+        }
         // Tables come first: every other node that is there has pushed since it last got something alone.
         let have = w.garage.nodes[x].items;
         let early = w.garage.nodes.iter().enumerate().any(|(y, other)| {
@@ -136,6 +144,12 @@ pub fn check_launch(w: &World, node: NodeId, kind: RepairKind) -> Result<(), Bro
         }
     }
     Ok(())
+}
+
+/// Blocks of a node that only its lost database references.
+fn orphans(w: &World, x: usize) -> u16 {
+    let node = &w.garage.nodes[x];
+    node.old_database.map_or(0, |(_, items)| items & node.blocks & !node.items)
 }
 
 fn known_missing(w: &World, x: usize, items: u16) -> u16 {

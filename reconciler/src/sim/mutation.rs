@@ -66,11 +66,13 @@ pub enum Mutation {
     OwnClock,
     /// Each pass begins the quiet period anew.
     EndlessQuietPeriod,
+    /// The record of the databases follows whatever the nodes report.
+    ForgetDatabases,
 }
 
 impl Mutation {
     /// All bugs.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::NoQuietPeriod,
         Self::TrustOneView,
         Self::ForgetRestarts,
@@ -97,6 +99,7 @@ impl Mutation {
         Self::WriteAlways,
         Self::OwnClock,
         Self::EndlessQuietPeriod,
+        Self::ForgetDatabases,
     ];
 
     pub(super) fn settings(self, settings: &Settings) -> Settings {
@@ -242,6 +245,9 @@ impl Mutation {
 
     /// What the bug returns.
     pub(super) fn corrupt(self, step: &mut Step, previous: Option<&Redundancy>, world: &World) {
+        if let (Self::ForgetDatabases, Some(redundancy)) = (self, &mut step.redundancy) {
+            redundancy.databases.clear();
+        }
         let Some(v) = step.redundancy.as_mut().and_then(|r| r.verification.as_mut()) else { return };
         let before = previous.and_then(|r| r.verification.as_ref());
         match self {

@@ -120,11 +120,16 @@ pub fn observe(g: &mut Garage, ask_views: bool, fault: ReadFault) -> GarageView 
     }
 }
 
+/// A reserve of the file system, and a MiB for each block.
+fn data_used(node: &Node) -> u64 {
+    TERABYTE / 200 + (u64::from(node.blocks.count_ones()) << 20)
+}
+
 /// A node's metadata database as it would report it now.
 pub(crate) fn database(node: &Node) -> Database {
     let items = u64::from(node.items.count_ones());
     let sizes = TableSizes { buckets: 1, objects: items, block_refs: items, blocks: items };
-    Database { engine: Some("lmdb".to_owned()), sizes }
+    Database { engine: Some(node.engine.to_owned()), sizes }
 }
 
 /// As the product spares a node the list of its blocks in error where its workers count none.
@@ -230,7 +235,7 @@ fn core(g: &Garage, at: usize) -> Core {
             }),
             last_seen_secs_ago: None,
             data_partition: Some(Partition {
-                available: if n.data_full { 1000 } else { data_total / 2 },
+                available: if n.data_full { 1000 } else { data_total - data_used(n) },
                 total: data_total,
             }),
             metadata_partition: Some(Partition {
@@ -374,7 +379,7 @@ fn list_workers(g: &Garage, node: &Node) -> Vec<Worker> {
     for r in &node.repairs {
         let state = if r.done { WorkerState::Done } else { WorkerState::Busy };
         let mut w = worker(r.id, "Block repair worker", state, if r.done { r.errors } else { 0 }, None);
-        w.progress = Some(if r.done { "100.00%" } else { "0.00%" }.to_owned());
+        w.progress = Some(format!("{}.00%", if r.done { 100 } else { r.percent }));
         out.push(w);
     }
     // A worker of another kind now and then: the highest ID is not only about block repairs.

@@ -7,10 +7,14 @@ use super::observe::ReadFault;
 use super::rng::Rng;
 use super::world::{LaunchFault, PassFault, World, WriteFault};
 use crate::proof::{Busy, SiteRole};
+use holdfast_crds::conditions::FullyReplicatedReason;
 use holdfast_crds::status::Phase;
 
 /// Sets the chance of a roll apart from that of all else.
 const ROLLS: u64 = 0x726f_6c6c_7300_0000;
+
+/// The same for the loss of all databases.
+const LOSSES: u64 = 0x6c6f_7373_6573_0000;
 
 /// One thing that happens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -71,6 +75,10 @@ pub enum Event {
     Replace(usize),
     /// A drain is active (or over).
     Busy(bool),
+    /// Every node restarts with an empty database, of another engine or of the same.
+    EmptyDatabases(bool),
+    /// Every node restarts with the database that it had before.
+    RestoreDatabases,
 }
 
 /// A schedule.
@@ -148,6 +156,16 @@ impl Schedule {
         if rolls.one_in(8) {
             let at = usize::try_from(rolls.below(out.events.len() as u64)).unwrap_or(0);
             out.events.insert(at + 1, Event::Roll(rolls.pick([10, 60, 300, 2400])));
+        }
+        // After the first reconcile, which records the databases. Everything else then happens to a site without its metadata.
+        let mut losses = Rng::new(seed ^ LOSSES);
+        if losses.one_in(16) {
+            let request = [Event::Pass(60), Event::Request, Event::Pass(losses.pick([60, 200, 300, 2400]))];
+            let loss = [Event::EmptyDatabases(losses.one_in(2)), Event::Pass(60), Event::Write];
+            let before = if losses.one_in(2) { &request[..] } else { &request[..1] };
+            // A new identity has no record, and the old databases could not be restored to it.
+            out.events.retain(|event| !matches!(event, Event::Replace(_)));
+            out.events = [before, &loss, &out.events, &[Event::RestoreDatabases]].concat();
         }
         out
     }
@@ -398,6 +416,8 @@ fn apply(w: &mut World, event: Event, tokens: &mut u32) -> Result<(), Broken> {
         Event::Replace(x) => {
             w.garage.replace(x);
         }
+        Event::EmptyDatabases(other_engine) => w.garage.empty_databases(other_engine),
+        Event::RestoreDatabases => w.garage.restore_databases(),
         Event::Busy(on) => {
             let what = "a storage drain is active".to_owned();
             w.site.busy = on.then_some(Busy { what, moves_data: true });
@@ -409,6 +429,10 @@ fn apply(w: &mut World, event: Event, tokens: &mut u32) -> Result<(), Broken> {
 /// The faults stop: a new request must lead to True (or, with a block lost everywhere, never), and then it
 /// must be quiet.
 fn calm_end(w: &mut World, schedule: &Schedule) -> Result<(), Broken> {
+    w.garage.restore_databases();
+    // Where the old database is smaller than the one that grew meanwhile, or all identities are new, only a person can tell.
+    let may_accept =
+        schedule.events.iter().any(|e| matches!(e, Event::EmptyDatabases(_) | Event::Replace(_)));
     w.garage.heal();
     for x in 0..w.garage.nodes.len() {
         w.garage.thaw(x);
@@ -445,6 +469,9 @@ fn calm_end(w: &mut World, schedule: &Schedule) -> Result<(), Broken> {
         w.calm()?;
         if w.phase() == Phase::Verified {
             break;
+        }
+        if may_accept && w.reason() == FullyReplicatedReason::MetadataMayBeLost.as_str() {
+            w.accept_loss();
         }
     }
     if w.garage.lost_everywhere() != 0 {

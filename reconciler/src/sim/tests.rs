@@ -34,6 +34,7 @@ fn bugs(broken: &Broken) -> &'static [Mutation] {
         Broken::LaunchWhilePaused => &[M::IgnorePreconditions],
         // Chance seldom gets past `ScanTooEarly`: a schedule below does.
         Broken::DeletedBlock(..) => &[M::BlocksFirst],
+        Broken::IgnoredLostMetadata(_) => &[M::ForgetDatabases],
         Broken::NotDeterministic => &[M::OwnClock],
         Broken::RolledBack => &[M::WriteOverFresh],
         Broken::ScanTooEarly => &[
@@ -253,5 +254,18 @@ fn a_roll_that_comes_through_a_proof_hides_nothing_from_it() {
         let events = vec![Event::Request, Event::Pass(300), Event::Roll(between), pass, pass, pass];
         let schedule = Schedule { old: false, events, ..a_full_disk_that_an_old_release_did_not_notice() };
         run(&schedule, Mutation::None).unwrap_or_else(|violation| panic!("{between}: {violation:?}"));
+    }
+}
+
+#[test]
+fn a_site_that_lost_its_databases_keeps_its_blocks_until_they_are_restored() {
+    for other_engine in [false, true] {
+        let mut events = vec![Event::Pass(60), Event::EmptyDatabases(other_engine), Event::Pass(60)];
+        events.extend([Event::Write, Event::Request, Event::Pass(3000), Event::RestoreDatabases]);
+        let schedule = Schedule { old: false, events, ..a_full_disk_that_an_old_release_did_not_notice() };
+        let world = run(&schedule, Mutation::None).unwrap_or_else(|violation| panic!("{violation:?}"));
+        assert_eq!(world.site.accepted_loss, None);
+        let caught = run(&schedule, Mutation::ForgetDatabases).expect_err("a bug that was not caught");
+        assert!(matches!(caught.broken, Broken::IgnoredLostMetadata(_)), "{caught:?}");
     }
 }

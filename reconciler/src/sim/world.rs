@@ -125,6 +125,7 @@ impl World {
                 storage_tier: true,
                 site_role,
                 remote_clusters: remote,
+                replication_factor: Some(3),
                 ..Site::default()
             },
             stored: None,
@@ -155,6 +156,16 @@ impl World {
     /// Requests a proof.
     pub fn request(&mut self, token: &str) {
         self.site.token = Some(token.to_owned());
+    }
+
+    /// The administrator accepts the loss of metadata that the condition reports, with the code in its message.
+    pub fn accept_loss(&mut self) {
+        let message = self.site.condition.as_ref().map_or("", |c| c.message.as_str());
+        let last_word = message.trim_end_matches(['`', ')']).rsplit(['=', ' ']).next();
+        self.site.accepted_loss = last_word.map(str::to_owned);
+        for node in &mut self.garage.nodes {
+            node.old_database = None;
+        }
     }
 
     fn refresh_site(&mut self) {

@@ -74,6 +74,10 @@ pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<
     ground.garages.wait_healthy().await?;
     let annotation = "garage.rajsingh.info/verify-redundancy";
     refused(verify(&nodes), 3, &["kubectl holdfast verify -n objects site-a", annotation]).await?;
+    // The flag gets past the tags, as far as the next refusal.
+    let mut left_behind = verify(&format!("{nodes},{closed}"));
+    left_behind.arg("--ignore-operator-tags");
+    refused(left_behind, 3, &["nobody answers at", &closed]).await?;
 
     assert_eq!(ground.repairs().await?, [0, 0, 0]);
     Ok(())

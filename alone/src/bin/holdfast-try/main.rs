@@ -118,8 +118,15 @@ async fn play(arguments: &Arguments) -> Result<(), Error> {
 
 async fn prove(flags: &Flags, nodes: &str, timings: &Timings) -> Result<(), Error> {
     command("verify", nodes, "");
-    let args =
-        cli::Verify { flags: flags.clone(), again: false, timeout: None, keep_waiting: false, output: None };
+    let args = cli::Verify {
+        flags: flags.clone(),
+        again: false,
+        timeout: None,
+        keep_waiting: false,
+        accept_metadata_loss: None,
+        ignore_operator_tags: false,
+        output: None,
+    };
     let mut screen = Screen::new();
     let ended = verify::run(&args, timings, variable, &mut screen).await;
     screen.clear();

@@ -274,3 +274,18 @@ fn a_node_that_counts_as_up_and_answers_nobody_is_not_heard() {
     assert!(view(&[40, 15], SILENT_AFTER), "another one heard of it");
     assert!(!view(&[40, 15], 10), "and not since it ended");
 }
+
+#[test]
+fn writes_that_failed_through_a_gateway_count_and_a_gateway_without_a_page_blocks_nothing() {
+    let mut core = whole("2.5.0");
+    for gateway in [8, 9] {
+        let role = Role { zone: "dc1".to_owned(), capacity: None, tags: Vec::new() };
+        core.layout.roles.insert(node(gateway), role);
+    }
+    let mut view = GarageView::not_observed(crate::observe::NotObserved { what: String::new() });
+    view.core = Ok(core);
+    for (writer, count) in [(1, 1), (2, 20), (8, 300)] {
+        view.missed_writes.insert(node(writer), BTreeMap::from([(node(3), count)]));
+    }
+    assert_eq!(missed_writes(&view, [node(1)].into_iter()), Some(BTreeMap::from([(node(3), 301)])));
+}

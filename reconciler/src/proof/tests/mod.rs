@@ -4,6 +4,8 @@
 
 mod absent;
 mod alone;
+mod databases;
+mod expiry;
 mod federation;
 mod launches;
 mod losses;

@@ -168,6 +168,32 @@ impl Garage {
         self.notice((0, 10));
     }
 
+    /// Every storage node restarts with an empty database, of another engine or of the same. Identities and blocks stay.
+    pub fn empty_databases(&mut self, other_engine: bool) {
+        let storage: Vec<usize> = (0..self.nodes.len()).filter(|x| self.nodes[*x].storage).collect();
+        for x in storage {
+            self.kill(x);
+            let node = &mut self.nodes[x];
+            node.old_database.get_or_insert((node.engine, node.items));
+            if other_engine {
+                node.engine = "sqlite";
+            }
+            (node.items, node.unhashed, node.errored, node.queue) = (0, 0, 0, [NEVER; ITEMS]);
+            self.start(x, true);
+        }
+    }
+
+    /// Every node restarts with the database that it had before. What was written meanwhile is given up.
+    pub fn restore_databases(&mut self) {
+        for x in 0..self.nodes.len() {
+            let Some((engine, items)) = self.nodes[x].old_database.take() else { continue };
+            self.kill(x);
+            let node = &mut self.nodes[x];
+            (node.engine, node.items) = (engine, items);
+            self.start(x, true);
+        }
+    }
+
     /// SIGSTOP.
     pub fn freeze(&mut self, x: usize) {
         if self.nodes[x].alive == Alive::Up {

@@ -42,7 +42,7 @@ impl Garage {
         let node = &mut self.nodes[x];
         let id = node.next_worker;
         node.next_worker += 1;
-        node.repairs.push(RepairRun { id, ends_at, done: false, errors, ours, lacked });
+        node.repairs.push(RepairRun { id, ends_at, done: false, percent: 0, errors, ours, lacked });
     }
 
     /// A launch that is executed only later.

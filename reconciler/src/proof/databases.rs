@@ -1,0 +1,324 @@
+//! Tracks each node's metadata database and decides whether it may be lost (P34 to P38).
+//!
+//! A blocks repair deletes every block file that the database does not know. Garage starts with an empty database without any
+//! warning, so the only defence is to compare what it reports with a record and with its data disk.
+
+use std::collections::BTreeMap;
+
+use holdfast_crds::databases::{DatabaseRecord, DatabaseState, LossSign, SuspectedLoss};
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::status::{Phase, Redundancy};
+use sha2::{Digest, Sha256};
+
+use super::facts::Facts;
+use crate::observe::Partition;
+
+/// Bytes that one block is allowed to account for. Garage's default block size is 1 MiB.
+const LARGEST_BLOCK: i64 = 32 << 20;
+/// An empty file system shows up to one part in this many as used: ext4 reserves 5 %.
+const OVERHEAD: u64 = 16;
+/// The most records that a status holds.
+const MAX_RECORDS: usize = 256;
+
+/// The records after this reconcile.
+#[derive(Debug, Default)]
+pub(super) struct Databases {
+    records: BTreeMap<NodeId, DatabaseRecord>,
+    /// Nodes that became suspect in this reconcile.
+    pub(super) newly_suspect: Vec<NodeId>,
+}
+
+/// What one node reports now.
+struct Seen {
+    state: DatabaseState,
+    buckets: u64,
+    data: Option<Partition>,
+    /// Whether what is used on its data file system can be taken for blocks.
+    usage_counts: bool,
+    /// Whether the site is known to be older than its database could be.
+    is_old: bool,
+}
+
+impl Databases {
+    /// Compares what the local nodes report with the records in `previous`.
+    pub(super) fn follow(f: &Facts<'_>, previous: Option<&Redundancy>) -> Self {
+        let records = previous.iter().flat_map(|r| &r.databases).map(|r| (r.node_id, r.clone())).collect();
+        let mut all = Self { records, newly_suspect: Vec::new() };
+        if f.site.accepted_loss.is_some() && f.site.accepted_loss == all.code(f) {
+            all.accept(f);
+        }
+        all.inherit(f);
+        let seen: BTreeMap<NodeId, Seen> =
+            f.local.iter().filter_map(|id| Some((*id, Seen::read(f, previous, *id)?))).collect();
+        let unrecorded = all.signs_without_record(f, previous, &seen);
+        let beyond_sync = all.is_beyond_sync(f);
+        for (id, seen) in &seen {
+            let record = all.records.entry(*id).or_insert_with(|| DatabaseRecord {
+                node_id: *id,
+                intact: None,
+                data_used: None,
+                suspected_loss: None,
+            });
+            if record.suspected_loss.is_some() {
+                follow_suspect(f, record, seen, beyond_sync);
+            } else if let Some(sign) = sign_of_loss(f, record, seen).or_else(|| unrecorded.get(id).copied()) {
+                record.suspected_loss = Some(SuspectedLoss { sign, since: f.now, seen: seen.state.clone() });
+                all.newly_suspect.push(*id);
+            } else {
+                record_intact(f, record, seen);
+            }
+        }
+        if f.local.iter().any(|id| all.records.contains_key(id)) {
+            all.records.retain(|id, _| f.storage.contains(id) || f.without == Some(*id));
+        }
+        all
+    }
+
+    /// For the status.
+    pub(super) fn records(&self) -> Vec<DatabaseRecord> {
+        self.records.values().take(MAX_RECORDS).cloned().collect()
+    }
+
+    /// The local nodes whose metadata may be lost.
+    pub(super) fn suspects<'a>(
+        &'a self,
+        f: &'a Facts<'_>,
+    ) -> impl Iterator<Item = (&'a DatabaseRecord, &'a SuspectedLoss)> {
+        f.local.iter().filter_map(|id| {
+            let record = self.records.get(id)?;
+            Some((record, record.suspected_loss.as_ref()?))
+        })
+    }
+
+    /// Whether so many nodes are suspect that some metadata may have no copy left to sync from.
+    pub(super) fn is_beyond_sync(&self, f: &Facts<'_>) -> bool {
+        self.suspects(f).count() >= copies(f, f.local.len())
+    }
+
+    /// Whether no local node knows of any block.
+    pub(super) fn are_empty(&self, f: &Facts<'_>) -> bool {
+        let blocks = |id| Some(self.records.get(id)?.intact.as_ref()?.blocks);
+        f.local.iter().all(|id| blocks(id) == Some(0))
+    }
+
+    /// The code that accepts exactly the current suspicion. It depends on when each loss was first seen, so it fits no later one.
+    pub(super) fn code(&self, f: &Facts<'_>) -> Option<String> {
+        let losses: Vec<String> =
+            self.suspects(f).map(|(record, loss)| format!("{} {}", record.node_id, loss.since)).collect();
+        (!losses.is_empty()).then(|| format!("loss-{}", digest(&losses.join(" "))))
+    }
+
+    /// Takes what was last seen as the new record. A further loss since then still shows against it.
+    fn accept(&mut self, f: &Facts<'_>) {
+        for (id, record) in self.records.iter_mut().filter(|(id, _)| f.local.contains(id)) {
+            if let Some(loss) = record.suspected_loss.take() {
+                record.intact = Some(loss.seen);
+                record.data_used = f.core.nodes.get(id).and_then(|node| node.data_partition).map(used);
+            }
+        }
+    }
+
+    /// If every identity was replaced at once, as after wiping all metadata disks, the new ones are compared with the old ones.
+    fn inherit(&mut self, f: &Facts<'_>) {
+        if f.remote().next().is_some() || self.records.keys().any(|id| f.core.layout.roles.contains_key(id)) {
+            return;
+        }
+        let intact =
+            self.records.values().filter_map(|record| Some((record.intact.as_ref()?.blocks, record)));
+        let Some((_, largest)) = intact.max_by_key(|(blocks, _)| *blocks) else { return };
+        let intact =
+            largest.intact.clone().map(|state| DatabaseState { engine: None, process: None, ..state });
+        let data_used = largest.data_used;
+        for &node_id in &f.local {
+            let record = DatabaseRecord { node_id, intact: intact.clone(), data_used, suspected_loss: None };
+            self.records.insert(node_id, record);
+        }
+    }
+
+    /// Signs that need no record (P36). They count only where no current record vouches for the node, and only if they show on as
+    /// many nodes as there are copies: a single node with a full data disk and an empty database is one that is being refilled.
+    fn signs_without_record(
+        &self,
+        f: &Facts<'_>,
+        previous: Option<&Redundancy>,
+        seen: &BTreeMap<NodeId, Seen>,
+    ) -> BTreeMap<NodeId, LossSign> {
+        let is_first = self.records.values().all(|record| record.intact.is_none());
+        let sign = |(id, seen): (&NodeId, &Seen)| {
+            let record = self.records.get(id);
+            let unvouched = match record.and_then(|record| record.intact.as_ref()) {
+                None => is_first && !was_scanned(f, previous, *id),
+                // Nobody updates the record between two runs of `verify`.
+                Some(intact) => f.site.alone && intact.process != seen.state.process,
+            };
+            Some((*id, seen.sign_without_record(record).filter(|_| unvouched)?))
+        };
+        let mut signs: BTreeMap<NodeId, LossSign> = seen.iter().filter_map(sign).collect();
+        if signs.len() < copies(f, seen.len()) {
+            signs.clear();
+        }
+        signs
+    }
+}
+
+impl Seen {
+    fn read(f: &Facts<'_>, previous: Option<&Redundancy>, id: NodeId) -> Option<Self> {
+        let database = f.garage.databases.get(&id)?;
+        let node = f.core.nodes.get(&id);
+        let (data, metadata) = (node.and_then(|n| n.data_partition), node.and_then(|n| n.metadata_partition));
+        // A first record that is made without the disk's usage could record the loss itself.
+        data?;
+        // Garage's first scrub comes about a month after its first start; before that it reports the epoch.
+        let scrubbed = f.nodes.values().any(|node| node.last_scrub.is_some_and(|at| at.as_second() > 0));
+        let was_proven = previous.and_then(|r| r.verification.as_ref()?.verified_at).is_some();
+        Some(Self {
+            state: DatabaseState {
+                engine: database.engine.clone(),
+                blocks: signed(database.sizes.blocks),
+                block_refs: signed(database.sizes.block_refs),
+                process: f.site.pods.get(&id).map(|pod| digest(&format!("{} {}", pod.uid, pod.restarts))),
+            },
+            buckets: database.sizes.buckets,
+            data,
+            // A file system that holds the metadata too may be the system disk. A new site on it looks exactly like a lost one.
+            usage_counts: scrubbed || data.zip(metadata).is_some_and(|(a, b)| !is_same_file_system(a, b)),
+            is_old: (scrubbed || was_proven) && f.remote().next().is_none(),
+        })
+    }
+
+    fn sign_without_record(&self, record: Option<&DatabaseRecord>) -> Option<LossSign> {
+        let known = record.and_then(|record| record.data_used).unwrap_or(0);
+        let unaccounted = self.data.is_some_and(|data| {
+            let accounted = self.state.blocks.saturating_add(1).saturating_mul(LARGEST_BLOCK);
+            used(data).saturating_sub(known) > accounted.saturating_add(signed(data.total / OVERHEAD))
+        });
+        if unaccounted && self.usage_counts {
+            return Some(LossSign::UnaccountedData);
+        }
+        let is_unrecorded = record.is_none_or(|record| record.intact.is_none());
+        (is_unrecorded && self.is_old && self.buckets == 0).then_some(LossSign::NoBuckets)
+    }
+}
+
+/// What shows against the record that a database is not the one it was (P35).
+fn sign_of_loss(f: &Facts<'_>, record: &DatabaseRecord, seen: &Seen) -> Option<LossSign> {
+    let (then, now) = (record.intact.as_ref()?, &seen.state);
+    if differ(then.engine.as_ref(), now.engine.as_ref()) {
+        return Some(LossSign::EngineChanged);
+    }
+    // A deletion lowers the blocks first and the references a day later, a layout change the other way round. Only a loss, or a
+    // day without an observation, shows both at once.
+    let both = is_far_below(now.blocks, then.blocks) && is_far_below(now.block_refs, then.block_refs);
+    // A running process keeps its database. A Pod's status is no proof of that, because it lags behind a restart.
+    let same_process = f.site.alone && now.process.is_some() && now.process == then.process;
+    (both && !same_process && !was_freed(record, then, seen)).then_some(LossSign::Shrunk)
+}
+
+/// Whether the data disk shrank with the database, as it does when objects are deleted.
+fn was_freed(record: &DatabaseRecord, then: &DatabaseState, seen: &Seen) -> bool {
+    let (Some(before), Some(data)) = (record.data_used, seen.data) else { return false };
+    let left = i128::from(seen.state.blocks) * 100 / i128::from(then.blocks.max(1));
+    // Blocks differ in size, and a file system is never empty.
+    let percent = (2 * left + 10).min(75);
+    seen.buckets > 0 && i128::from(used(data)) * 100 < i128::from(before) * percent
+}
+
+/// Ends a suspicion, or keeps up with what the node holds meanwhile (P37).
+fn follow_suspect(f: &Facts<'_>, record: &mut DatabaseRecord, seen: &Seen, beyond_sync: bool) {
+    let Some(mut loss) = record.suspected_loss.take() else { return };
+    let (last, now) = (&loss.seen, &seen.state);
+    let engine = now.engine.as_ref().or(last.engine.as_ref()).cloned();
+    let sign = match &record.intact {
+        Some(then) if differ(then.engine.as_ref(), engine.as_ref()) => Some(LossSign::EngineChanged),
+        Some(then)
+            if is_far_below(now.blocks, then.blocks) || is_far_below(now.block_refs, then.block_refs) =>
+        {
+            Some(LossSign::Shrunk)
+        }
+        Some(_) if loss.sign != LossSign::UnaccountedData => None,
+        _ => seen.sign_without_record(Some(record)),
+    };
+    let other_engine = differ(last.engine.as_ref(), now.engine.as_ref());
+    let restarted = differ(last.process.as_ref(), now.process.as_ref());
+    // New writes make an empty database grow too, so with no copy to sync from only another database ends the suspicion.
+    let restored = other_engine || restarted && is_far_below(last.blocks, now.blocks);
+    if sign.is_none() && (restored || !beyond_sync) {
+        record_intact(f, record, seen);
+        return;
+    }
+    if other_engine || restarted && is_far_below(now.blocks, last.blocks) {
+        // Another incident: the code for the first one must not accept it.
+        loss.since = f.now;
+    }
+    loss.sign = sign.unwrap_or(loss.sign);
+    let step = |last: i64, now: i64| if last.abs_diff(now) > last.unsigned_abs() / 8 { now } else { last };
+    loss.seen = DatabaseState {
+        engine,
+        blocks: step(last.blocks, now.blocks),
+        block_refs: step(last.block_refs, now.block_refs),
+        process: now.process.as_ref().or(last.process.as_ref()).cloned(),
+    };
+    record.suspected_loss = Some(loss);
+}
+
+/// A count rises in steps of an eighth, to keep status writes rare. It falls only by more than half, which has passed
+/// [`sign_of_loss`]: a series of smaller losses cannot lower it.
+fn record_intact(f: &Facts<'_>, record: &mut DatabaseRecord, seen: &Seen) {
+    let now = &seen.state;
+    let then = record.intact.take();
+    let next = |then: Option<i64>, now: i64| {
+        then.filter(|then| now <= then.saturating_add(then / 8) && !is_far_below(now, *then)).unwrap_or(now)
+    };
+    let blocks_before = then.as_ref().map(|then| then.blocks);
+    let blocks = next(blocks_before, now.blocks);
+    if blocks_before != Some(blocks) || record.data_used.is_none() {
+        record.data_used = seen.data.map(used);
+    }
+    record.intact = Some(DatabaseState {
+        blocks,
+        block_refs: next(then.as_ref().map(|then| then.block_refs), now.block_refs),
+        engine: now.engine.clone().or_else(|| then?.engine),
+        process: now.process.clone().filter(|_| f.site.alone),
+    });
+}
+
+/// Whether a standing proof has scanned this very process: no unreferenced block is left to protect.
+fn was_scanned(f: &Facts<'_>, previous: Option<&Redundancy>, id: NodeId) -> bool {
+    let standing = previous.and_then(|r| r.verification.as_ref()).filter(|v| v.phase == Phase::Verified);
+    let then = standing.and_then(|v| v.evidence.as_ref()?.incarnations.get(&id));
+    then.zip(f.site.pods.get(&id)).is_some_and(|(then, pod)| {
+        then.pod_uid.as_ref() == Some(&pod.uid) && then.restart_count == Some(pod.restarts)
+    })
+}
+
+/// How many of `nodes` hold a copy of each item. An unknown replication factor counts as 1.
+fn copies(f: &Facts<'_>, nodes: usize) -> usize {
+    f.site.replication_factor.unwrap_or(1).min(nodes).max(1)
+}
+
+/// Less than half.
+pub(super) const fn is_far_below(count: i64, other: i64) -> bool {
+    count.saturating_mul(2) < other
+}
+
+fn differ(a: Option<&String>, b: Option<&String>) -> bool {
+    a.zip(b).is_some_and(|(a, b)| a != b)
+}
+
+/// The two are measured a moment apart.
+const fn is_same_file_system(a: Partition, b: Partition) -> bool {
+    a.total == b.total && a.available.abs_diff(b.available) <= a.total / 1000
+}
+
+fn used(partition: Partition) -> i64 {
+    signed(partition.total.saturating_sub(partition.available))
+}
+
+pub(super) fn signed(count: u64) -> i64 {
+    i64::try_from(count).unwrap_or(i64::MAX)
+}
+
+/// Twelve hex digits.
+pub(super) fn digest(text: &str) -> String {
+    hex::encode(&Sha256::digest(text.as_bytes())[..6])
+}

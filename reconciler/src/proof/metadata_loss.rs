@@ -1,0 +1,142 @@
+//! What a proof does while metadata may be lost: no blocks repair, and never True (P34, P38, P39).
+
+use holdfast_crds::databases::{DatabaseRecord, LossSign, SuspectedLoss};
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::names::annotation::cluster::ACCEPT_METADATA_LOSS;
+use holdfast_crds::status::Phase;
+use holdfast_crds::units::count;
+
+use super::databases::{digest, is_far_below, signed};
+use super::losses::Loss;
+use super::turns::Pass;
+use crate::observe::Database;
+
+/// What a node's database allows in its blocks turn.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scan {
+    /// Launch the repair.
+    Launch,
+    /// It references no block, so a repair could find nothing and only delete.
+    Skip,
+    /// The node has not reported its database.
+    Wait,
+}
+
+impl Pass<'_> {
+    pub(super) fn suspects_metadata_loss(&self) -> bool {
+        self.databases.suspects(self.facts).next().is_some()
+    }
+
+    /// Takes back what was proven of a suspect node. Tables turns continue if they can refill it.
+    pub(super) fn take_metadata_losses(&mut self) {
+        if !self.suspects_metadata_loss() {
+            return;
+        }
+        (self.verification.was_whole, self.verification.others_were_whole) = (None, None);
+        if self.was_true() || self.verification.others_verified_at.take().is_some() {
+            self.stop("metadata may have been lost after the last proof");
+        }
+        if !matches!(self.verification.phase, Phase::Idle | Phase::Pending) {
+            for id in self.databases.newly_suspect.clone() {
+                self.lose(id, Loss::Restarted);
+            }
+        }
+        let switched =
+            self.databases.suspects(self.facts).any(|(_, loss)| loss.sign == LossSign::EngineChanged);
+        self.notes.metadata_loss = switched || self.databases.is_beyond_sync(self.facts);
+    }
+
+    /// Decided in the reconcile that would launch the repair, from that reconcile's observation.
+    pub(super) fn scan(&mut self, node: NodeId) -> Scan {
+        let f = self.facts;
+        match f.garage.databases.get(&node) {
+            Some(database) if database.sizes.blocks == 0 => return Scan::Skip,
+            Some(database) if database.engine.is_some() => return Scan::Launch,
+            _ => {}
+        }
+        let started = self.verification.started_at.map(|at| at.to_string()).unwrap_or_default();
+        let code = format!("unchecked-{}", digest(&format!("{} {started}", f.site.uid)));
+        if f.site.accepted_loss.as_ref() == Some(&code) {
+            return Scan::Launch;
+        }
+        self.notes.waits_for = Some(format!(
+            "node {} to report its database engine and table sizes (if it never does and you have checked that its metadata is \
+             intact, {})",
+            node.short(),
+            self.how_to_accept(&code)
+        ));
+        Scan::Wait
+    }
+
+    /// The message of `MetadataMayBeLost`; `None` without a suspicion.
+    pub(super) fn metadata_loss_message(&self) -> Option<String> {
+        let code = self.databases.code(self.facts)?;
+        let (record, loss) = self.databases.suspects(self.facts).next()?;
+        let nodes = count(self.databases.suspects(self.facts).count(), "storage node");
+        let engine = if self.facts.site.alone { "db_engine" } else { "spec.database.engine" };
+        let recover = if loss.sign == LossSign::EngineChanged {
+            format!("set {engine} back and restart Garage")
+        } else if self.databases.is_beyond_sync(self.facts) {
+            format!(
+                "check {engine} and the metadata disks, or restore a metadata snapshot, and restart Garage"
+            )
+        } else {
+            "wait for the other nodes to sync their tables, or restore its database".to_owned()
+        };
+        Some(format!(
+            "Do not wipe a disk or run a blocks repair: metadata may be lost on {nodes}, and a repair would delete every block that \
+             it does not reference. Node {} {}. To recover, {recover}. If the current metadata is correct and all other blocks may \
+             be deleted, {}",
+            record.node_id.short(),
+            finding(record, loss),
+            self.how_to_accept(&code)
+        ))
+    }
+
+    fn how_to_accept(&self, code: &str) -> String {
+        let site = self.facts.site;
+        if site.alone {
+            format!("run `garage-holdfast verify` again with `--accept-metadata-loss {code}`")
+        } else {
+            format!(
+                "run `kubectl annotate --overwrite -n {} garagecluster {} {ACCEPT_METADATA_LOSS}={code}`",
+                site.namespace, site.name
+            )
+        }
+    }
+}
+
+fn finding(record: &DatabaseRecord, loss: &SuspectedLoss) -> String {
+    let (since, now) = (loss.since, loss.seen.blocks);
+    let then = record.intact.clone().unwrap_or_default();
+    match loss.sign {
+        LossSign::EngineChanged => format!(
+            "runs {} instead of {} (first seen at {since}), with a block count of about {now} (before: {})",
+            loss.seen.engine.as_deref().unwrap_or("another engine"),
+            then.engine.as_deref().unwrap_or("the recorded one"),
+            then.blocks
+        ),
+        LossSign::Shrunk => format!(
+            "lost more than half of its block count of {} with no sign of deletions (first seen at {since}); it is about {now} now",
+            then.blocks
+        ),
+        LossSign::UnaccountedData => format!(
+            "had far more on its data disk than its database accounts for (first seen at {since}); its block count is about {now}"
+        ),
+        LossSign::NoBuckets => {
+            format!("had no trace of any bucket although the site is not new (first seen at {since})")
+        }
+    }
+}
+
+/// Whether a blocks repair that was decided on `decided` may still be launched, given what the node reports just before (P39).
+pub fn is_same_database(decided: Option<&Database>, now: Option<&Database>) -> bool {
+    match (decided.filter(|database| database.engine.is_some()), now) {
+        (Some(then), Some(now)) => {
+            then.engine == now.engine && !is_far_below(signed(now.sizes.blocks), signed(then.sizes.blocks))
+        }
+        (Some(_), None) => false,
+        // The administrator waived the check for a node that does not report.
+        (None, now) => now.is_none_or(|now| now.sizes.blocks > 0),
+    }
+}

@@ -1,0 +1,267 @@
+//! A proof never deletes blocks whose metadata may be lost.
+
+use holdfast_crds::databases::{DatabaseRecord, LossSign};
+
+use super::*;
+use crate::observe::{GarageView, Partition};
+
+const LOST: &str = "MetadataMayBeLost";
+const GIB: u64 = 1 << 30;
+
+fn blocks_launched(w: &World) -> usize {
+    launched_on(w, RepairKind::Blocks).len()
+}
+
+#[test]
+fn empty_databases_end_a_standing_proof_and_get_no_blocks_repair() {
+    for (other_engine, finding) in [(true, "runs sqlite instead of lmdb"), (false, "lost more than half")] {
+        let mut w = verified();
+        w.garage.empty_databases(other_engine);
+        w.run(120, 60).unwrap();
+        assert_eq!((w.reason(), w.phase()), (LOST, Phase::Idle));
+        // New writes outgrow the record, and every node restarts again.
+        for _ in 0..8 {
+            w.garage.write();
+            w.run(60, 60).unwrap();
+        }
+        for x in 0..3 {
+            w.garage.kill(x);
+            w.garage.start(x, true);
+        }
+        w.request("two");
+        w.run(7200, 60).unwrap();
+        assert_eq!((w.reason(), blocks_launched(&w)), (LOST, 0));
+        let said = message(&w);
+        assert!(said.starts_with("Do not wipe") && said.contains(finding), "{said}");
+        assert!(
+            said.contains("-n objects garagecluster site-a garage.rajsingh.info/accept-metadata-loss=loss-")
+        );
+    }
+}
+
+#[test]
+fn the_proof_continues_once_the_old_databases_are_back() {
+    for other_engine in [false, true] {
+        let mut w = verified();
+        w.garage.empty_databases(other_engine);
+        w.request("two");
+        w.run(600, 60).unwrap();
+        w.garage.restore_databases();
+        until(&mut w, Phase::Verified, 60);
+        assert!(w.garage.nodes.iter().all(|node| node.blocks == 0b111));
+    }
+}
+
+#[test]
+fn a_code_accepts_one_loss_and_no_later_one() {
+    let mut w = verified();
+    w.garage.empty_databases(false);
+    w.garage.advance(60);
+    w.garage.write();
+    w.request("two");
+    w.site.accepted_loss = Some("true".to_owned());
+    w.run(600, 60).unwrap();
+    assert_eq!(w.reason(), LOST);
+    w.accept_loss();
+    until(&mut w, Phase::Verified, 60);
+    assert!(w.garage.nodes.iter().all(|node| node.blocks == 0b1000), "the deletion was wanted");
+
+    // The same counts as the first time, and the annotation is still there.
+    w.garage.write();
+    w.garage.write();
+    w.run(60, 60).unwrap();
+    w.garage.empty_databases(false);
+    w.garage.advance(60);
+    w.garage.write();
+    w.request("three");
+    w.run(3600, 60).unwrap();
+    assert_eq!((w.reason(), blocks_launched(&w)), (LOST, 0));
+}
+
+#[test]
+fn a_single_emptied_node_is_refilled_before_any_blocks_repair() {
+    let mut w = verified();
+    w.garage.kill(1);
+    w.garage.nodes[1].items = 0;
+    w.garage.start(1, true);
+    w.run(60, 60).unwrap();
+    assert_eq!(w.reason(), LOST);
+    w.request("two");
+    w.run(60, 60).unwrap();
+    assert_eq!(w.reason(), "Verifying");
+    until(&mut w, Phase::Verified, 60);
+    assert_eq!((w.garage.nodes[1].blocks, w.site.accepted_loss), (0b111, None));
+}
+
+#[test]
+fn a_site_without_blocks_is_proven_without_a_blocks_repair() {
+    let mut w = world();
+    w.garage.acknowledged = 0;
+    // Nothing tells these few files from a new site's empty disk.
+    w.garage.nodes.iter_mut().for_each(|node| node.items = 0);
+    w.request("one");
+    until(&mut w, Phase::Verified, 60);
+    assert_eq!(blocks_launched(&w), 0);
+    assert!(w.garage.nodes.iter().all(|node| node.blocks == 0b111));
+    assert!(message(&w).contains("references no block"), "{}", message(&w));
+}
+
+/// A site whose observations are edited by hand.
+struct Edited {
+    w: World,
+    /// Whether the metadata is on the data file system.
+    shared: bool,
+}
+
+impl Edited {
+    fn new(shared: bool) -> Self {
+        Self { w: world(), shared }
+    }
+
+    /// One reconcile in which every node has these blocks, references and GiB in use of 1,000.
+    fn sees(&mut self, blocks: u64, block_refs: u64, used: u64) -> Option<LossSign> {
+        let shared = self.shared;
+        self.with(|view| {
+            for database in view.databases.values_mut() {
+                (database.sizes.blocks, database.sizes.block_refs) = (blocks, block_refs);
+                database.sizes.buckets = u64::from(block_refs > 0);
+            }
+            for node in view.core.as_mut().unwrap().nodes.values_mut() {
+                node.data_partition = Some(Partition { available: (1000 - used) * GIB, total: 1000 * GIB });
+                if shared {
+                    node.metadata_partition = node.data_partition;
+                }
+            }
+        })
+    }
+
+    fn with(&mut self, edit: impl FnOnce(&mut GarageView)) -> Option<LossSign> {
+        let w = &mut self.w;
+        w.garage.advance(60);
+        let mut view = observe(&mut w.garage, true, ReadFault::None);
+        edit(&mut view);
+        let step = step(&w.site, &view, w.stored.as_ref(), time(w.garage.now), &w.settings);
+        w.stored = step.redundancy;
+        let sign = self.records().iter().find_map(|r| Some(r.suspected_loss.as_ref()?.sign));
+        assert_eq!(sign.is_some(), step.condition.unwrap().reason == Reason::MetadataMayBeLost);
+        sign
+    }
+
+    fn records(&self) -> &[DatabaseRecord] {
+        &self.w.stored.as_ref().unwrap().databases
+    }
+
+    fn restart(&mut self) {
+        self.w.site.pods.values_mut().for_each(|pod| pod.restarts += 1);
+    }
+}
+
+#[test]
+fn deleted_objects_are_no_loss() {
+    // Followed closely: the blocks go first, their references a day later.
+    let mut site = Edited::new(true);
+    for (blocks, refs) in [(100_000, 100_000), (10, 100_000), (10, 10)] {
+        site.restart();
+        assert_eq!(site.sees(blocks, refs, 500), None);
+    }
+    // Not observed for days: the data disk is emptier too.
+    let mut site = Edited::new(false);
+    assert_eq!(site.sees(500_000, 500_000, 500), None);
+    site.restart();
+    assert_eq!(site.sees(100_000, 100_000, 130), None);
+    // `verify` alone knows that it is the same process.
+    let mut site = Edited::new(true);
+    site.w.site.alone = true;
+    assert_eq!(site.sees(100_000, 100_000, 500), None);
+    assert_eq!(site.sees(10, 10, 500), None);
+}
+
+#[test]
+fn earlier_deletions_do_not_explain_a_loss() {
+    let mut site = Edited::new(true);
+    assert_eq!(site.sees(500_000, 500_000, 500), None);
+    assert_eq!(site.sees(10, 10, 150), Some(LossSign::Shrunk));
+}
+
+#[test]
+fn the_record_is_lowered_neither_by_a_loss_nor_by_several_small_ones() {
+    let mut site = Edited::new(true);
+    for (blocks, sign) in [(1000, None), (700, None), (510, None), (400, Some(LossSign::Shrunk))] {
+        // The Pods show no restart: their status lags.
+        assert_eq!(site.sees(blocks, blocks, 500), sign);
+        assert!(site.records().iter().all(|record| record.intact.as_ref().unwrap().blocks == 1000));
+    }
+}
+
+#[test]
+fn without_a_record_a_data_disk_that_the_database_cannot_account_for_is_a_loss() {
+    for (blocks, used, sign) in [
+        (0, 400, Some(LossSign::UnaccountedData)),
+        (50, 400, Some(LossSign::UnaccountedData)),
+        (40_000, 400, None),
+        (0, 51, None),
+    ] {
+        assert_eq!(Edited::new(false).sees(blocks, blocks, used), sign, "{blocks} blocks, {used} GiB");
+    }
+    let mut site = Edited::new(false);
+    assert!(site.sees(50, 50, 400).is_some());
+    site.restart();
+    assert_eq!(site.sees(400_000, 400_000, 400), None, "the old database is back");
+}
+
+#[test]
+fn a_shared_file_system_counts_only_once_the_site_is_not_new() {
+    assert_eq!(Edited::new(true).sees(0, 0, 400), None);
+    for (blocks, used, sign) in [(50, 400, LossSign::UnaccountedData), (0, 10, LossSign::NoBuckets)] {
+        let mut site = Edited::new(true);
+        site.w.garage.scrub(0);
+        assert_eq!(site.sees(blocks, blocks, used), Some(sign));
+    }
+}
+
+#[test]
+fn an_old_record_of_an_empty_site_does_not_vouch_for_a_later_process() {
+    let mut site = Edited::new(false);
+    site.w.site.alone = true;
+    assert_eq!(site.sees(0, 0, 50), None);
+    site.restart();
+    assert_eq!(site.sees(20, 20, 400), Some(LossSign::UnaccountedData));
+}
+
+#[test]
+fn a_proof_of_an_earlier_release_stands_after_an_upgrade() {
+    let mut site = Edited { w: verified(), shared: false };
+    site.w.stored.as_mut().unwrap().databases.clear();
+    let sign = site.with(|view| {
+        let nodes = view.core.as_mut().unwrap().nodes.values_mut();
+        nodes
+            .filter_map(|node| node.data_partition.as_mut())
+            .for_each(|disk| disk.available = disk.total / 2);
+    });
+    assert_eq!((sign, site.w.phase(), site.records().len()), (None, Phase::Verified, 3));
+}
+
+#[test]
+fn new_identities_on_all_nodes_are_compared_with_the_old_ones() {
+    let mut site = Edited::new(true);
+    assert_eq!(site.sees(1000, 1000, 500), None);
+    for (x, record) in site.w.stored.as_mut().unwrap().databases.iter_mut().enumerate() {
+        record.node_id = identity(x + 5);
+    }
+    assert_eq!(site.sees(3, 3, 500), Some(LossSign::Shrunk));
+}
+
+#[test]
+fn a_node_that_does_not_report_its_database_is_scanned_only_on_confirmation() {
+    let mut w = world();
+    w.request("one");
+    until(&mut w, Phase::ScanningBlocks, 60);
+    let mut view = observe(&mut w.garage, true, ReadFault::None);
+    view.databases.clear();
+    let decide = |w: &World| step(&w.site, &view, w.stored.as_ref(), time(w.garage.now), &w.settings);
+    let waiting = decide(&w);
+    assert_eq!(waiting.actions, []);
+    w.site.condition.as_mut().unwrap().message = waiting.condition.unwrap().message;
+    w.accept_loss();
+    assert_eq!(decide(&w).actions.len(), 1);
+}
