@@ -12,6 +12,7 @@ use std::time::Duration;
 use holdfast_tests::Error;
 use holdfast_tests::bed::tools::workspace;
 use holdfast_tests::bed::{self, Bed, assets};
+use holdfast_tests::load::Load;
 use holdfast_tests::product::NAMESPACE;
 use holdfast_tests::prometheus::{Prometheus, Target};
 use holdfast_tests::queries::{Query, of_dashboard, of_documentation};

@@ -2542,6 +2542,102 @@ spec:
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  databases:
+                    description: Each local storage node's metadata database, sorted by node ID. No blocks repair starts while one has `suspectedLoss`.
+                    items:
+                      description: One local storage node's metadata database when it was last known to be intact. The counts are approximate.
+                      properties:
+                        dataUsed:
+                          description: Bytes in use on its data file system when `intact.blocks` was recorded.
+                          format: int64
+                          minimum: 0.0
+                          type: integer
+                        intact:
+                          description: The database. Absent if it was never seen intact.
+                          properties:
+                            blockRefs:
+                              description: References to blocks, including those deleted within the last day.
+                              format: int64
+                              minimum: 0.0
+                              type: integer
+                            blocks:
+                              description: Blocks that it knows of.
+                              format: int64
+                              minimum: 0.0
+                              type: integer
+                            engine:
+                              description: '`lmdb`, `sqlite` or `fjall`.'
+                              maxLength: 16
+                              type: string
+                            process:
+                              description: A digest that identifies the Garage process, where a later decision depends on it.
+                              maxLength: 16
+                              type: string
+                          required:
+                          - blockRefs
+                          - blocks
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nodeId:
+                          description: The node.
+                          pattern: '^[0-9a-f]{64}$'
+                          type: string
+                        suspectedLoss:
+                          description: Set while its metadata may be lost. The other fields do not change meanwhile.
+                          properties:
+                            seen:
+                              description: The database as last seen.
+                              properties:
+                                blockRefs:
+                                  description: References to blocks, including those deleted within the last day.
+                                  format: int64
+                                  minimum: 0.0
+                                  type: integer
+                                blocks:
+                                  description: Blocks that it knows of.
+                                  format: int64
+                                  minimum: 0.0
+                                  type: integer
+                                engine:
+                                  description: '`lmdb`, `sqlite` or `fjall`.'
+                                  maxLength: 16
+                                  type: string
+                                process:
+                                  description: A digest that identifies the Garage process, where a later decision depends on it.
+                                  maxLength: 16
+                                  type: string
+                              required:
+                              - blockRefs
+                              - blocks
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            sign:
+                              description: What shows it.
+                              enum:
+                              - EngineChanged
+                              - Shrunk
+                              - UnaccountedData
+                              - NoBuckets
+                              type: string
+                            since:
+                              description: When it was first seen.
+                              format: date-time
+                              type: string
+                          required:
+                          - seen
+                          - sign
+                          - since
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - nodeId
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - nodeId
+                    x-kubernetes-list-type: map
                   deferredNodes:
                     description: Nodes whose turn is put off.
                     items:
@@ -2866,11 +2962,18 @@ spec:
                             type: integer
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
+                      expired:
+                        description: This proof made no progress for a day, so it starts again when it can continue.
+                        type: boolean
                       layoutVersion:
                         description: Layout version that the proof or baseline is about.
                         format: int64
                         minimum: 0.0
                         type: integer
+                      oldestScanAt:
+                        description: No block scan of this proof began before this time.
+                        format: date-time
+                        type: string
                       othersVerifiedAt:
                         description: Since when all others are proven to have what any of them knows of.
                         format: date-time
@@ -7652,6 +7755,102 @@ spec:
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  databases:
+                    description: Each local storage node's metadata database, sorted by node ID. No blocks repair starts while one has `suspectedLoss`.
+                    items:
+                      description: One local storage node's metadata database when it was last known to be intact. The counts are approximate.
+                      properties:
+                        dataUsed:
+                          description: Bytes in use on its data file system when `intact.blocks` was recorded.
+                          format: int64
+                          minimum: 0.0
+                          type: integer
+                        intact:
+                          description: The database. Absent if it was never seen intact.
+                          properties:
+                            blockRefs:
+                              description: References to blocks, including those deleted within the last day.
+                              format: int64
+                              minimum: 0.0
+                              type: integer
+                            blocks:
+                              description: Blocks that it knows of.
+                              format: int64
+                              minimum: 0.0
+                              type: integer
+                            engine:
+                              description: '`lmdb`, `sqlite` or `fjall`.'
+                              maxLength: 16
+                              type: string
+                            process:
+                              description: A digest that identifies the Garage process, where a later decision depends on it.
+                              maxLength: 16
+                              type: string
+                          required:
+                          - blockRefs
+                          - blocks
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                        nodeId:
+                          description: The node.
+                          pattern: '^[0-9a-f]{64}$'
+                          type: string
+                        suspectedLoss:
+                          description: Set while its metadata may be lost. The other fields do not change meanwhile.
+                          properties:
+                            seen:
+                              description: The database as last seen.
+                              properties:
+                                blockRefs:
+                                  description: References to blocks, including those deleted within the last day.
+                                  format: int64
+                                  minimum: 0.0
+                                  type: integer
+                                blocks:
+                                  description: Blocks that it knows of.
+                                  format: int64
+                                  minimum: 0.0
+                                  type: integer
+                                engine:
+                                  description: '`lmdb`, `sqlite` or `fjall`.'
+                                  maxLength: 16
+                                  type: string
+                                process:
+                                  description: A digest that identifies the Garage process, where a later decision depends on it.
+                                  maxLength: 16
+                                  type: string
+                              required:
+                              - blockRefs
+                              - blocks
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            sign:
+                              description: What shows it.
+                              enum:
+                              - EngineChanged
+                              - Shrunk
+                              - UnaccountedData
+                              - NoBuckets
+                              type: string
+                            since:
+                              description: When it was first seen.
+                              format: date-time
+                              type: string
+                          required:
+                          - seen
+                          - sign
+                          - since
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
+                      required:
+                      - nodeId
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - nodeId
+                    x-kubernetes-list-type: map
                   deferredNodes:
                     description: Nodes whose turn is put off.
                     items:
@@ -7976,11 +8175,18 @@ spec:
                             type: integer
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
+                      expired:
+                        description: This proof made no progress for a day, so it starts again when it can continue.
+                        type: boolean
                       layoutVersion:
                         description: Layout version that the proof or baseline is about.
                         format: int64
                         minimum: 0.0
                         type: integer
+                      oldestScanAt:
+                        description: No block scan of this proof began before this time.
+                        format: date-time
+                        type: string
                       othersVerifiedAt:
                         description: Since when all others are proven to have what any of them knows of.
                         format: date-time
