@@ -25,6 +25,21 @@ tests:
       # It goes on.
       - { eval_time: 17m, alertname: GarageProofStalled, exp_alerts: [] }
 
+  - name: metadata that may be lost
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="FullyReplicated",status="False",reason="MetadataMayBeLost"}
+        values: 1x10
+    alert_rule_test:
+      - { eval_time: 4m, alertname: GarageMetadataMayBeLost, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: GarageMetadataMayBeLost
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: objects, cluster: site-a, type: FullyReplicated, status: "False", reason: MetadataMayBeLost }
+            exp_annotations:
+              summary: The metadata of objects/site-a may be lost.
+              description: Do not wipe a disk or run a blocks repair. kubectl holdfast status shows what was seen and how to recover.
+
   - name: blocks that stay missing
     interval: 1m
     input_series:

@@ -28,6 +28,20 @@ spec:
               The proof of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} makes no progress.
             description: >-
               kubectl holdfast status shows the node; kubectl holdfast explain Stalled says what to do.
+        - alert: GarageMetadataMayBeLost
+          expr: >-
+            garage_holdfast_condition{type="FullyReplicated",reason="MetadataMayBeLost"} == 1
+          for: 5m
+          labels:
+            severity: critical
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            summary: >-
+              The metadata of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} may be lost.
+            description: >-
+              Do not wipe a disk or run a blocks repair. kubectl holdfast status shows what was seen and how to recover.
         - alert: GarageBlockErrors
           expr: >-
             garage_holdfast_block_errors > 0
