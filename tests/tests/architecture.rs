@@ -159,7 +159,7 @@ fn the_typed_model_names_no_client_no_clock_and_no_file() {
 
 /// The reconciler's rooms, the lowest floor first: each uses only what stands before it. What a pass read live of a member, what
 /// Garage answered and what was observed stand below whoever decides from it, and the controller knows them all.
-const FLOORS: [&str; 22] = [
+const FLOORS: [&str; 23] = [
     "spans",
     "clock",
     "pace",
@@ -175,6 +175,7 @@ const FLOORS: [&str; 22] = [
     "pool",
     "reading",
     "proof",
+    "last_check",
     "disruption",
     "cluster_facts",
     "places",
