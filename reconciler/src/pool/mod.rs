@@ -171,10 +171,10 @@ pub fn keep(
 ) {
     image::keep(site, kubernetes, records, problems);
     disks::keep(site, kubernetes, records, problems);
-    upgrade::keep(site, kubernetes, records);
     running::keep(site, kubernetes, records, problems);
     running::keep_logging(site, kubernetes, problems);
     placement::keep(site, kubernetes, records, problems);
+    upgrade::keep(site, kubernetes, records);
 }
 
 /// Plans one pass of the pools.

@@ -28,13 +28,13 @@ pub(crate) enum Source<'a> {
 }
 
 impl<'a> Source<'a> {
-    fn of(pod: &'a PodSpec) -> Option<Self> {
+    pub(super) fn of(pod: &'a PodSpec) -> Option<Self> {
         let volume = pod.volumes.iter().flatten().find(|volume| volume.name == "config")?;
         let map = volume.config_map.as_ref().map(|map| Self::ConfigMap(&map.name));
         map.or_else(|| volume.secret.as_ref()?.secret_name.as_deref().map(Self::Secret))
     }
 
-    fn text(self, view: &KubernetesView) -> Option<&str> {
+    pub(super) fn text(self, view: &KubernetesView) -> Option<&str> {
         match self {
             Self::ConfigMap(name) => view.config_maps.get(name)?.data.as_ref()?.get(KEY).map(String::as_str),
             Self::Secret(name) => {

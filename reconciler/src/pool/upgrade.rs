@@ -15,10 +15,10 @@ use super::condition::Condition;
 use super::image;
 use super::membership::{Member, Members};
 use super::record::Record;
-use super::render::config::KEY;
+use super::running::Source;
 use super::site::{Pool, Site};
-use crate::garage::Version;
 use crate::garage::version::repository;
+use crate::garage::{TableSizes, Version};
 use crate::observe::{KubernetesView, Observation, Partition, judge};
 use crate::rollout::{Pending, Space, Upgrade};
 
@@ -36,7 +36,7 @@ pub(super) fn keep(site: &mut Site, kubernetes: &KubernetesView, records: &BTree
         }
         let version = Version::of_image(&pool.image);
         let is_new_to = |(pair, record): (&Pair, &Record)| {
-            let has_data = pair.pool == pool.name && record.node_id().or_else(|| record.pin()).is_some();
+            let has_data = pair.pool == pool.name && record.has_data();
             has_data && (version.is_none() || wrote.get(pair) != version.as_ref())
         };
         if prepared == Some(&pool.image)
@@ -135,23 +135,35 @@ fn space(member: &Member<'_>, node: NodeId, observation: &Observation) -> Space 
         },
     };
     let (Some(metadata), Some(target)) = (metadata, target) else { return Space::Unknown };
-    let needed = largest_snapshot(metadata).saturating_add(judge::least_room(target.total));
+    // K2V values have no size limit, so row counts say nothing about them.
+    let has_k2v = observation.kubernetes.cluster.spec.k2v_api.is_some();
+    let rows = observation.garage.databases.get(&node).filter(|_| !has_k2v).map(|database| database.sizes);
+    let needed = largest_snapshot(metadata, rows).saturating_add(judge::least_room(target.total));
     match needed.saturating_sub(target.available) {
         0 => Space::Enough,
         missing => Space::Missing(missing),
     }
 }
 
-/// An upper bound for the size of a snapshot. Garage does not report the size of its database.
-fn largest_snapshot(metadata: Partition) -> u64 {
-    metadata.total.saturating_sub(metadata.available)
+/// The space to allow for a snapshot, since Garage does not report the size of its database. The disk's used space is an upper bound,
+/// but far too high if the disk also holds blocks, older snapshots or the operating system.
+fn largest_snapshot(metadata: Partition, rows: Option<TableSizes>) -> u64 {
+    /// Its key, headers and up to 3 KiB of inline data, with its version and its Merkle tree nodes.
+    const PER_OBJECT: u64 = 8 << 10;
+    /// Its reference, its count and its entry in a version, with their Merkle tree nodes.
+    const PER_BLOCK: u64 = 1 << 10;
+    /// Buckets, keys and queues.
+    const OTHER_TABLES: u64 = 16 << 20;
+    let used = metadata.total.saturating_sub(metadata.available);
+    rows.map_or(used, |rows| {
+        let blocks = rows.block_refs.max(rows.blocks).saturating_mul(PER_BLOCK);
+        used.min(rows.objects.saturating_mul(PER_OBJECT).saturating_add(blocks).saturating_add(OTHER_TABLES))
+    })
 }
 
-/// `metadata_snapshots_dir` of the member's Pod. The spec stands in for a configuration that is in a Secret.
+/// `metadata_snapshots_dir` of the member's Pod. The spec stands in for a configuration that cannot be read.
 fn running_directory(member: &Member<'_>, kubernetes: &KubernetesView) -> Option<String> {
-    let volumes = member.pod.and_then(|pod| pod.spec.as_ref()?.volumes.as_ref()).into_iter().flatten();
-    let mut maps = volumes.filter_map(|volume| kubernetes.config_maps.get(&volume.config_map.as_ref()?.name));
-    let Some(text) = maps.find_map(|map| map.data.as_ref()?.get(KEY)) else {
+    let Some(text) = member.pod.and_then(|pod| Source::of(pod.spec.as_ref()?)?.text(kubernetes)) else {
         return directory_in_spec(kubernetes).map(str::to_owned);
     };
     let value = text.lines().find_map(|line| line.strip_prefix("metadata_snapshots_dir = "))?;

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::world::{World, id};
 use crate::act::Kind;
+use crate::garage::{Database, TableSizes};
 use crate::observe::Partition;
 use crate::rollout::{Space, Upgrade};
 
@@ -147,6 +148,27 @@ fn a_snapshot_needs_free_space_on_the_disk_that_it_is_written_to(
     let mut world = site(&json!({"storage": {"metadataSnapshotsDir": directory}}));
     patch(&mut world, &json!({"spec": {"image": NEW}}));
     assert_eq!(space(&world, metadata, data), expected);
+}
+
+/// Each member has 400 GB free on a 4 TB disk that also holds its blocks.
+#[rstest]
+#[case::small_database(json!({}), 1_000_000, true)]
+#[case::large_database(json!({}), 50_000_000, false)]
+#[case::with_k2v(json!({"k2vApi": {}}), 1_000_000, false)]
+fn on_a_shared_disk_the_size_of_a_snapshot_is_estimated_from_the_tables(
+    #[case] spec: Value,
+    #[case] objects: u64,
+    #[case] fits: bool,
+) {
+    let mut world = site(&spec);
+    patch(&mut world, &json!({"spec": {"image": NEW}}));
+    let mut observation = world.observe();
+    let node = observation.garage.core.as_mut().unwrap().nodes.get_mut(&id(0x22)).unwrap();
+    node.metadata_partition = Some(Partition { available: 400 * GB, total: 4000 * GB });
+    let sizes = TableSizes { buckets: 1, objects, block_refs: 3_600_000, blocks: 3_600_000 };
+    observation.garage.databases.insert(id(0x22), Database { engine: None, sizes });
+    let space = world.plan_on(&observation).rolling.unwrap().upgrade.pending.swap_remove(1).space;
+    assert_eq!(space == Space::Enough, fits, "{space:?}");
 }
 
 #[rstest]
