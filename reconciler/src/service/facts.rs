@@ -71,7 +71,7 @@ pub(super) fn of_hold(
         rest: Err("the members of the pools are not known".to_owned()),
         rest_proof: rest_proof(input, service.garage_node_id),
         broken: None,
-        others: others(garage, &BTreeSet::new(), input.proof.made_up_after),
+        others: others(garage, &BTreeSet::new(), input.proof),
         node: node(live, &label_key),
         label_key,
         token: Err("the members of the pools are not known".to_owned()),
@@ -117,7 +117,7 @@ pub(super) fn of_hold(
                     facts.rest
                 }
             };
-            facts.others = others(garage, &rest, input.proof.made_up_after);
+            facts.others = others(garage, &rest, input.proof);
         }
     }
     // That its peers miss it is what follows; a person can mend what its own process lacks.
@@ -450,7 +450,7 @@ fn is_back(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, id: Nod
 
 /// What the others tell of writes that one of them missed. A block in error that is not referenced any more only waits to be
 /// deleted, for which Garage asks the member that is off too.
-fn others(garage: &GarageView, others: &BTreeSet<NodeId>, made_up_after: i64) -> Others {
+fn others(garage: &GarageView, others: &BTreeSet<NodeId>, proof: &crate::proof::Step) -> Others {
     let listed = |id: &NodeId| garage.block_errors.get(id).and_then(|answer| answer.as_ref().ok());
     let silent = |id: &&NodeId| !garage.missed_writes.contains_key(id) || listed(id).is_none();
     let lacks = others.iter().find_map(|id| {
@@ -458,6 +458,13 @@ fn others(garage: &GarageView, others: &BTreeSet<NodeId>, made_up_after: i64) ->
         let blocks = if lacking == 1 { "block that it lacks" } else { "blocks that it lacks" };
         (lacking > 0).then(|| format!("storage node {} lists {lacking} {blocks}", id.short()))
     });
+    // The held disk may have the only copy of their metadata.
+    let mut databases = proof.redundancy.iter().flat_map(|redundancy| &redundancy.databases);
+    let emptied =
+        databases.find(|record| record.suspected_loss.is_some() && others.contains(&record.node_id));
+    let lacks = emptied
+        .map(|record| format!("storage node {} may have lost its metadata", record.node_id.short()))
+        .or(lacks);
     let missed = judge::missed_writes(garage, others.iter().copied())
         .map(|missed| others.iter().filter_map(|id| missed.get(id)).copied().fold(0, i64::saturating_add));
     let unknown = || match others.iter().find(silent) {
@@ -465,7 +472,7 @@ fn others(garage: &GarageView, others: &BTreeSet<NodeId>, made_up_after: i64) ->
         None => "Garage was not observed".to_owned(),
     };
     let told = !others.is_empty() && others.iter().all(|id| !silent(&id));
-    Others { missed: missed.filter(|_| told).ok_or_else(unknown), lacks, made_up_after }
+    Others { missed: missed.filter(|_| told).ok_or_else(unknown), lacks, made_up_after: proof.made_up_after }
 }
 
 /// V9, where an acknowledgement let the hold through.

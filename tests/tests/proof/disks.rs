@@ -7,6 +7,7 @@ use holdfast_tests::bed::{Bed, Disks};
 use holdfast_tests::service::REPLACE;
 use holdfast_tests::site::condition;
 use holdfast_tests::suite::TestResult;
+use nix::sys::signal::Signal;
 use serde_json::json;
 
 use crate::sites::{Ground, STEP};
@@ -163,6 +164,46 @@ pub async fn a_member_that_lost_its_metadata_is_replaced_and_keeps_its_blocks(be
     drop(trail);
     ground.prove("after-the-metadata-was-lost").await?;
     assert_eq!(files(&node)?, before, "the same files, none fetched again");
+    ground.give_back();
+    Ok(())
+}
+
+/// Garage creates an empty database where it finds none, and keeps its identity and its block files.
+pub async fn a_site_whose_databases_are_gone_keeps_its_blocks_until_they_are_back(
+    bed: Arc<Bed>,
+) -> TestResult {
+    let ground = Ground::take(&bed).await?;
+    let (nodes, metadata) = (ground.site.nodes(), ground.site.pools[0].metadata());
+    ground
+        .site
+        .wait(&bed, "a record of three databases with blocks", STEP, |object| {
+            let records = &object["status"]["redundancy"]["databases"];
+            let has_blocks = |n: usize| records[n]["intact"]["blocks"].as_u64() > Some(10);
+            if (0..3).all(has_blocks) { Ok(()) } else { Err(records.to_string()) }
+        })
+        .await?;
+    let rename_databases = async |from: &str, to: &str| -> TestResult {
+        let members = ground.site.members(&bed).await?;
+        for node in &nodes {
+            let folder = bed.disks.path(node, &metadata);
+            if folder.join(to).exists() {
+                fs::remove_dir_all(folder.join(to))?;
+            }
+            fs::rename(folder.join(from), folder.join(to))?;
+        }
+        for member in &members {
+            bed.signal(&ground.site.namespace, member, Signal::SIGKILL)?;
+        }
+        Ok(())
+    };
+    let (blocks, before) = (ground.blocks(&nodes[0])?, ground.launches()?);
+    rename_databases("db.lmdb", "db.aside").await?;
+    ground.request("without-metadata").await?;
+    ground.reason_with("MetadataMayBeLost", &["on 3 storage nodes", "accept-metadata-loss=loss-"]).await?;
+    assert_eq!((ground.blocks(&nodes[0])?, ground.launches_since(before)?.blocks), (blocks, 0));
+
+    rename_databases("db.aside", "db.lmdb").await?;
+    ground.proven("without-metadata").await?;
     ground.give_back();
     Ok(())
 }

@@ -23,6 +23,7 @@ use disks::{
     a_block_that_is_nowhere_gives_block_errors_until_it_is_back,
     a_data_disk_unmounted_under_garage_voids_the_proof_and_the_next_one_mends_it,
     a_member_that_lost_its_metadata_is_replaced_and_keeps_its_blocks,
+    a_site_whose_databases_are_gone_keeps_its_blocks_until_they_are_back,
     full_data_and_metadata_disks_are_named_and_mended_before_it_is_true,
 };
 use nodes::{
@@ -55,6 +56,7 @@ fn main() -> ExitCode {
             test!(a_data_disk_unmounted_under_garage_voids_the_proof_and_the_next_one_mends_it),
             test!(two_nodes_that_do_not_reach_each_other_are_never_true),
             test!(a_member_that_lost_its_metadata_is_replaced_and_keeps_its_blocks),
+            test!(a_site_whose_databases_are_gone_keeps_its_blocks_until_they_are_back),
             test!(every_kind_of_admin_call_of_a_proof_may_fail_before_or_after_it_was_processed),
             test!(a_proof_scans_each_node_once_and_shows_its_phases),
             test!(a_proof_whose_leader_is_killed_in_every_stage_ends_true),

@@ -4,6 +4,8 @@ use std::sync::OnceLock;
 
 use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::crd;
+use holdfast_crds::databases::{DatabaseRecord, DatabaseState, LossSign, SuspectedLoss};
+use holdfast_crds::status::ServicePhase;
 use serde_json::Value;
 
 use super::world::{STAYS, World};
@@ -115,4 +117,25 @@ fn fields_that_are_deprecated_as_never_populated_never_are() {
             }
         }
     }
+}
+
+#[test]
+fn a_held_disk_is_not_safe_while_another_member_may_have_lost_its_metadata() {
+    let mut world = World::new();
+    world.turn_to(ServicePhase::OutOfService);
+    world.hands_off = true;
+    assert_eq!(world.said(ConditionType::NodeLocalOutOfService).0, "SafeToService");
+    let since = world.service().unwrap().started_at.unwrap();
+    world.databases = vec![DatabaseRecord {
+        node_id: world.kube.running().into_iter().next().unwrap().1,
+        intact: None,
+        data_used: None,
+        suspected_loss: Some(SuspectedLoss { sign: LossSign::Shrunk, since, seen: DatabaseState::default() }),
+    }];
+    world.turn();
+    let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
+    assert!(
+        reason != "SafeToService" && message.contains("may have lost its metadata"),
+        "{reason}: {message}"
+    );
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use holdfast_crds::conditions::FullyReplicatedReason;
+use holdfast_crds::databases::DatabaseRecord;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::names::annotation::cluster::ACKNOWLEDGE_UNVERIFIED;
 use holdfast_crds::status::{Redundancy, Verification};
@@ -51,6 +52,8 @@ pub struct World {
     pub now: i64,
     /// The layout version on which every object was found on every node.
     pub proven: Option<u64>,
+    /// What the proof has recorded of the nodes' databases.
+    pub databases: Vec<DatabaseRecord>,
     pub wish: Wish,
     /// A second node was taken by the test: the quorum is not the product's to answer for.
     pub second_failure: bool,
@@ -84,6 +87,7 @@ impl World {
             garage,
             now: 0,
             proven,
+            databases: Vec::new(),
             wish: Wish::Safe,
             second_failure: false,
             off: None,
@@ -246,7 +250,11 @@ impl World {
             None => Condition::unknown(FullyReplicatedReason::NotVerified, String::new()),
         };
         proof::Step {
-            redundancy: Some(Redundancy { verification: Some(verification), ..Redundancy::default() }),
+            redundancy: Some(Redundancy {
+                verification: Some(verification),
+                databases: self.databases.clone(),
+                ..Redundancy::default()
+            }),
             condition: Some(condition),
             actions: Vec::new(),
             made_up_after: 1400,
