@@ -1,5 +1,5 @@
-//! `make try`: three Garage processes on this machine, a disk that loses everything without a word, and what `verify` says
-//! before and after. It has the waiting times of the test bed, which a released program has not.
+//! `make try`: three local Garage processes, a disk that silently loses its blocks, and `verify` repairing it. It uses the short
+//! waits of the tests, which the released commands do not offer.
 
 mod garages;
 mod objects;
@@ -15,15 +15,17 @@ use holdfast_alone::style::{Style, span};
 use holdfast_alone::{cli, may_stop, status, verify};
 use holdfast_reconciler::proof::Timings;
 
-use garages::{Error, Garages, RPC_TIMEOUT, TOKEN};
+use garages::{Error, Garage, Garages, RPC_TIMEOUT, TOKEN};
 use objects::Objects;
 
 const OBJECTS: usize = 60;
+/// How long Garage may take to check the new blocks, on a busy machine.
+const CHECKED_WITHIN: Duration = Duration::from_secs(300);
 
-/// Plays the proof on three Garage processes of this machine.
+/// Detects and repairs lost blocks on three local Garage processes.
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// The `garage` to run
+    /// The `garage` binary to run
     garage: PathBuf,
 }
 
@@ -46,29 +48,21 @@ fn main() -> ExitCode {
 }
 
 async fn play(arguments: &Arguments) -> Result<(), Error> {
-    let (short, real) = (Timings::short(), Timings::default());
-    let takes = 3 * real.clean_gap + 2 * real.pause + real.quiet_period(real.rpc_timeout);
-    println!(
-        "This runs with the short waiting times of the test bed, which a released garage-holdfast does not have: a real proof of \
-         three nodes takes {} and more.\n",
-        span(takes)
-    );
-    let begun = Instant::now();
+    let (timings, begun) = (Timings::short(), Instant::now());
     let folder = tempfile::tempdir()?;
+
+    step(1, &format!("Start three Garage nodes and write {OBJECTS} objects"));
     let garages = Garages::start(&arguments.garage, folder.path(), 3).await?;
-    println!("Three Garage processes, with folders for disks in {}:", folder.path().display());
-    for node in &garages.nodes {
-        println!(
-            "  node {}  Admin API {}  process {}",
-            node.id.short(),
-            node.admin,
-            node.pid().unwrap_or_default()
-        );
-    }
+    let processes: Vec<String> =
+        garages.nodes.iter().filter_map(Garage::pid).map(|pid| pid.to_string()).collect();
+    println!(
+        "Their processes are {}, and their disks are in {}.",
+        processes.join(", "),
+        folder.path().display()
+    );
     let objects = Objects::create(&garages).await?;
     objects.write(OBJECTS).await?;
-    println!("{OBJECTS} objects are written.");
-
+    let nodes = garages.addresses();
     let flags = Flags {
         nodes: garages.nodes.iter().map(|node| node.admin.to_string()).collect(),
         config: Some("/dev/null".into()),
@@ -76,48 +70,75 @@ async fn play(arguments: &Arguments) -> Result<(), Error> {
         state: Some(folder.path().join("state.json")),
         ..Flags::default()
     };
-    let nodes = garages.addresses();
-    prove(&flags, &nodes, &short).await?;
+    wait_until_garage_has_checked(&flags).await?;
 
     let victim = &garages.nodes[2];
+    step(2, &format!("Delete every block from the disk of node {}", victim.admin));
     let blocks = victim.blocks()?;
     for block in &blocks {
         std::fs::remove_file(block)?;
     }
-    println!(
-        "\nNow the data disk of node {} loses all its {} blocks. Nobody tells Garage.",
-        victim.id.short(),
-        blocks.len()
-    );
-    println!("  each node says: {}", garages.client(2).health().await?.status);
-    command("status", &nodes, "");
-    let seen = status::run(&cli::Status { flags: flags.clone(), output: None }, variable).await;
-    println!("{}", seen.map_err(|failure| failure.what)?.text(Style::of_stdout()));
-    println!("Garage knows of nothing, and the proof is from before. So ask again:");
+    let health = garages.client(2).health().await?.status;
+    println!("{} block files are gone. Garage reports: {health}.", blocks.len());
+    command("status", &nodes);
+    print!("{}", overview(&flags).await?.text(Style::of_stdout()));
 
-    prove(&flags, &nodes, &short).await?;
+    step(3, "Verify redundancy, which finds and repairs the loss");
+    let real = Timings::default();
+    let takes = 3 * real.clean_gap + real.quiet_period(real.rpc_timeout);
+    println!(
+        "The waits are shortened here. On a real cluster of three nodes, this takes at least {}.",
+        span(takes)
+    );
+    if !victim.blocks()?.is_empty() {
+        return Err("Garage fetched the blocks before the proof began".into());
+    }
+    command("verify", &nodes);
+    prove(&flags, &timings).await?;
     let back = victim.blocks()?.len();
-    println!("  blocks on the disk of node {}: {back} of {}", victim.id.short(), blocks.len());
+    println!("{back} of {} block files are back on the disk.", blocks.len());
     if back < blocks.len() {
-        return Err("the blocks are not back".into());
+        return Err("the proof did not restore every block".into());
     }
 
+    step(4, "Ask whether that node may be stopped now");
     let stop = cli::MayStop { node: victim.id.short(), flags, output: None };
-    command("may-stop", &nodes, &format!(" {}", stop.node));
-    let answer = may_stop::run(&stop, &short, variable).await.map_err(|failure| failure.what)?;
+    command(&format!("may-stop {}", stop.node), &nodes);
+    let answer = may_stop::run(&stop, &timings, variable).await.map_err(|failure| failure.what)?;
     println!("{}: {}", if answer.may_stop { "yes" } else { "no" }, answer.reason);
 
-    let whole = objects.read(OBJECTS).await?;
-    println!(
-        "\n{whole} of {OBJECTS} objects are there as written. It took {}.",
-        span(begun.elapsed().as_secs().cast_signed())
-    );
-    println!("Your own cluster: docs/src/without-kubernetes.md");
-    if whole == OBJECTS { Ok(()) } else { Err("objects are missing".into()) }
+    let intact = objects.read(OBJECTS).await?;
+    let took = span(begun.elapsed().as_secs().cast_signed());
+    println!("\n{intact} of {OBJECTS} objects were read back intact. This took {took}.");
+    println!("To run these commands on your own cluster, see docs/src/without-kubernetes.md.");
+    if intact == OBJECTS { Ok(()) } else { Err("objects are missing".into()) }
 }
 
-async fn prove(flags: &Flags, nodes: &str, timings: &Timings) -> Result<(), Error> {
-    command("verify", nodes, "");
+/// Garage checks each new block once, two RPC timeouts after the write. That check would repair an earlier loss.
+async fn wait_until_garage_has_checked(flags: &Flags) -> Result<(), Error> {
+    println!("Waiting for Garage's own check of the new blocks.");
+    let begun = Instant::now();
+    loop {
+        let nodes = overview(flags).await?.nodes;
+        if nodes
+            .iter()
+            .all(|node| node.resync_queue_length == Some(0) && node.metadata_queue_length == Some(0))
+        {
+            return Ok(());
+        }
+        if begun.elapsed() > CHECKED_WITHIN {
+            return Err(format!("Garage's queues did not drain: {nodes:?}").into());
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+async fn overview(flags: &Flags) -> Result<status::Overview, Error> {
+    let seen = status::run(&cli::Status { flags: flags.clone(), output: None }, variable).await;
+    Ok(seen.map_err(|failure| failure.what)?)
+}
+
+async fn prove(flags: &Flags, timings: &Timings) -> Result<(), Error> {
     let args = cli::Verify {
         flags: flags.clone(),
         again: false,
@@ -135,9 +156,13 @@ async fn prove(flags: &Flags, nodes: &str, timings: &Timings) -> Result<(), Erro
     Ok(())
 }
 
-/// The command that a person would type.
-fn command(name: &str, nodes: &str, rest: &str) {
-    println!("\n$ garage-holdfast {name}{rest} --nodes {nodes}");
+fn step(number: u8, what: &str) {
+    println!("\n{}", Style::of_stdout().heading(&format!("[{number}/4] {what}")));
+}
+
+/// Shows the command that an administrator would type.
+fn command(words: &str, nodes: &str) {
+    println!("$ garage-holdfast {words} --nodes {nodes}");
 }
 
 /// The environment of the commands: their token, and nothing of whoever runs this.
