@@ -1,60 +1,44 @@
 #!/usr/bin/env bash
-# Builds (once) what the test bed runs: a real control plane and real Garage; and the tools that judge the alerts, the
+# Builds, once, the pinned programs that the tests run: the control plane, Garage, and the tools that check the alerts, the
 # documentation and the dependencies.
 #
 #   tests/assets.sh              everything that `make test` needs
-#   tests/assets.sh demo [V]     only what `make demo` runs: the control plane, and Garage V (the newest)
-#   tests/assets.sh try [V]      only what `make try` runs: Garage V (the newest)
-#   tests/assets.sh bench        only what `make bench` runs a site on: the control plane, and the newest Garage as users run it
-#   tests/assets.sh oldest       also the oldest API server of the matrix (`make soak`)
-#   tests/assets.sh path         prints the folder, builds nothing
+#   tests/assets.sh lint         only cargo-deny
+#   tests/assets.sh controlplane only the control plane
+#   tests/assets.sh garage [V]   only Garage V (default: the newest); `try` is another name for this
+#   tests/assets.sh demo [V]     the control plane and Garage V
+#   tests/assets.sh bench        the control plane, and the newest Garage as a release build
+#   tests/assets.sh oldest       everything, and the second API server of `make soak`
+#   tests/assets.sh path         prints the directory, builds nothing
 #   tests/assets.sh path garage [V]  prints where Garage V is or will be, builds nothing
-#   tests/assets.sh path NAME    prints where the binary NAME of the other tools is or will be, builds nothing
+#   tests/assets.sh path NAME    prints where cargo-deny or mdbook is or will be, builds nothing
 #
-# Every asset is made in a temporary folder beside its place and renamed when whole, so a
-# half-built one is never used and an interrupted run can simply be started again.
-# Binaries that are there already are taken: $KUBEBUILDER_ASSETS and PATH where their
-# version fits, $GARAGE_BIN for Garage of its own version. README.md says where to get them.
+# Each asset is built in a temporary directory and renamed when it is complete, so an interrupted run can be started again.
+# Installed binaries of the pinned versions are used instead: from $KUBEBUILDER_ASSETS, $GARAGE_BIN or the PATH.
 set -euo pipefail
 
 here=$(cd "$(dirname "$0")" && pwd)
 root="${XDG_CACHE_HOME:-$HOME/.cache}/garage-holdfast/assets"
 # Kept until all is there, so that an interrupted run goes on where it was.
 go_caches="$root/.go"
-kube_version=1.37.2
-oldest_version=1.34.4
-garage_versions="2.5.0 2.0.0"
-helm_version=4.3.1
-prometheus_version=3.13.5 # of the module in tests/prometheus, which calls it v0.313.5
-declare -A crates=([cargo-deny]=0.20.2 [mdbook]=0.5.4)
+# shellcheck source=tests/versions.bash
+source "$here/versions.bash"
+garage_versions="$newest_garage $oldest_garage"
+# Versions that conda-forge has prebuilt.
+declare -A crates=([cargo-deny]=0.19.0 [mdbook]=0.5.2)
 declare -A crate_arguments=([mdbook]="--no-default-features --features search") # no server
+what=${1:-}
+[ "$what" != try ] || what=garage
 
 # What is there needs neither tools nor anybody else's build to end.
-if [ "${1:-}" = try ] && [ -e "$root/garage-${2:-${garage_versions%% *}}/.whole" ]; then exit 0; fi
-if [ "${1:-} ${2:-}" = "path garage" ]; then echo "$root/garage-${3:-${garage_versions%% *}}/garage"; exit 0; fi
-if [ "${1:-}" = path ]; then echo "$root${2:+/$2-${crates[$2]}/$2}"; exit 0; fi
+if [ "$what" = garage ] && [ -e "$root/garage-${2:-$newest_garage}/.whole" ]; then exit 0; fi
+if [ "$what ${2:-}" = "path garage" ]; then echo "$root/garage-${3:-$newest_garage}/garage"; exit 0; fi
+if [ "$what" = path ]; then echo "$root${2:+/$2-${crates[$2]}/$2}"; exit 0; fi
 
-# --- what the machine must have, named before anything is built -------------------------
-missing=0
-need() { # need COMMAND WHAT-TO-DO
-  command -v "$1" >/dev/null 2>&1 && return 0
-  echo "assets: '$1' is missing: $2" >&2
-  missing=1
-}
-if [ "$(uname -s)" != Linux ]; then echo "assets: the bed needs Linux (namespaces); this is $(uname -s)" >&2; exit 1; fi
-need cargo "install the Rust toolchain (rustup.rs)"
-need cc "install a C compiler (Debian: apt-get install build-essential)"
-need make "install make (Debian: apt-get install make)"
-need flock "install util-linux (Debian: apt-get install util-linux)"
-need unshare "install util-linux (Debian: apt-get install util-linux)"
-need nsenter "install util-linux (Debian: apt-get install util-linux)"
-# The bed's own.
-[ "${1:-}" = try ] || need ip "install iproute2 (Debian: apt-get install iproute2)"
-if [ "${1:-}" != try ] && ! unshare --user --map-root-user --mount --net --pid --fork true 2>/dev/null; then
-  echo "assets: this user may not make namespaces: run as root, or allow unprivileged user namespaces (sysctl -w kernel.unprivileged_userns_clone=1; on Ubuntu also kernel.apparmor_restrict_unprivileged_userns=0)" >&2
-  missing=1
-fi
-[ "$missing" = 0 ] || exit 1
+case $what in
+  garage | lint) "$here/needs.sh" try ;;
+  *) "$here/needs.sh" demo ;;
+esac
 
 mkdir -p "$root"
 # Two runs at once build nothing twice: the second waits here. The lock ends with its owner.
@@ -104,26 +88,25 @@ plan_garage() { if existing_garage "${1%-*}"; then plan "garage-$1" 0; else plan
 controlplane_commands="kube-apiserver etcd kube-controller-manager kube-scheduler kubectl helm"
 oldest_commands="kube-apiserver kube-controller-manager kube-scheduler"
 needs_go=
+plan_crate() { if "$here/conda.sh" --client >/dev/null; then plan "$1-${crates[$1]}" 10; else plan "$1-${crates[$1]}" 120; fi; }
 # shellcheck disable=SC2086 # lists of words
-[ "${1:-}" = try ] || plan_controlplane "$kube_version" $controlplane_commands
-if [ "${1:-}" = bench ]; then
-  plan_garage "${garage_versions%% *}-release" 720
-elif [ "${1:-}" = demo ] || [ "${1:-}" = try ]; then
-  plan_garage "${2:-${garage_versions%% *}}"
-else
-  # shellcheck disable=SC2086 # a list of words
-  [ "${1:-}" != oldest ] || plan_controlplane "$oldest_version" $oldest_commands
-  for v in $garage_versions; do plan_garage "$v"; done
-  there "prometheus-$prometheus_version" || { plan "prometheus-$prometheus_version" 300; needs_go=1; }
-  for crate in "${!crates[@]}"; do plan "$crate-${crates[$crate]}" 120; done
-fi
-if [ -n "$needs_go" ]; then
-  need go "install Go 1.26 or newer, or bring the binaries (README.md)"
-  [ "$missing" = 0 ] || exit 1
-  gv=$(go env GOVERSION | sed 's/^go//; s/[^0-9.].*//')
-  if [ "$(printf '1.26\n%s\n' "$gv" | sort -V | head -1)" != 1.26 ]; then
-    echo "assets: Go $gv is too old: install Go 1.26 or newer, or bring the binaries (README.md)" >&2; exit 1
-  fi
+[[ $what =~ ^(garage|lint)$ ]] || plan_controlplane "$kube_version" $controlplane_commands
+case $what in
+  controlplane) ;;
+  lint) plan_crate cargo-deny ;;
+  bench) plan_garage "$newest_garage-release" 720 ;;
+  demo | garage) plan_garage "${2:-$newest_garage}" ;;
+  *)
+    # shellcheck disable=SC2086 # a list of words
+    [ "$what" != oldest ] || plan_controlplane "$oldest_version" $oldest_commands
+    there "prometheus-$prometheus_version" || { plan "prometheus-$prometheus_version" 300; needs_go=1; }
+    for v in $garage_versions; do plan_garage "$v"; done
+    for crate in "${!crates[@]}"; do plan_crate "$crate"; done ;;
+esac
+has_go() { [ "$(printf '%s\n' "go$conda_go" "$(go env GOVERSION 2>/dev/null)" | sort -V | head -1)" = "go$conda_go" ]; }
+if [ -n "$needs_go" ] && ! has_go; then
+  if prefix=$("$here/conda.sh" "go-$conda_go" "go-nocgo=$conda_go" 9>&-); then PATH=$prefix/bin:$PATH; unset GOROOT; fi
+  has_go || { echo "Go $conda_go or newer is missing. Install it (https://go.dev/doc/install), or put micromamba, mamba or conda on the PATH." >&2; exit 1; }
 fi
 
 remaining() { local sum=0 a; for a in "${todo[@]}"; do there "$a" || sum=$((sum + cost[$a])); done; echo "$(((sum + 59) / 60))"; }
@@ -230,6 +213,8 @@ crate() { # crate NAME
   local version=${crates[$1]} out path; out=$(begin "$1-$version")
   if path=$(existing "$1" "(^| v?)$version( |\$)" --version); then
     say "$1: taking $path"; ln -s "$path" "$out/$1"
+  elif path=$("$here/conda.sh" "$1-$version" "$1=$version" 9>&-); then
+    ln -s "$path/bin/$1" "$out/$1"
   else
     say "building $1 $version"
     # Each runs for seconds: what optimizing them takes is never won back.
@@ -241,10 +226,9 @@ crate() { # crate NAME
 
 if [ "${#todo[@]}" -gt 0 ]; then say "to build: ${todo[*]}; about $(remaining) min on 2 cores"; fi
 for asset in "${todo[@]}"; do
+  # shellcheck disable=SC2086 # lists of words
   case $asset in
-    # shellcheck disable=SC2086 # lists of words
     "controlplane-$kube_version") controlplane "$kube_version" "$here/controlplane" $controlplane_commands ;;
-    # shellcheck disable=SC2086
     "controlplane-$oldest_version") controlplane "$oldest_version" "$here/controlplane/oldest" $oldest_commands ;;
     prometheus-*) prometheus ;;
     # No Go from here on.

@@ -42,6 +42,8 @@ pub struct Store {
     endpoints: Mutex<Vec<SocketAddr>>,
     next: AtomicUsize,
     asked_again: AtomicU64,
+    /// Whether a request that could not be sent is tried again.
+    reconnects: bool,
     http: reqwest::Client,
 }
 
@@ -93,12 +95,25 @@ impl Store {
             endpoints: Mutex::new(endpoints.to_vec()),
             next: AtomicUsize::new(0),
             asked_again: AtomicU64::new(0),
+            reconnects: false,
             http,
         };
         for endpoint in endpoints {
             store.wait_known(*endpoint).await?;
         }
         Ok(store)
+    }
+
+    /// The same bucket through a Service. Each request makes a new connection, so that the Service routes each one, and a failed
+    /// connection is retried as S3 clients do.
+    pub fn through_service(self, service: SocketAddr) -> Result<Self> {
+        let http = reqwest::Client::builder()
+            .timeout(REQUEST_WITHIN)
+            .connect_timeout(Duration::from_secs(10))
+            .pool_max_idle_per_host(0)
+            .build()
+            .map_err(|error| Error::other(format!("making an HTTP client: {error}")))?;
+        Ok(Self { endpoints: Mutex::new(vec![service]), reconnects: true, http, ..self })
     }
 
     /// Garage acknowledges a bucket and a permission that a quorum has. The others refuse the key until they have them too.
@@ -257,6 +272,7 @@ impl Store {
             match whole(request).await {
                 Ok((StatusCode::SERVICE_UNAVAILABLE, _)) => {}
                 Err(error) if error.is_body() || error.is_decode() => {}
+                Err(error) if self.reconnects && error.is_request() => {}
                 answer => return answer,
             }
             self.asked_again.fetch_add(1, Ordering::Relaxed);

@@ -31,7 +31,7 @@ pub type TestResult = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 pub type Body = Box<dyn FnOnce(Arc<Bed>) -> Pin<Box<dyn Future<Output = TestResult> + Send>> + Send>;
 
 /// Set, suites on the bed do nothing: for runs of everything else.
-const NO_BED: &str = "HOLDFAST_NO_BED";
+pub(crate) const NO_BED: &str = "HOLDFAST_NO_BED";
 /// `2/3`: only the second third of the suite's tests, so that its parts run beside each other.
 const PART: &str = "HOLDFAST_PART";
 /// No test of the bed takes longer; one that hangs must not hang the suite.

@@ -1,4 +1,4 @@
-//! Where the binaries are that `tests/assets.sh` built.
+//! Where the programs are that a bed runs: those that `tests/assets.sh` built, unless `HOLDFAST_PROGRAMS` names a directory with others.
 
 use std::path::PathBuf;
 
@@ -6,14 +6,14 @@ use crate::error::{Error, Result};
 
 /// The Kubernetes of the bed; `tests/assets.sh` builds it.
 pub const KUBERNETES: &str = "1.37.2";
-/// The oldest Kubernetes of the matrix; built by `tests/assets.sh oldest`.
+/// The second API server that `make soak` tests; built by `tests/assets.sh oldest`.
 pub const OLDEST_KUBERNETES: &str = "1.34.4";
 /// The Garage that the bed runs if nothing else is said.
 pub const GARAGE: &str = "2.5.0";
 /// The Prometheus that runs the chart's queries, and whose promtool judges its alerts.
 pub const PROMETHEUS: &str = "3.13.5";
 /// The mdBook that builds the documentation.
-pub const MDBOOK: &str = "0.5.4";
+pub const MDBOOK: &str = "0.5.2";
 /// The oldest Garage that the product supports.
 pub const OLDEST_GARAGE: &str = "2.0.0";
 
@@ -29,7 +29,19 @@ pub fn cache_folder() -> Result<PathBuf> {
 
 /// A binary of the control plane, such as `kube-apiserver`, of a version.
 pub fn control_plane(binary: &str, version: &str) -> Result<PathBuf> {
-    whole(&format!("controlplane-{version}"), binary)
+    chosen(binary).map_or_else(|| whole(&format!("controlplane-{version}"), binary), Ok)
+}
+
+/// The version and the binary of the Garage that `tests/programs.sh` chose.
+pub fn chosen_garage() -> Option<(String, PathBuf)> {
+    let version = std::fs::read_to_string(chosen("garage.version")?).ok()?;
+    Some((version.trim().to_owned(), chosen("garage")?))
+}
+
+/// `make demo` and the suite on real kubelets run prebuilt programs.
+fn chosen(file: &str) -> Option<PathBuf> {
+    let directory = std::env::var_os("HOLDFAST_PROGRAMS")?;
+    Some(PathBuf::from(directory).join(file)).filter(|path| path.exists())
 }
 
 /// Garage of a version.

@@ -231,8 +231,6 @@ fn etcd_args(local: Ipv4Addr, data: &Path) -> Vec<String> {
         format!("--listen-peer-urls=http://{local}:2380"),
         format!("--initial-advertise-peer-urls=http://{local}:2380"),
         format!("--initial-cluster=default=http://{local}:2380"),
-        // The bed's disk is memory, and no bed outlives its power.
-        "--unsafe-no-fsync".to_owned(),
     ]
 }
 
@@ -259,7 +257,8 @@ fn api_server_args(
         "--authorization-mode=Node,RBAC".to_owned(),
         // A webhook's Service resolves to the addresses of its EndpointSlice: no kube-proxy is needed.
         "--enable-aggregator-routing=true".to_owned(),
-        // No kubelet stands behind the bed's Nodes.
+        // Node names do not resolve. For `kubectl exec` on real kubelets.
+        "--kubelet-preferred-address-types=InternalIP".to_owned(),
         "--endpoint-reconciler-type=lease".to_owned(),
         format!("--audit-policy-file={}", audit_policy.display()),
         format!("--audit-log-path={}", audit_log.display()),

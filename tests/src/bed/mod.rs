@@ -6,6 +6,7 @@ pub mod controlplane;
 pub mod daemon;
 pub mod disks;
 pub mod enter;
+pub mod kubelets;
 pub mod tools;
 pub mod wait;
 
@@ -33,8 +34,8 @@ use crate::site::{self, Member};
 /// The product's image in the bed.
 pub const PRODUCT_IMAGE: &str = "garage-holdfast:bed";
 
-/// The product's switch to short waiting times, which its chart cannot set.
-const SHORT_TIMES: &str = "HOLDFAST_UNSAFE_SHORT_WAITS";
+/// The variable that shortens the operator's waits.
+pub const SHORT_TIMES: &str = "HOLDFAST_UNSAFE_SHORT_WAITS";
 
 /// What kind of bed is wanted.
 #[derive(Debug, Clone)]
@@ -224,6 +225,9 @@ fn images(options: &Options) -> Result<ImageTable> {
         if let Ok(binary) = assets::garage(version) {
             images = images.with(&site::garage_image(version), Image::garage(resolved(&binary)?));
         }
+    }
+    if let Some((version, binary)) = assets::chosen_garage() {
+        images = images.with(&site::garage_image(&version), Image::garage(resolved(&binary)?));
     }
     if options.optimized_garage {
         let binary = assets::optimized_garage()?;

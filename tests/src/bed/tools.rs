@@ -215,7 +215,7 @@ pub fn workspace() -> PathBuf {
     tests.parent().unwrap_or(tests).to_owned()
 }
 
-async fn run(
+pub(super) async fn run(
     mut command: Command,
     name: &str,
     args: &[&str],

@@ -1,0 +1,391 @@
+//! The manual, followed on real kubelets: the chart with the project's own image, ext4 disks, and clients that use the Service.
+//!
+//! Each test continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`, `kn-2` gets
+//! new disks, and `kn-3` loses power.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_tests::Error;
+use holdfast_tests::bed::disks::MARKER;
+use holdfast_tests::bed::kubelets::{self, Kubelets};
+use holdfast_tests::bed::tools::{self, Said};
+use holdfast_tests::bed::{self, Bed, assets, wait};
+use holdfast_tests::load::{Load, Pace};
+use holdfast_tests::product::NAMESPACE;
+use holdfast_tests::service::REPLACE;
+use holdfast_tests::site::{ASKED_EVERY, Site, condition};
+use holdfast_tests::suite::{Test, TestResult};
+use holdfast_tests::times::sleep;
+use k8s_openapi::api::core::v1::Pod;
+use kube::Api;
+use serde_json::json;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// The deadline of each wait. It is several times what a busy machine needs.
+const WITHIN: Duration = Duration::from_secs(600);
+const PACE: Pace = Pace { object_size: 16 << 10, pause: Duration::from_millis(500), writers: 1 };
+
+/// What the tests hand on to each other. A test that fails does not put it back.
+static STORY: Mutex<Option<Story>> = Mutex::const_new(None);
+
+struct Story {
+    bed: Arc<Bed>,
+    nodes: Kubelets,
+    site: Site,
+    load: Load,
+    /// The parts of the API server's log that were written while the operator ran. The last one is open.
+    operated: Vec<Range<usize>>,
+}
+
+/// Makes a test of an `async fn(&mut Story)`.
+macro_rules! then {
+    ($function:ident) => {
+        Test {
+            name: stringify!($function),
+            body: Box::new(|_| {
+                Box::pin(async {
+                    let mut story = STORY.lock().await.take().ok_or("not run: an earlier test failed")?;
+                    $function(&mut story).await?;
+                    *STORY.lock().await = Some(story);
+                    Ok(())
+                })
+            }),
+        }
+    };
+}
+
+fn main() -> ExitCode {
+    kubelets::run_story(
+        "kubelet",
+        vec![
+            holdfast_tests::test!(the_chart_installs_and_a_site_serves_clients_through_its_service),
+            then!(a_proof_ends_verified_under_load),
+            then!(garage_has_ended_when_a_hold_says_safe_to_service),
+            then!(the_disk_job_refuses_an_empty_mount_point_and_marks_a_new_disk),
+            then!(the_new_disk_is_refilled_and_no_request_has_failed),
+            then!(no_machine_may_go_during_a_power_cut_whether_or_not_the_operator_runs),
+            then!(a_refused_change_of_the_database_engine_reaches_no_restarted_pod),
+            then!(the_api_server_logged_no_conversion_or_webhook_error),
+        ],
+    )
+}
+
+async fn the_chart_installs_and_a_site_serves_clients_through_its_service(bed: Arc<Bed>) -> TestResult {
+    let mut site = Site::new(assets::GARAGE);
+    // A proof waits for two RPC timeouts, which are 300 s by default.
+    site.spec = json!({"network": {"rpcTimeout": "10s"}});
+    let pool = &site.pools[0];
+    let disks = [(pool.metadata(), pool.metadata_size), (pool.data(), pool.data_size)];
+    let nodes = Kubelets::start(bed.clone(), &pool.nodes, &disks, assets::GARAGE).await?;
+
+    let values = json!({
+        "replicas": 1,
+        "nodeSelector": {"kubernetes.io/hostname": "kn-1"},
+        "extraEnv": [{"name": bed::SHORT_TIMES, "value": "true"}],
+    });
+    let (chart, file) = (tools::chart().display().to_string(), bed.root.join("values.json"));
+    std::fs::write(&file, values.to_string())?;
+    let mut install =
+        vec!["install", "garage-holdfast", &chart, "--namespace", NAMESPACE, "--create-namespace"];
+    install.extend(["--values", file.to_str().unwrap(), "--wait", "--timeout", "10m"]);
+    bed.helm(&install).await?;
+    let installed = api_server_log(&bed)?.len();
+
+    for node in &pool.nodes {
+        nodes.shell(node, &format!("touch {}/{MARKER} {}/{MARKER}", pool.metadata(), pool.data())).await?;
+        bed.kubectl(&["label", "node", node, &format!("{}=", pool.label())]).await?;
+    }
+    let manifest = site.manifest()?;
+    eventually("the site is admitted", async || Ok(bed.apply(&manifest).await?)).await?;
+    site.wait_up_within(&bed, WITHIN).await?;
+
+    let members = site.members(&bed).await?;
+    let store = site.store(&members, "photos").await?;
+    let garage = ["-n", &site.namespace, "exec", &members[0].pod, "--", "/garage", "bucket", "list"];
+    let buckets = bed.kubectl(&garage).await?;
+    assert!(buckets.contains("photos"), "{buckets}");
+
+    // By the name that the manual gives to clients.
+    let name = format!("{}.{}.svc.cluster.local", site.name, site.namespace);
+    let lookup = format!("busybox nslookup -type=a {name} {}", bed.control_plane.address);
+    let answer =
+        eventually("the Service has a name", async || Ok(nodes.shell("kn-1", &lookup).await?)).await?;
+    let address = answer.split_whitespace().last().unwrap().parse()?;
+    let load = Load::new(Arc::new(store.through_service(SocketAddr::new(address, 3900))?));
+    eventually("the Service has an endpoint", async || Ok(load.write(1, PACE.object_size).await?)).await?;
+    load.write(40, 64 << 10).await?;
+    load.verify().await?;
+
+    let operated = std::iter::once(installed..usize::MAX).collect();
+    *STORY.lock().await = Some(Story { bed, nodes, site, load, operated });
+    Ok(())
+}
+
+async fn a_proof_ends_verified_under_load(story: &mut Story) -> TestResult {
+    story.load.run(PACE);
+    story.prove().await?;
+    println!("{}", story.holdfast("status site-a").await?);
+    Ok(())
+}
+
+async fn garage_has_ended_when_a_hold_says_safe_to_service(story: &mut Story) -> TestResult {
+    assert_eq!(story.garages_on("kn-2").await?, 1);
+    story.holdfast("hold site-a fast/kn-2").await?;
+    story.wait_for("hold").await?;
+    assert_eq!(story.garages_on("kn-2").await?, 0);
+    assert_eq!(story.reason("NodeLocalOutOfService").await?, "SafeToService");
+    Ok(())
+}
+
+async fn the_disk_job_refuses_an_empty_mount_point_and_marks_a_new_disk(story: &mut Story) -> TestResult {
+    let markers = format!("find /srv/garage -name {MARKER} | wc -l");
+    story.nodes.remove_disks("kn-2").await?;
+    let refusal = story.run_disk_job().await.expect_err("the Job accepted directories on the system disk");
+    assert!(
+        matches!(&refusal, Error::Command { stderr, .. } if stderr.contains("--allow-system-disk")),
+        "{refusal}"
+    );
+    assert_eq!(story.nodes.shell("kn-2", &markers).await?.trim(), "0");
+
+    story.nodes.insert_disks("kn-2").await?;
+    story.run_disk_job().await?;
+    assert_eq!(story.nodes.shell("kn-2", &markers).await?.trim(), "2");
+    Ok(())
+}
+
+async fn the_new_disk_is_refilled_and_no_request_has_failed(story: &mut Story) -> TestResult {
+    let (bed, site) = (story.bed.clone(), story.site.clone());
+    let (old, blocks) = (site.identity(&bed, "kn-2").await?, story.blocks_of_first_objects("kn-1").await?);
+    assert_eq!(story.blocks_of_first_objects("kn-2").await?, 0);
+    story.holdfast("release site-a").await?;
+    site.wait_reason(&bed, "NodeLocalOutOfService", "DifferentIdentity", WITHIN).await?;
+    let released = story.run("wait site-a --for release --timeout 10m").await?;
+    assert_eq!(released.code, Some(3), "{released:?}");
+
+    story.holdfast("replace site-a fast/kn-2 --yes").await?;
+    story.wait_for("replacement").await?;
+    assert_ne!(site.identity(&bed, "kn-2").await?, old);
+    eventually("the request is removed", async || Ok(site.annotate(&bed, REPLACE, None).await?)).await?;
+    story.prove().await?;
+    assert_eq!((blocks, story.blocks_of_first_objects("kn-2").await?), (40, 40));
+
+    let report = story.load.stop().await;
+    println!("{report:?}");
+    assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
+    story.load.verify().await?;
+    Ok(())
+}
+
+async fn no_machine_may_go_during_a_power_cut_whether_or_not_the_operator_runs(
+    story: &mut Story,
+) -> TestResult {
+    let (bed, site) = (story.bed.clone(), story.site.clone());
+    story.wait_for("next").await?;
+    let identity = site.identity(&bed, "kn-3").await?;
+    story.load.run(PACE);
+
+    story.stop_operator().await?;
+    story.nodes.power_off("kn-3").await?;
+    story.nodes.wait_ready("kn-3", false, WITHIN).await?;
+    let stale = site.get(&bed.client).await?.data;
+    assert_eq!(condition(&stale, "DisruptionAllowed")["status"], "True", "nobody has updated the status");
+    let answer = story.run("wait site-a --for next --timeout 5s").await?;
+    assert!(matches!(answer.code, Some(3 | 4)), "{answer:?}");
+
+    story.start_operator().await?;
+    site.wait_condition(&bed, "DisruptionAllowed", "False", WITHIN).await?;
+    // Requests stall until Garage notices the loss. Then the two other members serve them.
+    eventually("two members serve clients", async || Ok(story.load.write(5, PACE.object_size).await?))
+        .await?;
+
+    story.nodes.power_on("kn-3").await?;
+    site.wait_up_within(&bed, WITHIN).await?;
+    story.wait_for("next").await?;
+    assert_eq!(site.identity(&bed, "kn-3").await?, identity);
+    let report = story.load.stop().await;
+    assert_eq!(report.wrong, 0, "{report:?}");
+    story.read_back().await
+}
+
+async fn a_refused_change_of_the_database_engine_reaches_no_restarted_pod(story: &mut Story) -> TestResult {
+    let (bed, site) = (story.bed.clone(), story.site.clone());
+    let change = r#"{"spec": {"database": {"engine": "sqlite"}}}"#;
+    let patch =
+        ["-n", &site.namespace, "patch", "garagecluster", &site.name, "--type=merge", "--patch", change];
+    eventually("admission refuses the change", async || match bed.kubectl(&patch).await {
+        Ok(_) => panic!("the change of the engine was admitted"),
+        Err(error) if error.to_string().contains("spec.database.engine") => Ok(()),
+        Err(error) => Err(error.into()),
+    })
+    .await?;
+
+    // The same change without admission, as with `failurePolicy: Ignore` while no operator answers.
+    let selector = "--selector=app.kubernetes.io/name=garage-holdfast";
+    bed.kubectl(&["delete", "validatingwebhookconfiguration", selector]).await?;
+    eventually("the change is stored", async || Ok(bed.kubectl(&patch).await?)).await?;
+    let generation = site.get(&bed.client).await?.metadata.generation;
+    site.wait(&bed, "a reconcile of the change", WITHIN, |object| {
+        let ready = condition(object, "NodeLocalPoolsReady");
+        if ready["observedGeneration"].as_i64() == generation { Ok(()) } else { Err(ready.to_string()) }
+    })
+    .await?;
+
+    // What a shutdown of all machines does to a DaemonSet.
+    let ours = format!("--selector=garage.rajsingh.info/cluster={}", site.name);
+    bed.kubectl(&["-n", &site.namespace, "delete", "pods", &ours, "--timeout=10m"]).await?;
+    eventually("all members run again", async || {
+        let members = site.members(&bed).await?;
+        for member in &members {
+            let health = site.ask(member, "GetClusterHealth").await?;
+            if health["status"] != "healthy" {
+                return Err(health.to_string().into());
+            }
+        }
+        if members.len() == 3 { Ok(()) } else { Err(format!("{members:?}").into()) }
+    })
+    .await?;
+    for node in site.nodes() {
+        let databases =
+            story.nodes.shell(&node, &format!("cd {} && ls -d db.*", site.pools[0].metadata())).await?;
+        assert_eq!(databases.trim(), "db.lmdb", "on {node}");
+    }
+    story.prove().await?;
+    for node in site.nodes() {
+        assert_eq!(story.blocks_of_first_objects(&node).await?, 40, "on {node}");
+    }
+    story.read_back().await
+}
+
+#[allow(clippy::unused_async, reason = "every step has the same signature")]
+async fn the_api_server_logged_no_conversion_or_webhook_error(story: &mut Story) -> TestResult {
+    let log = api_server_log(&story.bed)?;
+    let parts =
+        story.operated.iter().map(|part| String::from_utf8_lossy(&log[part.start..part.end.min(log.len())]));
+    let text: String = parts.collect();
+    let errors: Vec<&str> = text.lines().filter(|line| is_webhook_error(line)).collect();
+    assert!(
+        errors.is_empty(),
+        "{} lines, such as:\n{}",
+        errors.len(),
+        errors[..errors.len().min(5)].join("\n")
+    );
+    Ok(())
+}
+
+/// A refusal is an answer. Everything else that the API server says about a webhook is an error.
+fn is_webhook_error(line: &str) -> bool {
+    let line = line.to_lowercase();
+    [
+        "conversion webhook",
+        "failed calling webhook",
+        "failed to call webhook",
+        "failed to list garage.rajsingh.info",
+    ]
+    .iter()
+    .any(|words| line.contains(words))
+}
+
+fn api_server_log(bed: &Bed) -> std::io::Result<Vec<u8>> {
+    std::fs::read(bed.logs.join("kube-apiserver.log"))
+}
+
+/// Tries until it succeeds, for what Kubernetes propagates in its own time.
+async fn eventually<T, F: Future<Output = Result<T>>>(what: &str, attempt: impl Fn() -> F) -> Result<T> {
+    let deadline = Instant::now() + WITHIN;
+    loop {
+        match attempt().await {
+            Ok(value) => return Ok(value),
+            Err(error) if Instant::now() > deadline => {
+                return Err(format!("not within {WITHIN:?}: {what}: {error}").into());
+            }
+            Err(_) => {}
+        }
+        sleep(ASKED_EVERY).await;
+    }
+}
+
+impl Story {
+    /// Runs `kubectl holdfast` in the site's namespace.
+    async fn run(&self, words: &str) -> Result<Said> {
+        let args: Vec<&str> = words.split(' ').chain(["-n", &self.site.namespace]).collect();
+        Ok(self.bed.plugin(&args).await?)
+    }
+
+    /// The same, and it must succeed.
+    async fn holdfast(&self, words: &str) -> Result<String> {
+        let said = self.run(words).await?;
+        if said.code == Some(0) {
+            Ok(said.out)
+        } else {
+            Err(format!("kubectl holdfast {words}: {said:?}").into())
+        }
+    }
+
+    /// On a busy machine, a member can be slow enough to need attention for a moment.
+    async fn wait_for(&self, goal: &str) -> Result<()> {
+        self.holdfast(&format!("wait site-a --for {goal} --keep-waiting --timeout 10m")).await.map(drop)
+    }
+
+    async fn prove(&self) -> Result<()> {
+        self.holdfast("verify site-a --again").await?;
+        self.wait_for("redundancy").await?;
+        assert_eq!(self.reason("FullyReplicated").await?, "Verified");
+        Ok(())
+    }
+
+    async fn reason(&self, kind: &str) -> Result<String> {
+        let object = self.site.get(&self.bed.client).await?.data;
+        Ok(condition(&object, kind)["reason"].as_str().unwrap_or_default().to_owned())
+    }
+
+    async fn read_back(&self) -> TestResult {
+        eventually("every object is read back", async || Ok(self.load.verify().await?)).await.map(drop)
+    }
+
+    /// Counts processes on the Node itself, whatever Kubernetes reports.
+    async fn garages_on(&self, node: &str) -> Result<usize> {
+        let names = self.nodes.shell(node, "cat /proc/[0-9]*/comm 2>/dev/null; true").await?;
+        Ok(names.lines().filter(|name| *name == "garage").count())
+    }
+
+    /// The first objects are larger than those of the load, and never deleted. Each is one block file.
+    async fn blocks_of_first_objects(&self, node: &str) -> Result<usize> {
+        let find = format!("find {} -type f -size +60k 2>/dev/null; true", self.site.pools[0].data());
+        Ok(self.nodes.shell(node, &find).await?.lines().count())
+    }
+
+    /// Runs the runbook's lines that create the Job and wait for it.
+    async fn run_disk_job(&self) -> holdfast_tests::Result<String> {
+        let runbook =
+            std::fs::read_to_string(tools::workspace().join("docs/src/runbook-replace-a-disk.md")).unwrap();
+        let mut blocks = runbook.split("```sh\n").filter_map(|rest| rest.split("```").next());
+        self.bed
+            .shell(blocks.find(|block| block.contains("--new all --job")).expect("the runbook has the Job"))
+            .await
+    }
+
+    async fn stop_operator(&mut self) -> Result<()> {
+        self.operated.last_mut().unwrap().end = api_server_log(&self.bed)?.len();
+        self.bed.kubectl(&["-n", NAMESPACE, "scale", "deployment/garage-holdfast", "--replicas=0"]).await?;
+        let pods: Api<Pod> = Api::namespaced(self.bed.client.clone(), NAMESPACE);
+        let gone =
+            |seen: &wait::Seen<Pod>| if seen.is_empty() { Ok(()) } else { Err("a Pod is left".to_owned()) };
+        Ok(wait::until(pods, "the end of the operator", WITHIN, gone).await?)
+    }
+
+    async fn start_operator(&mut self) -> Result<()> {
+        let deployment = "deployment/garage-holdfast";
+        self.bed.kubectl(&["-n", NAMESPACE, "scale", deployment, "--replicas=1"]).await?;
+        self.bed.kubectl(&["-n", NAMESPACE, "rollout", "status", deployment, "--timeout=10m"]).await?;
+        self.operated.push(api_server_log(&self.bed)?.len()..usize::MAX);
+        Ok(())
+    }
+}

@@ -1,0 +1,21 @@
+# shellcheck shell=bash disable=SC2034 # sourced by the scripts that use these
+# The versions of the programs that tests and demos run. tests/src/bed/assets.rs repeats those that the suites name.
+
+# Compiled for `make test`.
+kube_version=1.37.2
+helm_version=4.3.1
+newest_garage=2.5.0
+oldest_garage=2.0.0
+prometheus_version=3.13.5 # of the module in tests/prometheus, which calls it v0.313.5
+# Compiled for `make soak`.
+oldest_version=1.34.4
+
+# The suite on real kubelets runs the oldest release that the chart accepts.
+oldest_supported_kubernetes=1.30.3
+
+# From conda-forge.
+conda_kubernetes=1.34.3
+conda_etcd=3.4.16
+conda_helm=4.2.0
+conda_garage=2.2.0
+conda_go=1.26
