@@ -1,61 +1,81 @@
-# garage-holdfast: everything that a developer types.
+# Commands for trying, testing and building garage-holdfast. `make help` lists them.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
+# A user's PATH often lacks the directories that hold `ip`.
+export PATH := $(PATH):/usr/sbin:/sbin
+TARGET := $(abspath $(or $(CARGO_TARGET_DIR),target))
 
 .PHONY: help
-help: ## this list
+help: ## Show this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 10
 
-.PHONY: assets
-assets: ## build the control plane, Garage and the tools that tests run (once, about 25 minutes on 2 cores)
-	@tests/assets.sh
-
-# Of the workspace's programs only this one, with Garage beside it: neither build keeps two cores busy to its end.
 .PHONY: try
-try: ## three Garage processes here, a disk that loses everything, and what `verify` says: 3 minutes once it is built, no control plane
-	@cargo build --locked --workspace --features holdfast-alone/try --bin holdfast-try & product=$$!; \
-	  trap "kill $$product 2>/dev/null" EXIT; tests/assets.sh try $(GARAGE) && wait $$product
-	@$${CARGO_TARGET_DIR:-target}/debug/holdfast-try "$$(tests/assets.sh path garage $(GARAGE))"
+try: ## Detect and repair lost blocks on three local Garage processes, without Kubernetes
+	@tests/needs.sh try
+	@tests/programs.sh try "$(TARGET)/programs/try" $(GARAGE)
+	@cargo build --locked --workspace --features holdfast-alone/try --bin holdfast-try
+	@"$(TARGET)/debug/holdfast-try" "$(TARGET)/programs/try/garage"
 
-# Not by `cargo run`: for one package alone it builds every dependency again, with other features.
 .PHONY: demo
-demo: ## the story on one terminal; KEEP=1 leaves it running, REAL_TIMES=1 uses the product's own waits
-	@tests/assets.sh demo $(GARAGE)
-	@echo "building the product: some 4 minutes on 2 cores the first time"
+demo: ## Run the operator on a local Garage site and replace a disk (KEEP=1 leaves it running, REAL_TIMES=1 uses production waits)
+	@tests/needs.sh demo
+	@tests/programs.sh demo "$(TARGET)/programs/demo" $(GARAGE)
 	@cargo build --locked --workspace --bins
-	@$${CARGO_TARGET_DIR:-target}/debug/holdfast-bed demo \
-	  $(if $(REAL_TIMES),--real-times) $(if $(KEEP),--keep) $(if $(GARAGE),--garage $(GARAGE))
+	@export HOLDFAST_PROGRAMS="$(TARGET)/programs/demo"; \
+	  HOLDFAST_KUBERNETES=$$(cat "$$HOLDFAST_PROGRAMS/kubernetes.version") "$(TARGET)/debug/holdfast-bed" demo \
+	  --garage "$$(cat "$$HOLDFAST_PROGRAMS/garage.version")" $(if $(REAL_TIMES),--real-times) $(if $(KEEP),--keep)
+
+# The operator's own crate is garage-holdfast; the others are holdfast-NAME.
+UNIT := $(if $(CRATE),--package $(if $(filter garage-holdfast holdfast-%,$(CRATE)),,holdfast-)$(CRATE),--workspace --exclude holdfast-tests)
+
+.PHONY: unit
+unit: ## Run the unit and property tests; builds no cluster suite (CRATE=reconciler and TEST=proof:: select some)
+	@cargo test --locked $(UNIT) --tests -- $(TEST)
 
 .PHONY: test
-test: assets ## everything that CI runs; the last line says how many tests passed
-	@tests/run.sh
+test: ## Run everything that CI runs (PART=lint, unit or cluster runs one part)
+	@: $(if $(filter-out lint unit cluster,$(PART)),$(error PART must be lint, unit or cluster))
+	@tests/needs.sh $(if $(filter lint,$(PART)),lint,test)
+	@$(if $(filter lint unit,$(PART)),,if tests/cluster/run --check-host >/dev/null; then tests/cluster/programs; fi)
+	@tests/assets.sh $(filter lint,$(PART))
+	@tests/run.sh $(PART)
 
-# The product first: cargo alone would test the one that was built last.
+# Builds the binaries too, because a suite runs the operator that was built last.
 .PHONY: suite
-suite: ## one suite on the bed, or what of it has TEST in its name: make suite NAME=service TEST=a_disk_is
+suite: ## Run one cluster suite, or its tests that match TEST: make suite NAME=service TEST=a_disk_is
 	@: $(or $(NAME),$(error NAME is missing: one of $(sort $(patsubst tests/tests/%.rs,%,$(wildcard tests/tests/*.rs)) proof)))
+ifeq ($(NAME),kubelet)
+	@tests/needs.sh kubelet
+	@if tests/cluster/run --check-host >/dev/null; then tests/cluster/programs && tests/assets.sh garage; fi
+else
+	@tests/needs.sh test
 	@tests/assets.sh $(if $(filter recovery,$(NAME)),bench)
+endif
 	@cargo build --locked --workspace --bins --test $(NAME)
 	@cargo test --locked --workspace --test $(NAME) -- $(TEST)
 
+.PHONY: assets
+assets: ## Build the pinned control plane, Garage and tools that the tests run (once, about 25 minutes on 2 cores)
+	@tests/assets.sh
+
 .PHONY: check
-check: ## formatting, lints, unit and property tests; no bed
+check: ## Check formatting and lints, and run every test that needs no cluster
 	cargo fmt --all --check
-	cargo clippy --workspace --all-targets --locked -- -D warnings
+	cargo clippy --workspace --all-targets --features holdfast-alone/try --locked -- -D warnings
 	cargo build --locked --workspace --bins --tests
 	HOLDFAST_NO_BED=1 cargo test --workspace --locked
 
 .PHONY: image
-image: ## the container image from a release build, as an OCI archive; no container engine needed
+image: ## Build the container image as an OCI archive, without a container engine
 	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/image; \
 	  image/build.sh "$$out/bin" && image/archive.sh "$$out/bin" "$$out/garage-holdfast.tar"
 
 .PHONY: docs
-docs: assets ## the documentation as a site, in target/book
+docs: assets ## Build the manual as a website in target/book
 	@book=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/book; "$$(tests/assets.sh path mdbook)" build --dest-dir "$$book" docs
 
 .PHONY: fuzz
-fuzz: ## fuzz conversion, annotations, reviews and manifests, SECONDS each (600); needs nightly and cargo-fuzz
+fuzz: ## Fuzz conversion, annotations, reviews and manifests for SECONDS each (default 600; needs nightly Rust and cargo-fuzz)
 	@cd tests/fuzz && for target in conversion annotations reviews manifests; do \
 	  cargo +nightly fuzz run $$target -- -max_total_time=$(or $(SECONDS),600) || exit 1; done
 
@@ -63,7 +83,7 @@ fuzz: ## fuzz conversion, annotations, reviews and manifests, SECONDS each (600)
 BENCH := RUSTFLAGS="$${RUSTFLAGS:-} --cfg holdfast_release" cargo bench --locked --package holdfast-crds --package holdfast-reconciler --features holdfast-reconciler/simulation
 
 .PHONY: bench
-bench: ## what admission, conversion, the proof and whole passes cost: medians and ratios to a controller-runtime webhook; how soon a new disk is full again; AGAINST=https://HOST:PORT: to another one that runs here, with its CONVERT_PATH and ADMIT_PATH
+bench: ## Measure admission, conversion, proofs, reconciles and refills (see webhook/benches/README.md for the options)
 	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench && image/build.sh "$$out" && \
 	  $(if $(AGAINST),,go test -C tests/peer . && go build -C tests/peer -trimpath -ldflags "-s -w" -o "$$out/peer" . &&) \
 	  "$$out/serving" $(or $(SECONDS),10) --rounds $(or $(ROUNDS),3) --json "$$out/serving.json" \
@@ -82,8 +102,9 @@ bench: ## what admission, conversion, the proof and whole passes cost: medians a
 	  HOLDFAST_PROGRAM=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench/garage-holdfast cargo test --locked --workspace --test recovery -- --nocapture
 
 .PHONY: soak
-soak: assets ## MINUTES (60) of disruptions by SEED (1), the proof on failing disks and nodes (oldest and newest Garage), with the real waits and without Kubernetes, an installation from git, the model of Garage against Garage, SCHEDULES simulated (1000000), the oldest API server
-	@command -v sqlite3 >/dev/null || { echo "soak: 'sqlite3' is missing: install it (Debian: apt-get install sqlite3)"; exit 1; }
+soak: ## Disrupt a site for MINUTES (default 60, from SEED), then run the long suites and SCHEDULES simulations: about 5 hours
+	@tests/needs.sh soak
+	@tests/assets.sh
 	@cargo build --locked --workspace --bins --tests
 	@$${CARGO_TARGET_DIR:-target}/debug/holdfast-bed soak --minutes $(or $(MINUTES),60) --seed $(or $(SEED),1)
 	cargo test --locked --workspace --test bed --test soak --test proof --test federation --test rolls --test broken
@@ -97,4 +118,4 @@ soak: assets ## MINUTES (60) of disruptions by SEED (1), the proof on failing di
 	HOLDFAST_MEMORY_SECONDS=$$(( $(or $(MINUTES),60) * 60 )) cargo test --locked --workspace --test memory
 	@tests/assets.sh oldest
 	HOLDFAST_KUBERNETES=1.34.4 cargo test --locked --workspace --test site -- the_crds_are_accepted
-
+	HOLDFAST_KUBERNETES=1.34.3 $(MAKE) suite NAME=kubelet

@@ -1,18 +1,23 @@
 #!/usr/bin/env bash
-# What `make test` runs: lints, the product as the bed installs it, every test; ends with where the time went and one line
-# of totals.
+# What `make test` runs: the lints and every test outside of the soak. Ends with where the time went, and one line of totals.
 #
-# Suites on the bed mostly wait, so several run beside each other, each in namespaces of its own, from the moment the product
-# is built. What computes runs beside them with what they leave. A failure is final: only the suite
-# that tests the bed itself is run once more, alone, and what passed only then is named.
+#   tests/run.sh [lint|unit|cluster]   one part only; the three parts together are the whole
+#
+# Cluster suites mostly wait, so several run at once, each in namespaces of its own. Work that only computes runs beside them at
+# a low priority. A failure is final, except in the suite that tests the simulated kubelet: that one is run once more, alone.
 set -uo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/.." || exit
+only=${1:-}
+runs() { [ "${only:-$1}" = "$1" ]; }
 logs=$(mktemp -d)
 aside=
 trap '[ -z "$aside" ] || kill -- "-$aside" 2>/dev/null; rm -rf "$logs"' EXIT
 # The longest first, so that none runs alone at the end, and those apart that keep a processor busy: `traffic`, `clients`, `admission`.
 # `service:1/2` is the first half of that suite's tests.
+# `kubelet` takes one place like any other. Its Nodes are in one cgroup, which weighs as much as all other suites together: enough
+# not to starve, and their light load leaves most of that share unused.
 suites=(night site service:2/2 operate service_faults traffic service:1/2 writes clients refill flux admission alone agent)
+runs cluster || suites=()
 # The tests without a bed count as one.
 at_once=6
 # Every program and every test of one but `model`, which `make soak` builds with the model of Garage in it.
@@ -70,10 +75,12 @@ without_a_bed() {
 }
 # Of this session among the others, as `nice` counts it. Where the kernel does not weigh sessions, `nice` itself does it.
 weight() { { echo "$1" >/proc/self/autogroup; } 2>/dev/null; }
+lints() { quietly 'lints' nice -n 19 cargo clippy --workspace --all-targets --features holdfast-alone/try --locked -- -D warnings; }
 # What computes, beside the suites: in the order in which a mistake is likeliest to show.
 computing() {
   weight 19
-  quietly 'lints' nice -n 19 cargo clippy --workspace --all-targets --locked -- -D warnings
+  if runs lint; then lints; fi
+  runs unit || return 0
   # shellcheck source=tests/optimized.bash
   source tests/optimized.bash
   local benchmarks=(--bench conversion --bench proof --bench serving --bench passes)
@@ -92,21 +99,27 @@ computing() {
 }
 
 touch "$logs/failed" "$logs/failed suites" "$logs/times"
-step formatting cargo fmt --all --check
-# Advisories need their database, which is not reachable everywhere: the workflow asks it.
-step 'bans, licences and sources of the dependencies' "$(tests/assets.sh path cargo-deny)" --locked check bans licenses sources
-# With the tests and of the whole workspace: alone, every dependency would be built twice, with other features.
-if step 'the product' cargo build --locked --workspace "${all[@]}"; then
+if runs lint; then
+  step formatting cargo fmt --all --check
+  # Advisories need their database, which is not reachable everywhere: the workflow asks it.
+  step 'bans, licences and sources of the dependencies' "$(tests/assets.sh path cargo-deny)" --locked check bans licenses sources
+fi
+if [ "$only" = lint ]; then
+  lints
+elif step 'the product' cargo build --locked --workspace "${all[@]}"; then
   while read -r name program; do
     programs[$name]=$program
   done < <(cargo test --workspace --locked --no-run --message-format=json "${all[@]}" 2>/dev/null |
     sed -nE 's|.*/tests/Cargo\.toml","target":\{"kind":\["test"\][^}]*"name":"([a-z_]+)".*"executable":"([^"]+)".*|\1 \2|p')
 
   # In a session of its own, which has a weight of its own: it must not starve a control plane.
-  export logs
-  export -f computing weight quietly took fail
-  without_a_bed &
-  declare -A running=([$!]='without a bed')
+  export logs only
+  export -f computing lints runs weight quietly took fail
+  declare -A running=()
+  if runs unit; then
+    without_a_bed &
+    running[$!]='without a bed'
+  fi
   setsid bash -c computing &
   aside=$!
   for name in "${suites[@]}"; do
@@ -153,5 +166,7 @@ if [ -s "$logs/failed" ]; then
   printf '\nfailed: %s\n' "$(paste -sd, "$logs/failed")"
 fi
 echo
-echo "$passed passed, $failed failed"
-[ ! -s "$logs/failed" ] && [ "$passed" -gt 0 ]
+skipped=0
+if grep -s '^kubelet: skipped' "$logs/suite kubelet.log"; then skipped=$(grep -c '^test .* ignored$' "$logs/suite kubelet.log"); fi
+echo "$passed passed, $failed failed$([ "$skipped" = 0 ] || echo ", $skipped skipped")"
+[ ! -s "$logs/failed" ] && { [ "$passed" -gt 0 ] || [ "$only" = lint ]; }

@@ -1,5 +1,5 @@
-//! The demo: the product's story on one terminal, each step with the command that an administrator would
-//! type. A step that did not happen ends it with an error.
+//! The demo: a disk replacement on one terminal. Each step shows the command that an administrator would type, and a step
+//! that fails ends the demo with an error.
 
 mod display;
 mod service;
@@ -34,11 +34,9 @@ const OBJECT_SIZE: usize = 64 << 10;
 pub async fn run(root: &Path, options: &Options) -> Result<()> {
     let mut show = Display::new(13);
     if !options.real_times {
-        println!(
-            "Waiting times are shortened: a proof takes minutes here, with the product's own 13 and more (REAL_TIMES=1)."
-        );
+        println!("The operator's waits are shortened here. REAL_TIMES=1 uses the production waits.");
     }
-    show.step("A bed: a real Kubernetes control plane, a network and disks that can fail");
+    show.step("Start a Kubernetes control plane");
     let bed_options = bed::Options { real_times: options.real_times, ..bed::Options::default() };
     let bed = Arc::new(Bed::start(root, &bed_options).await?);
     show.done(&format!("Kubernetes {} is ready", bed.control_plane.version()));
@@ -47,16 +45,16 @@ pub async fn run(root: &Path, options: &Options) -> Result<()> {
         Err(error) => {
             let logs = bed::beside_the_program("bed-logs").join("demo");
             let kept = match bed::keep_logs(&bed.logs, &logs) {
-                Ok(()) => format!("the bed's logs: {}", logs.display()),
-                Err(error) => format!("the bed's logs could not be kept: {error}"),
+                Ok(()) => format!("Logs: {}", logs.display()),
+                Err(error) => format!("The logs could not be saved: {error}"),
             };
             return Err(Error::other(format!(
-                "{error}\n\nThe bed at that moment:\n{}\n{kept}",
+                "{error}\n\nThe cluster at that moment:\n{}\n{kept}",
                 bed.state().await
             )));
         }
     }
-    show.end("The story is told.");
+    show.end("The disks were replaced, and no object was lost.");
     if options.keep { keep(&bed).await } else { Ok(()) }
 }
 
@@ -67,7 +65,7 @@ async fn story(bed: &Bed, options: &Options, show: &mut Display) -> Result<()> {
         site.spec = serde_json::json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": "10s"}});
     }
 
-    show.step("Three machines with a mounted disk for metadata and one for data");
+    show.step("Prepare three Nodes, each with a metadata disk and a data disk");
     for pool in &site.pools {
         for path in [pool.metadata(), pool.data()] {
             show.command(&format!(
@@ -80,15 +78,15 @@ async fn story(bed: &Bed, options: &Options, show: &mut Display) -> Result<()> {
     }
     site.prepare(bed).await?;
     show.text(&bed.kubectl(&["get", "nodes"]).await?);
-    show.done("the machines are ready");
+    show.done("the Nodes are ready");
 
-    show.step("The product, installed by its chart");
+    show.step("Install the operator");
     show.command("helm install garage-holdfast charts/garage-holdfast -n garage-holdfast --create-namespace");
     bed.install(&[]).await?;
     show.text(&bed.kubectl(&["-n", "garage-holdfast", "get", "pods", "-o", "wide"]).await?);
-    show.done("two replicas run");
+    show.done("two replicas are running");
 
-    show.step(&format!("One manifest brings up a Garage {} site", options.garage));
+    show.step(&format!("Create a Garage {} site from one manifest", options.garage));
     show.text(&site.manifest()?);
     show.command("kubectl apply -f site-a.yaml");
     show.text(&bed.apply(&site.manifest()?).await?);
@@ -101,9 +99,9 @@ async fn story(bed: &Bed, options: &Options, show: &mut Display) -> Result<()> {
     site.wait_up(bed).await?;
     show.command(&format!("kubectl -n {} get garagecluster,garagenode,pods", site.namespace));
     show.text(&bed.kubectl(&["-n", &site.namespace, "get", "garagecluster,garagenode,pods"]).await?);
-    show.done("the site is up: Garage itself says healthy on every node");
+    show.done("the site is up, and Garage reports healthy on every node");
 
-    show.step(&format!("{OBJECTS} objects, written and read back"));
+    show.step(&format!("Write {OBJECTS} objects and read them back"));
     let members = site.members(bed).await?;
     let first = members.first().ok_or_else(|| Error::other("the site has no Pods"))?;
     let endpoints: Vec<_> = members.iter().map(crate::site::Member::s3).collect();
@@ -111,9 +109,9 @@ async fn story(bed: &Bed, options: &Options, show: &mut Display) -> Result<()> {
     let mut load = Load::new(Arc::new(store));
     load.write(OBJECTS, OBJECT_SIZE).await?;
     let read = load.verify().await?;
-    show.done(&format!("{read} objects are there as written"));
+    show.done(&format!("{read} objects are intact"));
 
-    show.step("What the product says of the site");
+    show.step("Show the site's status");
     show.command(&format!("kubectl -n {} get garagecluster {}", site.namespace, site.name));
     show.text(&bed.kubectl(&["-n", &site.namespace, "get", "garagecluster", &site.name]).await?);
     let object = site.get(&bed.client).await?.data;
@@ -124,7 +122,7 @@ async fn story(bed: &Bed, options: &Options, show: &mut Display) -> Result<()> {
         }
         show.text(&sentence(condition));
     }
-    show.done("its progress is in the status");
+    show.done("the site serves clients, but its redundancy is not verified yet");
 
     service::refusals(bed, &site, show).await?;
     service::verify(bed, &site, show, "after-the-first-objects", proof_limit(options)).await?;
@@ -143,7 +141,7 @@ fn progress(object: &Value) -> String {
     let nodes = object["status"]["redundancy"]["storageNodes"]["total"].as_u64();
     let ready = condition(object, "NodeLocalPoolsReady");
     if ready.is_null() {
-        return "waiting for the first look at it".to_owned();
+        return "waiting for the first reconcile".to_owned();
     }
     let nodes = nodes.map(|nodes| format!("{nodes} storage nodes; ")).unwrap_or_default();
     format!("{nodes}{}", sentence(ready))
@@ -151,7 +149,7 @@ fn progress(object: &Value) -> String {
 
 fn sentence(condition: &Value) -> String {
     if condition.is_null() {
-        return "not looked at yet".to_owned();
+        return "not reconciled yet".to_owned();
     }
     let text = |field: &str| condition[field].as_str().unwrap_or_default().to_owned();
     format!("{}={}/{}: {}", text("type"), text("status"), text("reason"), text("message"))
@@ -166,9 +164,9 @@ pub async fn keep(bed: &Bed) -> Result<()> {
     std::fs::set_permissions(&script, executable)
         .doing(|| format!("making {} executable", script.display()))?;
     println!(
-        "\nThe bed goes on until Ctrl-C. From another terminal:\n  {kubectl} get pods -A\n  \
-         {kubectl} holdfast status -n objects\n  {kubectl} --shell   # a shell in the bed; logs are in {}\n\
-         docs/src/demo.md says how to write objects and swap a disk in it.",
+        "\nThe cluster runs until Ctrl-C. From another terminal:\n  {kubectl} get pods -A\n  \
+         {kubectl} holdfast status -n objects\n  {kubectl} --shell   # a shell inside the demo; logs are in {}\n\
+         docs/src/demo.md explains how to write objects and swap a disk.",
         bed.logs.display(),
         kubectl = script.display(),
     );

@@ -17,7 +17,7 @@ const SERVICED: &str = "kn-3";
 
 /// Manifests whose requests would be unsafe, stale or nonsense, as a GitOps tool applies them: all refused.
 pub async fn refusals(bed: &Bed, site: &Site, show: &mut Display) -> Result<()> {
-    show.step("Three manifests that must not act, refused when they are applied");
+    show.step("Apply three invalid requests, which admission refuses");
     let nobody = "ff".repeat(32);
     for (annotation, value) in [
         (HOLD, "fast/kn-9".to_owned()),
@@ -44,7 +44,7 @@ pub async fn refusals(bed: &Bed, site: &Site, show: &mut Display) -> Result<()> 
 
 /// One full proof, with its progress.
 pub async fn verify(bed: &Bed, site: &Site, show: &mut Display, token: &str, within: Duration) -> Result<()> {
-    show.step("Is every object on every node that should hold it?");
+    show.step("Verify that every block is on every node that should store it");
     show.command(&annotate(site, VERIFY, Some(token)));
     site.annotate(bed, VERIFY, Some(token)).await?;
     site.wait(bed, "FullyReplicated=True", within, |object| {
@@ -57,8 +57,10 @@ pub async fn verify(bed: &Bed, site: &Site, show: &mut Display, token: &str, wit
         site.namespace, site.name
     );
     show.command(&words);
-    show.text(&sentence(condition(&site.get(&bed.client).await?.data, "FullyReplicated")));
-    show.done("proven, not assumed");
+    show.command(&format!("kubectl holdfast status -n {} {}", site.namespace, site.name));
+    let status = bed.plugin(&["status", "-n", &site.namespace, &site.name]).await?;
+    show.text(&format!("{}{}", status.out, status.err));
+    show.done("redundancy is verified");
     Ok(())
 }
 
@@ -71,7 +73,7 @@ pub async fn service(bed: &Bed, site: &Site, show: &mut Display, load: &mut Load
     let pair = format!("{}/{SERVICED}", pool.name);
     let old = site.identity(bed, SERVICED).await?;
 
-    show.step(&format!("{SERVICED} is taken out of service, while objects are written and read"));
+    show.step(&format!("Take {SERVICED} out of service while clients write and read"));
     let members = site.members(bed).await?;
     let others: Vec<_> = members.iter().filter(|one| one.node != SERVICED).map(Member::s3).collect();
     load.store().set_endpoints(&others);
@@ -79,9 +81,9 @@ pub async fn service(bed: &Bed, site: &Site, show: &mut Display, load: &mut Load
     show.command(&annotate(site, HOLD, Some(&pair)));
     site.annotate(bed, HOLD, Some(&pair)).await?;
     wait_for(bed, site, show, "NodeLocalOutOfService", "SafeToService").await?;
-    show.done("now, and not before, the disk may be touched");
+    show.done("the disks may now be replaced");
 
-    show.step(&format!("The disks of {SERVICED} are swapped"));
+    show.step(&format!("Swap the disks of {SERVICED} and release the hold"));
     site.swap_disks(bed, SERVICED)?;
     for path in [pool.metadata(), pool.data()] {
         show.command(&format!(
@@ -92,9 +94,9 @@ pub async fn service(bed: &Bed, site: &Site, show: &mut Display, load: &mut Load
     show.command(&annotate(site, HOLD, None));
     site.annotate(bed, HOLD, None).await?;
     wait_for(bed, site, show, "NodeLocalOutOfService", "DifferentIdentity").await?;
-    show.done("the machine is back with empty disks and another identity; nothing is inferred from that");
+    show.done("the member is back with empty disks and a new identity, and has no role yet");
 
-    show.step("Its identity is replaced: one layout version, nothing else");
+    show.step("Give the old identity's role to the new one");
     let request = format!("{pair}/{old}");
     show.command(&annotate(site, REPLACE, Some(&request)));
     site.annotate(bed, REPLACE, Some(&request)).await?;
@@ -105,7 +107,7 @@ pub async fn service(bed: &Bed, site: &Site, show: &mut Display, load: &mut Load
     if report.wrong + report.failed_puts + report.failed_gets > 0 {
         return Err(Error::other(format!("the load saw failures: {report:?}")));
     }
-    show.done(&format!("meanwhile {} objects were written and read, none failed", report.written));
+    show.done(&format!("clients wrote and read {} objects meanwhile, and no request failed", report.written));
     let members = site.members(bed).await?;
     load.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
     Ok(())
@@ -123,11 +125,11 @@ async fn wait_for(bed: &Bed, site: &Site, show: &mut Display, kind: &str, reason
 
 /// Every object, read back whole.
 pub async fn read_back(show: &mut Display, load: &Load) -> Result<()> {
-    show.step("Every object is read back");
+    show.step("Read every object back");
     let begun = Instant::now();
     let objects = load.verify().await?;
     show.done(&format!(
-        "{objects} objects are as they were written, in {:.1} s",
+        "{objects} objects are intact; reading them took {:.1} s",
         begun.elapsed().as_secs_f32()
     ));
     Ok(())
