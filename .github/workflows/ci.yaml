@@ -4,35 +4,55 @@ on:
     branches: [main]
   pull_request:
   schedule:
-    # A new advisory comes without a commit.
+    # Advisories appear without a commit.
     - cron: "17 4 * * 1"
 
 permissions:
   contents: read
 
 jobs:
-  test:
+  lint:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
-    env:
-      # The one that tests/instructions.txt was counted with: another one's counts are compared and not judged.
-      RUSTUP_TOOLCHAIN: "1.95.0"
+    timeout-minutes: 30
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/setup-go@v6
+      - uses: ./.github/actions/setup
         with:
-          go-version: "1.26"
-      - uses: actions/cache@v4
+          assets: "false"
+      - run: .ci/run PART=lint
+      - name: Lint the workflows
+        run: '"$(tests/conda.sh actionlint-1.7.12 actionlint=1.7.12)/bin/actionlint"'
+  # Fills the cache once for the two jobs that follow.
+  assets:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/setup
+      - run: make assets
+      - run: tests/cluster/programs
+  unit:
+    needs: assets
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/setup
+      - run: .ci/run PART=unit
+  cluster:
+    needs: assets
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - uses: ./.github/actions/setup
+      - run: .ci/run PART=cluster
+      - if: failure()
+        uses: actions/upload-artifact@v4
         with:
-          path: |
-            ~/.cache/garage-holdfast/assets
-            ~/.cargo/registry
-          key: assets-${{ hashFiles('tests/assets.sh', 'tests/controlplane/**', 'tests/prometheus/**') }}
-      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy --component rustfmt
-      # Ubuntu's AppArmor keeps unprivileged users from making namespaces.
-      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - run: .ci/run
-  # The licences, bans and sources are part of .ci/run; the advisories need their database.
+          name: cluster-logs
+          path: target/debug/bed-logs
+  # The lint job checks licences, bans and sources. Advisories need their database.
   advisories:
     runs-on: ubuntu-24.04
     steps:
@@ -40,7 +60,7 @@ jobs:
       - uses: EmbarkStudios/cargo-deny-action@v2
         with:
           command: check advisories bans licenses sources
-  # The image as `make image` makes it: the Dockerfile's is the release's, and is built here too, unpublished.
+  # Builds the image both ways, without publishing it: with `make image`, and from the Dockerfile that releases use.
   image:
     strategy:
       matrix:
