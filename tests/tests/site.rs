@@ -8,6 +8,7 @@ use std::process::{Command, ExitCode};
 use std::sync::Arc;
 use std::time::Duration;
 
+use examples::the_examples_are_accepted_and_the_first_one_comes_up;
 use holdfast_tests::bed::{self, Bed, Component, assets};
 use holdfast_tests::idle::stays_idle;
 use holdfast_tests::load::{Load, Pace};
@@ -20,6 +21,8 @@ use serde_json::{Value, json};
 use template::an_edit_that_would_harm_the_members_never_reaches_them;
 use tokio::time::{Instant, timeout};
 
+#[path = "site/examples.rs"]
+mod examples;
 #[path = "site/template.rs"]
 mod template;
 
@@ -49,6 +52,7 @@ fn main() -> ExitCode {
             test!(an_api_server_that_goes_away_for_a_while_changes_nothing),
             test!(bad_input_has_one_clear_condition_and_changes_nothing),
             test!(a_changed_admin_token_is_named_and_nothing_is_lost),
+            test!(the_examples_are_accepted_and_the_first_one_comes_up),
             // Last: it edits the spec.
             test!(an_edit_that_would_harm_the_members_never_reaches_them),
         ],

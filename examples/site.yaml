@@ -1,0 +1,31 @@
+# A site with three members, one on each Node that has the label storage=fast.
+#
+# Before you apply it, mount the disks, create their marker files, and create the namespace and the
+# Secret site-a-admin: see docs/src/start.md.
+apiVersion: garage.rajsingh.info/v1beta2
+kind: GarageCluster
+metadata:
+  name: site-a
+  namespace: objects
+spec:
+  image: dxflrs/garage:v2.5.0
+  replication:
+    factor: 3
+  admin:
+    adminTokenSecretRef:
+      name: site-a-admin
+      key: admin-token
+  storage:
+    # The default, 3, requests a storage group that this operator does not run.
+    replicas: 0
+    nodeLocalPools:
+      - name: fast
+        selector:
+          matchLabels:
+            storage: fast
+        # The size that `df -BG` shows for the data disk, or slightly less.
+        capacity: 2000Gi
+        metadata:
+          hostPath: /srv/garage/fast/meta
+        data:
+          hostPath: /srv/garage/fast/data
