@@ -127,7 +127,19 @@ pub fn place(storage: &[NodeId], variable: impl Fn(&str) -> Option<String>) -> R
         )
     })?;
     let first = storage.iter().min().map(NodeId::short).unwrap_or_default();
-    Ok(folder.join(format!("{first}.json")))
+    let own = folder.join(format!("{first}.json"));
+    Ok(if own.exists() { own } else { earlier(&folder, storage).unwrap_or(own) })
+}
+
+/// The cluster's file from before its first node was replaced. It has the record that shows lost metadata.
+fn earlier(folder: &Path, storage: &[NodeId]) -> Option<PathBuf> {
+    let is_about = |path: &PathBuf| {
+        // A file that cannot be read may be of any cluster, and is reported when that cluster is verified.
+        let record = path.extension().filter(|it| *it == "json").and_then(|_| Record::read(path).ok()?);
+        record.is_some_and(|record| storage.iter().any(|id| record.asked.contains_key(id)))
+    };
+    let files = fs::read_dir(folder).ok()?.flatten().map(|entry| entry.path()).filter(is_about);
+    files.max_by_key(|path| fs::metadata(path).and_then(|file| file.modified()).ok())
 }
 
 /// The file of a cluster, while nobody else writes it.
@@ -238,6 +250,20 @@ mod tests {
         assert_eq!(Record::read(&path).unwrap(), Some(record(1)), "whoever only reads needs no lock");
         drop(store);
         assert_eq!(Store::open(&path).unwrap().1, Some(record(1)));
+    }
+
+    #[test]
+    fn the_file_is_found_again_after_the_node_that_named_it_was_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let of = |nodes: [u8; 2]| {
+            let variable =
+                |name: &str| (name == "STATE_DIRECTORY").then(|| folder.path().display().to_string());
+            place(&nodes.map(id), variable).unwrap()
+        };
+        let first = of([1, 5]);
+        Store::open(&first).unwrap().0.write(&record(5)).unwrap();
+        assert_eq!(of([3, 5]), first);
+        assert_ne!(of([3, 4]), first);
     }
 
     #[test]

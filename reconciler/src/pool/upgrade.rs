@@ -67,10 +67,25 @@ fn current_image(
     };
     let of_pool =
         |pod: &&Pod| pod.labels().get(label::NODE_LOCAL_POOL).is_some_and(|name| name == pool.name.as_str());
-    let pods = kubernetes.pods.iter().map(AsRef::as_ref).filter(of_pool);
-    let in_pods = pods.filter_map(|pod| image::of_garage(pod.spec.as_ref()?));
-    let found = in_template.into_iter().chain(in_pods).find(fits).map(str::to_owned);
+    let pods = || kubernetes.pods.iter().map(AsRef::as_ref).filter(of_pool);
+    let has_started = |pod: &&Pod| image::garage_status(pod).is_some_and(image::was_started);
+    let started = || pods().filter(has_started).filter_map(|pod| image::of_garage(pod.spec.as_ref()?));
+    // An image that the spec has dropped and that no member ever started may be a typo: no member could return with it.
+    let is_usable = |image: &&str| {
+        !image::is_another_version(image, &pool.image)
+            || started().any(|other| other == *image)
+            || pool.newest.is_some() && pool.newest == Version::of_image(image)
+    };
+    let usable = in_template.filter(is_usable).into_iter().chain(started());
+    let in_pods = pods().filter_map(|pod| image::of_garage(pod.spec.as_ref()?));
+    let found = usable.chain(in_template).chain(in_pods).find(fits).map(str::to_owned);
     found.or_else(|| Some(format!("{}:v{}", repository(&pool.image), pool.newest.as_ref()?)))
+}
+
+fn is_suspect(kubernetes: &KubernetesView, node: NodeId) -> bool {
+    let redundancy = kubernetes.cluster.status.as_ref().and_then(|status| status.redundancy.as_ref());
+    let mut records = redundancy.iter().flat_map(|redundancy| &redundancy.databases);
+    records.any(|record| record.node_id == node && record.suspected_loss.is_some())
 }
 
 fn is_waived(kubernetes: &KubernetesView, image: &str) -> bool {
@@ -116,6 +131,7 @@ fn pending(member: &Member<'_>, observation: &Observation) -> Option<Pending> {
         image: next.clone(),
         run: run.map(|run| format!("{}/{}", run.pod_uid, run.restarts)),
         cannot_start: waiting == Some("CrashLoopBackOff"),
+        is_suspect: is_suspect(&observation.kubernetes, node),
         is_waived: is_waived(&observation.kubernetes, next),
         space: space(member, node, observation),
     })

@@ -52,6 +52,7 @@ impl Databases {
             f.local.iter().filter_map(|id| Some((*id, Seen::read(f, previous, *id)?))).collect();
         let unrecorded = all.signs_without_record(f, previous, &seen);
         let beyond_sync = all.is_beyond_sync(f);
+        let of_peers = all.of_full_copies(f, &seen);
         for (id, seen) in &seen {
             let record = all.records.entry(*id).or_insert_with(|| DatabaseRecord {
                 node_id: *id,
@@ -60,7 +61,7 @@ impl Databases {
                 suspected_loss: None,
             });
             if record.suspected_loss.is_some() {
-                follow_suspect(f, record, seen, beyond_sync);
+                follow_suspect(f, record, seen, beyond_sync, of_peers);
             } else if let Some(sign) = sign_of_loss(f, record, seen).or_else(|| unrecorded.get(id).copied()) {
                 record.suspected_loss = Some(SuspectedLoss { sign, since: f.now, seen: seen.state.clone() });
                 all.newly_suspect.push(*id);
@@ -106,6 +107,18 @@ impl Databases {
         let losses: Vec<String> =
             self.suspects(f).map(|(record, loss)| format!("{} {}", record.node_id, loss.since)).collect();
         (!losses.is_empty()).then(|| format!("loss-{}", digest(&losses.join(" "))))
+    }
+
+    /// The largest block and reference counts of the intact nodes, where every node stores everything. A refilled node reaches
+    /// these, but never its own record if objects were deleted meanwhile.
+    fn of_full_copies(&self, f: &Facts<'_>, seen: &BTreeMap<NodeId, Seen>) -> Option<(i64, i64)> {
+        let is_intact = |(id, seen): &(&NodeId, &Seen)| {
+            let record = self.records.get(id).filter(|r| r.intact.is_some() && r.suspected_loss.is_none());
+            record.is_some_and(|record| sign_of_loss(f, record, seen).is_none())
+        };
+        let counts =
+            seen.iter().filter(is_intact).map(|(_, seen)| (seen.state.blocks, seen.state.block_refs));
+        counts.max().filter(|_| f.site.replication_factor.is_some_and(|factor| factor >= f.storage.len()))
     }
 
     /// Takes what was last seen as the new record. A further loss since then still shows against it.
@@ -224,24 +237,33 @@ fn was_freed(record: &DatabaseRecord, then: &DatabaseState, seen: &Seen) -> bool
 }
 
 /// Ends a suspicion, or keeps up with what the node holds meanwhile (P37).
-fn follow_suspect(f: &Facts<'_>, record: &mut DatabaseRecord, seen: &Seen, beyond_sync: bool) {
+fn follow_suspect(
+    f: &Facts<'_>,
+    record: &mut DatabaseRecord,
+    seen: &Seen,
+    beyond_sync: bool,
+    of_peers: Option<(i64, i64)>,
+) {
     let Some(mut loss) = record.suspected_loss.take() else { return };
     let (last, now) = (&loss.seen, &seen.state);
     let engine = now.engine.as_ref().or(last.engine.as_ref()).cloned();
+    let is_short = |then: &DatabaseState| {
+        let (blocks, refs) = of_peers.unwrap_or((i64::MAX, i64::MAX));
+        is_far_below(now.blocks, then.blocks.min(blocks))
+            || is_far_below(now.block_refs, then.block_refs.min(refs))
+    };
     let sign = match &record.intact {
         Some(then) if differ(then.engine.as_ref(), engine.as_ref()) => Some(LossSign::EngineChanged),
-        Some(then)
-            if is_far_below(now.blocks, then.blocks) || is_far_below(now.block_refs, then.block_refs) =>
-        {
-            Some(LossSign::Shrunk)
-        }
+        Some(then) if is_short(then) => Some(LossSign::Shrunk),
         Some(_) if loss.sign != LossSign::UnaccountedData => None,
         _ => seen.sign_without_record(Some(record)),
     };
     let other_engine = differ(last.engine.as_ref(), now.engine.as_ref());
     let restarted = differ(last.process.as_ref(), now.process.as_ref());
     // New writes make an empty database grow too, so with no copy to sync from only another database ends the suspicion.
-    let restored = other_engine || restarted && is_far_below(last.blocks, now.blocks);
+    // The one that it replaces must be far smaller: after a conversion, the old engine's database looks intact but is stale.
+    let restored = other_engine && last.blocks == 0
+        || (other_engine || restarted) && is_far_below(last.blocks, now.blocks);
     if sign.is_none() && (restored || !beyond_sync) {
         record_intact(f, record, seen);
         return;
@@ -271,7 +293,10 @@ fn record_intact(f: &Facts<'_>, record: &mut DatabaseRecord, seen: &Seen) {
     };
     let blocks_before = then.as_ref().map(|then| then.blocks);
     let blocks = next(blocks_before, now.blocks);
-    if blocks_before != Some(blocks) || record.data_used.is_none() {
+    // A refilled node knows all its blocks before the first one arrives.
+    let has_grown =
+        |before: i64| seen.data.is_some_and(|data| used(data) > before.saturating_add(before / 8));
+    if blocks_before != Some(blocks) || record.data_used.is_none_or(has_grown) {
         record.data_used = seen.data.map(used);
     }
     record.intact = Some(DatabaseState {

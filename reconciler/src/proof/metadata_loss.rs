@@ -74,8 +74,14 @@ impl Pass<'_> {
         let (record, loss) = self.databases.suspects(self.facts).next()?;
         let nodes = count(self.databases.suspects(self.facts).count(), "storage node");
         let engine = if self.facts.site.alone { "db_engine" } else { "spec.database.engine" };
-        let recover = if loss.sign == LossSign::EngineChanged {
-            format!("set {engine} back and restart Garage")
+        let recover = if has_switched_back(record, loss) {
+            format!("set {engine} to the engine whose database has the latest writes")
+        } else if loss.sign == LossSign::EngineChanged {
+            let strategy = if self.facts.site.alone { "" } else { " (with updateStrategy OnDelete)" };
+            format!(
+                "set {engine} back{strategy} and restart Garage, without running convert-db. If you converted the database on \
+                 purpose, do not switch back: the old one lacks all later writes"
+            )
         } else if self.databases.is_beyond_sync(self.facts) {
             format!(
                 "check {engine} and the metadata disks, or restore a metadata snapshot, and restart Garage"
@@ -106,10 +112,19 @@ impl Pass<'_> {
     }
 }
 
+fn has_switched_back(record: &DatabaseRecord, loss: &SuspectedLoss) -> bool {
+    loss.sign == LossSign::EngineChanged
+        && record.intact.as_ref().is_some_and(|then| then.engine == loss.seen.engine)
+}
+
 fn finding(record: &DatabaseRecord, loss: &SuspectedLoss) -> String {
     let (since, now) = (loss.since, loss.seen.blocks);
     let then = record.intact.clone().unwrap_or_default();
     match loss.sign {
+        LossSign::EngineChanged if has_switched_back(record, loss) => format!(
+            "is back on its recorded engine with a block count of about {now}, but the database that it left (at {since}) was not \
+             empty and may have later writes"
+        ),
         LossSign::EngineChanged => format!(
             "runs {} instead of {} (first seen at {since}), with a block count of about {now} (before: {})",
             loss.seen.engine.as_deref().unwrap_or("another engine"),

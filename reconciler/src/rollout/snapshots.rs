@@ -47,6 +47,8 @@ pub struct Pending {
     pub run: Option<String>,
     /// Its Garage is in a crash loop. The new image may be the fix.
     pub cannot_start: bool,
+    /// Its metadata may be lost. Garage keeps two snapshots, so new ones would replace those that can restore it.
+    pub is_suspect: bool,
     /// The administrator allows `image` without a snapshot.
     pub is_waived: bool,
     /// Where its snapshot would be written.
@@ -220,6 +222,10 @@ fn attempt(facts: &Facts<'_>, member: &Pending) -> Attempt {
     let Some(run) = &member.run else {
         return Attempt::Blocked("it is down, held or suspended: bring it back into service".to_owned());
     };
+    if member.is_suspect {
+        let why = "its metadata may be lost, and a new snapshot would replace an older one: resolve what FullyReplicated reports";
+        return Attempt::Blocked(why.to_owned());
+    }
     let state = facts.copies.get(run);
     match state {
         Some(Copied::Making) => return Attempt::InProgress,

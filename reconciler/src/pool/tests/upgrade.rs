@@ -90,6 +90,31 @@ fn a_daemon_set_that_is_recreated_does_not_get_the_withheld_image() {
 }
 
 #[test]
+fn correcting_an_image_that_never_started_brings_the_member_back_for_its_snapshot() {
+    let typo = "dxflrs/garage:v2.6.9";
+    let mut world = site(&json!({}));
+    patch(&mut world, &json!({"spec": {"image": typo}}));
+    prepare(&mut world, typo);
+    world.disks.get_mut("kn-2").unwrap().mounted = false;
+    assert_eq!(after_eviction(&mut world), typo);
+    patch(&mut world, &json!({"spec": {"image": NEW}}));
+    world.disks.get_mut("kn-2").unwrap().mounted = true;
+    assert_eq!(after_eviction(&mut world), OLD);
+    assert!(upgrade(&world).pending[1].run.is_some());
+}
+
+#[test]
+fn a_member_whose_metadata_may_be_lost_is_reported_to_the_rollout() {
+    let mut world = site(&json!({}));
+    let loss =
+        json!({"sign": "Shrunk", "since": "2026-11-30T00:00:00Z", "seen": {"blocks": 0, "blockRefs": 0}});
+    let redundancy = json!({"databases": [{"nodeId": id(0x22), "suspectedLoss": loss}]});
+    patch(&mut world, &json!({"spec": {"image": NEW}, "status": {"redundancy": redundancy}}));
+    let suspect: Vec<bool> = upgrade(&world).pending.iter().map(|member| member.is_suspect).collect();
+    assert_eq!(suspect, [false, true, false]);
+}
+
+#[test]
 fn the_waiver_applies_to_exactly_its_image() {
     let mut world = site(&json!({}));
     let waiver = |image: &str| json!({"metadata": {"annotations": {UPGRADE_WITHOUT_SNAPSHOT: image}}});

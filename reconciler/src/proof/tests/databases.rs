@@ -157,6 +157,55 @@ impl Edited {
 }
 
 #[test]
+fn switching_back_after_a_conversion_does_not_pass_the_stale_database_as_intact() {
+    for (converted, sign) in [(1100, Some(LossSign::EngineChanged)), (3, None)] {
+        let mut site = Edited::new(true);
+        let mut runs = |engine: &str, blocks: u64| {
+            site.restart();
+            site.with(|view| {
+                for database in view.databases.values_mut() {
+                    database.engine = Some(engine.to_owned());
+                    (database.sizes.blocks, database.sizes.block_refs) = (blocks, blocks);
+                }
+            })
+        };
+        assert_eq!(runs("lmdb", 1000), None);
+        assert_eq!(runs("sqlite", converted), Some(LossSign::EngineChanged));
+        assert_eq!(runs("lmdb", 1000), sign);
+        assert_eq!(runs("lmdb", 1000), sign);
+    }
+}
+
+#[test]
+fn a_refilled_database_is_compared_with_its_peers_when_objects_were_deleted_meanwhile() {
+    let mut site = Edited::new(true);
+    site.w.site.replication_factor = Some(3);
+    assert_eq!(site.sees(100, 100, 500), None);
+    let mut sees = |own: u64, peers: u64| {
+        site.with(|view| {
+            for (index, database) in view.databases.values_mut().enumerate() {
+                let count = if index == 0 { own } else { peers };
+                (database.sizes.blocks, database.sizes.block_refs) = (count, count);
+            }
+            for node in view.core.as_mut().unwrap().nodes.values_mut() {
+                node.data_partition = Some(Partition { available: 500 * GIB, total: 1000 * GIB });
+            }
+        })
+    };
+    assert_eq!(sees(0, 52), Some(LossSign::Shrunk));
+    assert_eq!(sees(20, 52), Some(LossSign::Shrunk));
+    assert_eq!(sees(49, 50), None);
+}
+
+#[test]
+fn deletions_explain_a_smaller_database_on_a_disk_that_was_refilled() {
+    let mut site = Edited::new(false);
+    for (blocks, used) in [(500_000, 10), (500_000, 500), (100_000, 130)] {
+        assert_eq!(site.sees(blocks, blocks, used), None, "{blocks} blocks, {used} GiB");
+    }
+}
+
+#[test]
 fn deleted_objects_are_no_loss() {
     // Followed closely: the blocks go first, their references a day later.
     let mut site = Edited::new(true);

@@ -19,6 +19,7 @@ impl Site {
             image: IMAGE.to_owned(),
             run: Some(format!("old-{index}")),
             cannot_start: false,
+            is_suspect: false,
             is_waived: false,
             space: Space::Enough,
         };
@@ -80,6 +81,7 @@ fn an_image_is_prepared_when_every_member_has_a_snapshot_and_is_then_rolled_out(
 
 #[rstest]
 #[case::down_or_held(|it: &mut Pending| it.run = None, "down, held or suspended")]
+#[case::lost_metadata(|it: &mut Pending| it.is_suspect = true, "its metadata may be lost")]
 #[case::no_space(|it: &mut Pending| it.space = Space::Missing(1_234_000_000), "1300 MB of free space are missing")]
 #[case::much_space(|it: &mut Pending| it.space = Space::Missing(40_000_000_001), "41 GB of free space")]
 #[case::unknown_space(|it: &mut Pending| it.space = Space::Unknown, "does not report the free space")]
