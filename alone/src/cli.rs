@@ -41,7 +41,7 @@ pub struct Verify {
 
 /// Shows nodes, roles, room, queues and errors, what is as it should be and what is not, from every node's view
 ///
-/// It changes nothing. Exit codes: 0 all is as it should be; 3 something is not; 1 it could not be read.
+/// It changes nothing in Garage. Exit codes: 0 all is as it should be; 3 something is not; 1 it could not be read.
 #[derive(Debug, Args)]
 pub struct Status {
     /// Where, and with which token.
@@ -54,7 +54,7 @@ pub struct Status {
 
 /// Tells whether a node may be stopped while clients go on; nothing about its disk
 ///
-/// It changes nothing, and looks for ten seconds. Exit codes: 0 yes; 3 no; 1 it could not be read.
+/// It changes nothing in Garage, and observes it for ten seconds. Exit codes: 0 yes; 3 no; 1 it could not be read.
 #[derive(Debug, Args)]
 pub struct MayStop {
     /// Its identity or the first digits of it, its hostname, or its address
@@ -62,6 +62,9 @@ pub struct MayStop {
     /// Where, and with which token.
     #[command(flatten)]
     pub flags: Flags,
+    /// Keep checking until the answer is yes, for at most this long, such as 30m or 1h
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub wait: Option<Duration>,
     /// Print it for programs
     #[arg(short = 'o', long, value_enum)]
     pub output: Option<Output>,

@@ -13,6 +13,7 @@
 //! `style`, `nodes` and `screen` are how people see a proof; the kubectl plugin shows it in the same way.
 
 pub mod access;
+pub mod backlog;
 pub mod cli;
 pub mod evidence;
 pub mod look;
@@ -24,6 +25,7 @@ pub mod session;
 pub mod status;
 pub mod style;
 pub mod verify;
+mod watch;
 
 use std::io::Write as _;
 use std::process::ExitCode;

@@ -10,6 +10,7 @@ use holdfast_reconciler::observe::{Ask, Endpoint, GarageView, Limits, NotObserve
 use jiff::Timestamp;
 
 use crate::access::{Access, Address};
+use crate::backlog::Backlog;
 use crate::run;
 
 /// A node that answered at an address of its own.
@@ -60,6 +61,8 @@ pub struct Look {
     pub garage: GarageView,
     /// Marks of the processes whose metrics page could be read.
     pub marks: BTreeMap<NodeId, String>,
+    /// What these pages say about the resync queues.
+    pub backlogs: BTreeMap<NodeId, Backlog>,
     /// Garage's replication factor, where a page told it.
     pub factor: Option<u32>,
     /// What the clocks of the nodes' machines showed, in the middle of them.
@@ -117,9 +120,11 @@ pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, li
     let pages =
         join_all(met.iter().map(|(id, one)| async move { (*id, page(http, &one.endpoint).await) })).await;
     let mut marks = BTreeMap::new();
+    let mut backlogs = BTreeMap::new();
     let mut factor = None;
     for (id, page) in pages {
         let mark = page.as_deref().and_then(run::mark);
+        backlogs.extend(page.as_deref().and_then(Backlog::read).map(|backlog| (id, backlog)));
         factor = factor.or_else(|| run::replication_factor(page.as_deref()?));
         match (mark, &mut garage.peer_views) {
             (Some(mark), _) => {
@@ -132,7 +137,7 @@ pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, li
             (None, None) => {}
         }
     }
-    Look { met, nobody, garage, marks, factor, clock }
+    Look { met, nobody, garage, marks, backlogs, factor, clock }
 }
 
 /// A look on which a command's answer rests: once more where somebody answered and the rest came too late, as from machines

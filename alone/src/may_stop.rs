@@ -3,11 +3,16 @@
 //! It speaks of the minutes in which a node is away and comes back with its disk. Whether that disk may be wiped only a proof
 //! tells, and this never does.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::Time;
+use holdfast_reconciler::clock::Clock;
+use holdfast_reconciler::disruption::faults::{self, Fault};
 use holdfast_reconciler::garage::{Deadlines, Http};
 use holdfast_reconciler::observe::{Core, judge};
 use holdfast_reconciler::proof::{Timings, Workers};
@@ -15,15 +20,22 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::access::Access;
+use crate::backlog::{self, Behind, HandOver};
 use crate::cli::MayStop;
-use crate::evidence::Record;
+use crate::evidence::{Record, place};
 use crate::look::{Look, whole_look};
-use crate::session::{is_young, remember};
+use crate::session::{doubt, is_young, remember};
+use crate::status::verified_at;
 use crate::verify::{answered, names};
+use crate::watch::{Caught, Seen, Watch};
 use crate::{Failure, code};
 
-/// Between two looks.
+/// Between two observations of one check.
 const EVERY: Duration = Duration::from_secs(2);
+/// A check gives up after this many seconds if nodes are still restarting.
+const RESTLESS: i64 = 120;
+/// Between two checks with `--wait`.
+const PAUSE: Duration = Duration::from_secs(10);
 
 /// The answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -37,7 +49,7 @@ pub struct Answer {
     pub reason: String,
 }
 
-/// Looks for long enough to know that nobody was started just now, and answers.
+/// Checks once, or with `--wait` until the answer is yes.
 ///
 /// # Errors
 /// That nobody knows such a node, or that Garage did not answer.
@@ -46,27 +58,82 @@ pub async fn run(
     timings: &Timings,
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<Answer, Failure> {
-    let access = Access::find(&args.flags, variable)?;
+    let access = Access::find(&args.flags, &variable)?;
     let http = Http::new(Deadlines::default()).map_err(|error| Failure::error(error.to_string()))?;
-    let mut record = Record::new();
-    // On a site that is written to, a node always has a check to make now and then: one look in which it has none is enough.
-    let mut rested = BTreeSet::new();
+    let begun = Instant::now();
+    let (mut watch, mut said) = (None, String::new());
     loop {
-        // Each node's own list of the blocks that it lacks is needed once, by the look that may say yes.
-        let last = !record.runs.is_empty() && !is_young(&record, timings, Time::new(Timestamp::now()));
-        let seen = whole_look(&http, &access, last).await;
-        let core = answered(&seen)?;
-        let node = named(&args.node, &seen, core)?;
-        remember(&mut record, &seen, Time::new(Timestamp::now()));
-        rested.extend(resting(&seen));
-        let answer = decide(node, &seen, core, &rested, &names(&record, &seen));
-        let knows_all = last && !is_young(&record, timings, Time::new(Timestamp::now()));
-        if knows_all || answer.as_ref().is_err_and(|why| why.lasts) {
+        let answer = check(args, &http, &access, timings, &mut watch, &variable).await;
+        let why = match &answer {
+            Ok(answer) if !answer.may_stop => &answer.reason,
+            Err(failure) if failure.code == code::ERROR => &failure.what,
+            _ => return answer,
+        };
+        let Some(left) = args.wait.and_then(|wait| wait.checked_sub(begun.elapsed())) else { return answer };
+        if *why != said {
+            eprintln!("waiting: {why}");
+            said.clone_from(why);
+        }
+        tokio::time::sleep(PAUSE.min(left)).await;
+    }
+}
+
+/// Observes for long enough to know that no other node was started just now, and answers.
+async fn check(
+    args: &MayStop,
+    http: &Http,
+    access: &Access,
+    timings: &Timings,
+    watch: &mut Option<Watch>,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<Answer, Failure> {
+    let now = || Time::new(Timestamp::now());
+    let (begun, mut clock) = (now(), Clock::default());
+    let (mut record, mut window) = (Record::new(), Window::default());
+    let is_over = |record: &Record| {
+        now().seconds_since(begun).abs() > timings.settled_start && !is_young(record, timings, now())
+    };
+    loop {
+        // Each node's own list of the blocks that it lacks is needed once, by the observation that may say yes.
+        let last = is_over(&record);
+        let (started, moment) = (Timestamp::now(), Instant::now());
+        let look = whole_look(http, access, last).await;
+        let core = answered(&look)?;
+        let node = named(&args.node, &look, core)?;
+        remember(&mut record, &look, now());
+        // A node that keeps restarting may be the one that is to stop.
+        record.runs.remove(&node);
+        let clock = doubt(&mut clock, moment, started, look.clock);
+        let seen = Seen { look: &look, core, access, timings, clock, now: now() };
+        window.add(node, &look, core);
+        let mut advice = None;
+        if !window.behind.is_empty() {
+            let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
+            let state = args.flags.state.clone().map_or_else(|| place(&storage, &variable), Ok);
+            let state = state.as_deref().map_err(|failure| failure.what.as_str());
+            let watch = watch.get_or_insert_with(|| Watch::open(state));
+            let proof = state.map_or(Ok(None), Record::read);
+            let verified_at = proof.as_ref().ok().and_then(|proof| verified_at(proof.as_ref()?, &seen));
+            if let Caught::NotBefore(at) = watch.advance(&seen, Some(node), verified_at) {
+                let unread = proof.err().map(|failure| format!(". No proof could be read: {}", failure.what));
+                advice = Some(watch.advice(at, clock) + &unread.unwrap_or_default());
+            }
+        }
+        let answer = decide(node, &seen, &window, advice.as_deref(), &names(&record, &look));
+        if last && is_over(&record) || answer.as_ref().is_err_and(|why| why.lasts) {
             let (may_stop, reason) = match answer {
                 Ok(reason) => (true, reason),
                 Err(why) => (false, why.what),
             };
             return Ok(Answer { may_stop, node_id: node, reason });
+        }
+        if now().seconds_since(begun) > RESTLESS && is_young(&record, timings, now()) {
+            let newest = record.runs.iter().max_by_key(|(_, run)| run.since).map(|(id, _)| id.short());
+            let reason = format!(
+                "node {} keeps restarting, or another program calls its GetWorkerInfo",
+                newest.unwrap_or_default()
+            );
+            return Ok(Answer { may_stop: false, node_id: node, reason });
         }
         tokio::time::sleep(EVERY).await;
     }
@@ -104,313 +171,198 @@ fn named(name: &str, look: &Look, core: &Core) -> Result<NodeId, Failure> {
     }
 }
 
-/// Who has no check of a block due in this look.
-fn resting(look: &Look) -> Vec<NodeId> {
-    let workers =
-        look.garage.workers.iter().filter_map(|(id, list)| Some((id, Workers::read(list.as_ref().ok()?)?)));
-    workers.filter(|(_, workers)| workers.resync.nothing_due()).map(|(id, _)| *id).collect()
+/// What the observations of one check have shown so far.
+#[derive(Debug, Default)]
+struct Window {
+    /// Nodes that had no work due in one of them. A cluster that takes writes has a check to make now and then.
+    rested: BTreeSet<NodeId>,
+    /// Other storage nodes that may have lacked data in any of them.
+    behind: BTreeMap<NodeId, Behind>,
+    /// What the node itself had to hand over in any of them.
+    hand_over: Option<HandOver>,
+    /// The first count of failed writes, by writer and receiver.
+    missed: BTreeMap<(NodeId, NodeId), u64>,
+    /// Other storage nodes whose count has risen since.
+    unreached: BTreeSet<NodeId>,
+}
+
+impl Window {
+    fn add(&mut self, node: NodeId, look: &Look, core: &Core) {
+        let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
+        if !storage.contains(&node) {
+            self.hand_over = backlog::leaving(look, core).remove(&node).or(self.hand_over);
+            self.rested.extend(backlog::is_at_rest(look, node).then_some(node));
+            return;
+        }
+        // A node that did not answer once is asked again. Every other sign counts for the whole check.
+        self.behind.retain(|_, sign| *sign != Behind::Unknown);
+        self.behind.extend(backlog::behind(look, core, Some(node)));
+        for id in storage.into_iter().filter(|id| *id != node) {
+            let workers = look.garage.workers.get(&id).and_then(|list| Workers::read(list.as_ref().ok()?));
+            self.rested.extend(workers.filter(|workers| workers.resync.nothing_due()).map(|_| id));
+            for (writer, count) in backlog::missed(look, Some(node), &BTreeSet::from([id])) {
+                if count > *self.missed.entry((writer, id)).or_insert(count) {
+                    self.unreached.insert(id);
+                }
+            }
+        }
+    }
 }
 
 /// Why not.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Refusal {
     what: String,
-    /// A later look of the same ten seconds will not say otherwise.
+    /// A later observation of the same check will not change the answer.
     lasts: bool,
 }
 
-/// P33: whether the others carry the cluster without this node.
+const fn no<T>(what: String) -> Result<T, Refusal> {
+    Err(Refusal { what, lasts: true })
+}
+
+const fn not_yet<T>(what: String) -> Result<T, Refusal> {
+    Err(Refusal { what, lasts: false })
+}
+
+/// P33: whether clients can continue without this node. `catching_up` is the next step while the nodes in `window.behind` have not
+/// caught up.
 fn decide(
     node: NodeId,
-    look: &Look,
-    core: &Core,
-    rested: &BTreeSet<NodeId>,
+    seen: &Seen<'_>,
+    window: &Window,
+    catching_up: Option<&str>,
     names: &BTreeMap<NodeId, String>,
 ) -> Result<String, Refusal> {
-    let no = |what: String| Err(Refusal { what, lasts: true });
     let call =
         |id: NodeId| names.get(&id).map_or_else(|| id.short(), |name| format!("{} ({name})", id.short()));
-    let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
-    let others: BTreeSet<NodeId> = storage.iter().copied().filter(|id| *id != node).collect();
-    if !storage.contains(&node) {
-        return Ok(format!(
-            "node {} stores nothing: only the clients that use its address notice (buckets and keys cannot be changed while half of \
-             all nodes are away)",
-            call(node)
-        ));
+    let mut others: BTreeSet<NodeId> = judge::storage_nodes(seen.core).collect();
+    if !others.remove(&node) {
+        return without_storage_role(node, &call(node), seen, window);
     }
-    if let Err(why) = judge::settled(core) {
-        return no(format!(
-            "{}: until that is over, one more node that is away may stop reads and writes",
-            judge::way_to_settle(core, &why)
-        ));
-    }
-    match look.factor {
-        Some(factor) if factor >= 3 => {}
-        Some(1) => return no("replication_factor is 1: what this node has is nowhere else".to_owned()),
-        Some(_) => {
-            return no(
-                "replication_factor is 2: without one of both copies nothing can be written".to_owned()
-            );
-        }
-        None => {
-            return no(
-                "no node tells the replication factor on its metrics page (--metrics-token-file)".to_owned()
-            );
-        }
-    }
-    for id in &others {
-        if !judge::is_seen_up(&look.garage, core, *id) {
-            return no(format!("node {} is down: two nodes would be away at once", call(*id)));
-        }
-        if !look.met.contains_key(id) && !look.nobody.is_empty() {
-            return no(format!(
-                "node {} did not answer at an address of its own: two nodes may be away at once",
-                call(*id)
-            ));
-        }
-        if !look.met.contains_key(id) {
-            return no(format!(
-                "nobody asked node {} at an address of its own (--nodes): it may be the one that is cut off",
-                call(*id)
-            ));
-        }
-        if !look.marks.contains_key(id) {
-            return no(format!(
-                "node {} does not show its metrics page, so that nobody knows whether it was started just now (--metrics-token-file)",
-                call(*id)
-            ));
-        }
-    }
-    // That this node does not see another one, or is not seen, matters no more when it is away.
-    if let Some(missed) =
-        judge::peers_missed(look.garage.peer_views.as_ref(), others.iter().copied(), &others).first()
-    {
-        return no(format!("{missed}: two nodes would be away at once"));
-    }
-    for id in &others {
-        let state = core.nodes.get(id);
-        match state.map(judge::room) {
-            Some(judge::Room::Enough) => {}
-            Some(judge::Room::None(disk)) => {
-                return no(format!(
-                    "node {} has no room in its {disk}: writes would fail without this one",
-                    call(*id)
-                ));
-            }
-            Some(judge::Room::Unknown(_)) | None => {
-                return Err(Refusal {
-                    what: format!("node {} does not show how much room it has", call(*id)),
-                    lasts: false,
-                });
-            }
-        }
-        let Some(Ok(errors)) = look.garage.block_errors.get(id) else {
-            return Err(Refusal {
-                what: format!("node {} does not tell whether it lacks blocks", call(*id)),
-                lasts: false,
-            });
+    has_spare(seen)?;
+    are_connected(&others, seen, &call)?;
+    let found = seen.facts(Some(node), |facts| {
+        others.iter().find_map(|id| Some((*id, *faults::all(facts, *id).first()?)))
+    });
+    if let Some((id, fault)) = found.or_else(|what| not_yet(format!("Garage did not answer: {what}")))? {
+        let what = format!("node {} {fault}", call(id));
+        return match fault {
+            Fault::Down | Fault::JustStarted => no(format!("{what}: two nodes would be down at once")),
+            Fault::Full(_) | Fault::Database(_) => no(format!("{what}: writes would fail without this node")),
+            Fault::LacksBlocks(_) => no(format!("{what}: this node may have the only copy")),
+            Fault::SpaceUnknown(_) | Fault::Silent => not_yet(what),
         };
-        if errors.missing > 0 {
-            return no(format!(
-                "node {} lacks {} blocks that it could not fetch: this one may have the only copy",
-                call(*id),
-                errors.missing
-            ));
-        }
-        if !rested.contains(id) {
-            let what = format!("node {} still fetches blocks: this one may have the only copy", call(*id));
-            return Err(Refusal { what, lasts: false });
-        }
+    }
+    if let Some(id) = window.unreached.first() {
+        return no(format!(
+            "writes do not reach node {}, so they would fail without this node: check its disks and its network",
+            call(*id)
+        ));
+    }
+    if let Some(id) = others.iter().find(|id| !seen.look.garage.missed_writes.contains_key(id)) {
+        return not_yet(format!("node {} does not report which of its writes failed", call(*id)));
+    }
+    if let Some(((id, sign), advice)) = window.behind.first_key_value().zip(catching_up) {
+        return not_yet(format!("node {} {sign}. Keep this node running: {advice}", call(*id)));
+    }
+    if let Some(id) = others.difference(&window.rested).next() {
+        return not_yet(format!("node {} still fetches blocks: this node may have the only copy", call(*id)));
     }
     let others: Vec<String> = others.into_iter().map(call).collect();
     Ok(format!(
-        "node {} may be stopped: {} see each other, have room and miss no block that they know of. Start it again before another one \
-         is stopped, and leave its disk as it is: this says nothing about it",
+        "node {} may be stopped: {} see each other, have free space and show no sign of missing data. Start it again before you \
+         stop another node, and leave its disk as it is: this check does not verify the data",
         call(node),
         others.join(", ")
     ))
 }
 
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use holdfast_crds::ids::LayoutVersion;
-    use holdfast_reconciler::garage::{NodeInfo, Secret};
-    use holdfast_reconciler::observe::{
-        BlockError, Endpoint, GarageView, Health, History, HistoryStatus, HistoryVersion, Layout,
-        LayoutParameters, NodeState, Partition, PeerView, Role, ZoneRedundancy,
-    };
-
-    use super::*;
-    use crate::look::Met;
-
-    fn id(byte: u8) -> NodeId {
-        NodeId::from_bytes([byte; 32])
+/// N46: a gateway, or a node that has left the layout.
+fn without_storage_role(
+    node: NodeId,
+    name: &str,
+    seen: &Seen<'_>,
+    window: &Window,
+) -> Result<String, Refusal> {
+    let Seen { look, core, .. } = seen;
+    if !judge::is_seen_up(&look.garage, core, node) && !look.met.contains_key(&node) {
+        return no(format!("node {name} is down, so it is not known whether it has data to hand over"));
     }
+    if let Some(left) = window.hand_over {
+        return no(format!(
+            "keep node {name} running and leave its disk as it is: it {left}, and may have the only copy. Add `--wait 1h` to wait \
+             for that"
+        ));
+    }
+    if backlog::is_draining(core) {
+        return no(format!("an older layout version is still in use, and node {name} may store data for it"));
+    }
+    let is_gateway = core.layout.roles.contains_key(&node);
+    if !is_gateway && !look.backlogs.contains_key(&node) {
+        return not_yet(format!(
+            "it is not known whether node {name} has data to hand over: add its address to --nodes, and its metrics token if it has one"
+        ));
+    }
+    if !window.rested.contains(&node) {
+        return not_yet(format!("node {name} does not show that it has finished handing over its data"));
+    }
+    Ok(format!(
+        "node {name} may be stopped: it has no storage role and nothing queued to hand over. Clients that use its address will fail, \
+         and buckets and keys cannot be changed while half of all nodes are down. Do not wipe its disk until `garage-holdfast verify` \
+         has succeeded"
+    ))
+}
 
-    /// Three nodes with nothing wrong.
-    fn whole() -> Look {
-        let ids = [id(1), id(2), id(3)];
-        let disk = Some(Partition { available: 1 << 40, total: 1 << 41 });
-        let state = NodeState {
-            is_up: true,
-            draining: false,
-            addr: None,
-            hostname: None,
-            version: None,
-            last_seen_secs_ago: None,
-            data_partition: disk,
-            metadata_partition: disk,
-        };
-        let health = Health {
-            status: "healthy".to_owned(),
-            known_nodes: 3,
-            connected_nodes: 3,
-            storage_nodes: 3,
-            storage_nodes_up: 3,
-            partitions: 256,
-            partitions_quorum: 256,
-            partitions_all_ok: 256,
-        };
-        let role = Role { zone: "here".to_owned(), capacity: Some(1 << 40), tags: Vec::new() };
-        let version = LayoutVersion(1);
-        let core = Core {
-            answering: Some(id(1)),
-            health: health.clone(),
-            status_layout_version: version,
-            nodes: ids.iter().map(|id| (*id, state.clone())).collect(),
-            layout: Layout {
-                version,
-                roles: ids.iter().map(|id| (*id, role.clone())).collect(),
-                parameters: LayoutParameters { zone_redundancy: ZoneRedundancy::Maximum },
-                staged: Vec::new(),
-                staged_parameters: None,
-            },
-            history: History {
-                current: version,
-                min_ack: version,
-                versions: vec![HistoryVersion { version, status: HistoryStatus::Current }],
-                trackers: None,
-            },
-        };
-        let view = PeerView { health, up: ids.into_iter().collect(), heard: BTreeMap::new() };
-        let address = crate::access::Address::parse("127.0.0.1", 3903).unwrap();
-        let met = |id: NodeId| Met {
-            given: address.clone(),
-            endpoint: Endpoint {
-                address: "127.0.0.1:3903".parse().unwrap(),
-                node: Some(id),
-                admin: Secret::new("a"),
-                metrics: None,
-            },
-            info: NodeInfo { node_id: id, version: "v2.5.0".to_owned(), database: None, rpc_timeout: None },
-        };
-        let mut garage =
-            GarageView::not_observed(holdfast_reconciler::observe::NotObserved { what: String::new() });
-        garage.core = Ok(core);
-        garage.block_errors = ids.iter().map(|id| (*id, Ok([].into_iter().collect()))).collect();
-        garage.peer_views = Some(ids.iter().map(|id| (*id, Ok(view.clone()))).collect());
-        Look {
-            met: ids.iter().map(|id| (*id, met(*id))).collect(),
-            nobody: Vec::new(),
-            garage,
-            marks: ids.iter().map(|id| (*id, "1".to_owned())).collect(),
-            factor: Some(3),
-            clock: None,
+/// Whether the layout and the replication factor allow one storage node to be down.
+fn has_spare(seen: &Seen<'_>) -> Result<(), Refusal> {
+    if let Err(why) = judge::settled(seen.core) {
+        return no(format!(
+            "{}: until the layout has settled, one more node that is down may stop reads and writes",
+            judge::way_to_settle(seen.core, &why)
+        ));
+    }
+    match seen.look.factor {
+        Some(factor) if factor >= 3 => Ok(()),
+        Some(1) => no("replication_factor is 1: what this node has is nowhere else".to_owned()),
+        Some(_) => {
+            no("replication_factor is 2: without one of both copies nothing can be written".to_owned())
+        }
+        None => {
+            no("no node tells the replication factor on its metrics page (--metrics-token-file)".to_owned())
         }
     }
+}
 
-    fn asked(look: &Look, rested: &[NodeId]) -> Result<String, String> {
-        let core = look.garage.core.as_ref().unwrap();
-        decide(id(1), look, core, &rested.iter().copied().collect(), &BTreeMap::new()).map_err(|why| why.what)
-    }
-
-    #[test]
-    fn a_node_may_stop_while_nothing_speaks_against_it_and_its_disk_stays_as_it_is() {
-        let said = asked(&whole(), &[id(2), id(3)]).unwrap();
-        assert!(said.contains("may be stopped") && said.contains("leave its disk as it is"), "{said}");
-        // What is wrong with the node itself goes with it.
-        let mut look = whole();
-        look.met.remove(&id(1));
-        look.marks.remove(&id(1));
-        let views = look.garage.peer_views.as_mut().unwrap();
-        views.remove(&id(1));
-        for view in views.values_mut().flatten() {
-            view.up.remove(&id(1));
+/// Whether each of the other storage nodes was asked at its own address, and sees the rest.
+fn are_connected(
+    others: &BTreeSet<NodeId>,
+    seen: &Seen<'_>,
+    call: &impl Fn(NodeId) -> String,
+) -> Result<(), Refusal> {
+    let Seen { look, core, .. } = seen;
+    for id in others {
+        let name = call(*id);
+        if !judge::is_seen_up(&look.garage, core, *id) {
+            return no(format!("node {name} is down: two nodes would be down at once"));
         }
-        assert!(asked(&look, &[id(2), id(3)]).is_ok());
-    }
-
-    #[test]
-    fn whatever_is_wrong_with_the_others_or_not_known_of_them_is_a_no() {
-        type Change = fn(&mut Look);
-        fn core(look: &mut Look) -> &mut Core {
-            look.garage.core.as_mut().unwrap()
+        if !look.met.contains_key(id) && !look.nobody.is_empty() {
+            return no(format!(
+                "node {name} did not answer at its own address: two nodes may be down at once"
+            ));
         }
-        let changes: [(Change, &str); 12] = [
-            (|look| look.factor = None, "replication factor"),
-            (|look| look.factor = Some(1), "nowhere else"),
-            (|look| look.factor = Some(2), "nothing can be written"),
-            (|look| drop(look.met.remove(&id(2))), "nobody asked node"),
-            (|look| drop(look.marks.remove(&id(2))), "metrics page"),
-            (
-                |look| core(look).layout.staged_parameters = Some(core(look).layout.parameters.clone()),
-                "staged",
-            ),
-            (|look| core(look).nodes.get_mut(&id(2)).unwrap().data_partition = None, "how much room"),
-            (
-                |look| {
-                    core(look)
-                        .nodes
-                        .get_mut(&id(2))
-                        .unwrap()
-                        .metadata_partition
-                        .as_mut()
-                        .unwrap()
-                        .available = 0;
-                },
-                "no room",
-            ),
-            (|look| drop(look.garage.block_errors.remove(&id(2))), "whether it lacks blocks"),
-            (
-                |look| {
-                    let views = look.garage.peer_views.as_mut().unwrap();
-                    views.get_mut(&id(2)).unwrap().as_mut().unwrap().up.remove(&id(3));
-                },
-                "does not see",
-            ),
-            (
-                |look| {
-                    core(look).nodes.get_mut(&id(2)).unwrap().is_up = false;
-                    for view in
-                        look.garage.peer_views.iter_mut().flat_map(|views| views.values_mut()).flatten()
-                    {
-                        view.up.remove(&id(2));
-                    }
-                },
-                "is down",
-            ),
-            (
-                |look| {
-                    let block = BlockError {
-                        hash: "a".to_owned(),
-                        refcount: 1,
-                        error_count: 1,
-                        last_try_secs_ago: 0,
-                        next_try_in_secs: 60,
-                    };
-                    look.garage.block_errors.insert(id(3), Ok([block].into_iter().collect()));
-                },
-                "the only copy",
-            ),
-        ];
-        for (change, why) in changes {
-            let mut look = whole();
-            change(&mut look);
-            let said = asked(&look, &[id(2), id(3)]).unwrap_err();
-            assert!(said.contains(why), "{why}: {said}");
+        if !look.met.contains_key(id) {
+            return no(format!(
+                "nobody asked node {name} at an address of its own (--nodes): it may be the one that is cut off"
+            ));
         }
-        assert!(asked(&whole(), &[id(2)]).unwrap_err().contains("still fetches"));
+        if !look.marks.contains_key(id) {
+            return no(format!(
+                "node {name} does not show its metrics page, so its restarts and failed writes are unknown (--metrics-token-file)"
+            ));
+        }
     }
+    // Whether the node that is to stop sees the others, or is seen, no longer matters once it is down.
+    let missed = judge::peers_missed(look.garage.peer_views.as_ref(), others.iter().copied(), others);
+    missed.first().map_or(Ok(()), |missed| no(format!("{missed}: two nodes would be down at once")))
 }

@@ -1,4 +1,4 @@
-//! `garage-holdfast status`: what every node says of itself and of the others. It changes nothing.
+//! `garage-holdfast status`: what every node says of itself and of the others. It changes nothing in Garage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -8,20 +8,23 @@ use holdfast_crds::explain::Urgency;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{Phase, Time};
 use holdfast_reconciler::clock::Clock;
+use holdfast_reconciler::disruption::faults::{self, Fault};
 use holdfast_reconciler::garage::{Deadlines, Http, Version};
 use holdfast_reconciler::observe::{Core, judge};
-use holdfast_reconciler::proof::{self, Settings, Workers};
+use holdfast_reconciler::proof::{self, Settings, Timings, Workers};
 use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::Failure;
 use crate::access::Access;
+use crate::backlog;
 use crate::cli;
 use crate::evidence::{Record, place};
 use crate::look::{Look, whole_look};
 use crate::session::{doubt, remember, site};
 use crate::style::{Cell, Style, columns};
 use crate::verify::{answered, names, operated};
+use crate::watch::{Caught, Seen, Watch};
 
 /// A cluster at one moment.
 #[derive(Debug, Serialize)]
@@ -112,11 +115,22 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
     let core = answered(&seen)?;
     let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
     let path = args.flags.state.clone().map_or_else(|| place(&storage, &variable), Ok);
+    let path = path.as_deref().map_err(|failure| failure.what.as_str());
     // Without a place for it there was no proof either.
-    let record = path.map_or(Ok(None), |path| Record::read(&path))?;
+    let record = path.map_or(Ok(None), Record::read)?;
     let record = record.filter(|record| record.is_about(storage.iter().copied()));
     let doubt = doubt(&mut Clock::default(), moment, now.timestamp(), seen.clock);
     let proof = stands(record.clone(), &seen, core, &access, doubt, now);
+    let timings = Timings::default();
+    let observed = Seen { look: &seen, core, access: &access, timings: &timings, clock: doubt, now };
+    let mut advice = None;
+    if !backlog::behind(&seen, core, None).is_empty() {
+        let mut watch = Watch::open(path);
+        let verified_at = record.as_ref().and_then(|record| verified_at(record, &observed));
+        if let Caught::NotBefore(at) = watch.advance(&observed, None, verified_at) {
+            advice = Some(watch.advice(at, doubt));
+        }
+    }
     let mut known = record.unwrap_or_else(Record::new);
     remember(&mut known, &seen, now);
     let names = names(&known, &seen);
@@ -124,7 +138,7 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
         layout_version: core.layout.version.0,
         replication_factor: seen.factor,
         nodes: nodes(&seen, core, &names),
-        checks: checks(&seen, core, &names, doubt),
+        checks: checks(&observed, advice.as_deref(), &names),
         proof,
     })
 }
@@ -168,13 +182,21 @@ fn stands(
     Proof { stands, what: condition.message + &when.unwrap_or_default() }
 }
 
+/// When the proof in this record ended, if it is about this cluster and still valid.
+pub(crate) fn verified_at(record: &Record, seen: &Seen<'_>) -> Option<Time> {
+    let at = record.redundancy.as_ref()?.verification.as_ref()?.verified_at?;
+    let is_valid = record.is_about(judge::storage_nodes(seen.core))
+        && stands(Some(record.clone()), seen.look, seen.core, seen.access, seen.clock, seen.now).stands;
+    is_valid.then_some(at)
+}
+
 fn nodes(look: &Look, core: &Core, names: &BTreeMap<NodeId, String>) -> Vec<Node> {
     let ids: BTreeSet<NodeId> = core
         .layout
         .roles
         .keys()
         .copied()
-        .chain(core.nodes.iter().filter(|(_, node)| node.is_up).map(|(id, _)| *id))
+        .chain(core.nodes.iter().filter(|(_, node)| node.is_up || node.draining).map(|(id, _)| *id))
         .collect();
     let one = |id: NodeId| {
         let (role, state) = (core.layout.roles.get(&id), core.nodes.get(&id));
@@ -204,13 +226,14 @@ fn nodes(look: &Look, core: &Core, names: &BTreeMap<NodeId, String>) -> Vec<Node
     ids.into_iter().map(one).collect()
 }
 
-/// What stands and what does not, in the order in which a person would mend it.
-fn checks(
-    look: &Look,
-    core: &Core,
+/// What is right and what is wrong, in the order in which an administrator would fix it. `catching_up` is the next step while nodes
+/// that may lack data have not caught up.
+pub(crate) fn checks(
+    seen: &Seen<'_>,
+    catching_up: Option<&str>,
     names: &BTreeMap<NodeId, String>,
-    doubt: Option<&'static str>,
 ) -> Vec<Check> {
+    let Seen { look, core, .. } = *seen;
     let call =
         |id: NodeId| names.get(&id).map_or_else(|| id.short(), |name| format!("{} ({name})", id.short()));
     let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
@@ -230,27 +253,55 @@ fn checks(
         format!("nobody asked storage node {}{} (--nodes)", call(*id), at.unwrap_or_default())
     });
     check("every storage node was asked at an address of its own", silent.chain(unasked).collect());
-    let asked = storage.iter().copied().filter(|id| look.met.contains_key(id));
-    let missed = judge::peers_missed(look.garage.peer_views.as_ref(), asked, &storage);
-    check("they all see each other up", missed.iter().map(ToString::to_string).collect());
+    let found = seen.facts(None, |facts| {
+        let of =
+            |id: &NodeId| faults::all(facts, *id).into_iter().map(|fault| (*id, fault)).collect::<Vec<_>>();
+        storage.iter().flat_map(of).collect::<Vec<_>>()
+    });
+    let faults = |is: fn(&Fault) -> bool| -> Vec<String> {
+        match &found {
+            Ok(found) => found
+                .iter()
+                .filter(|(_, fault)| is(fault))
+                .map(|(id, fault)| format!("node {} {fault}", call(*id)))
+                .collect(),
+            Err(what) => vec![format!("the state of the nodes is not known: no answer from {what}")],
+        }
+    };
+    let asked: BTreeSet<NodeId> = storage.iter().copied().filter(|id| look.met.contains_key(id)).collect();
+    let views = look.garage.peer_views.as_ref();
+    let mut missed = judge::peers_missed(views, asked.iter().copied(), &storage);
+    if missed.is_empty() {
+        missed.extend(judge::all_healthy(views, &asked, &storage).err());
+    }
+    let mut apart = faults(|fault| matches!(fault, Fault::Down | Fault::JustStarted));
+    apart.extend(missed.iter().map(ToString::to_string));
+    check("they all see each other up", apart);
     let unsettled = judge::settled(core).err();
     check("the layout is settled", unsettled.iter().map(|why| judge::way_to_settle(core, why)).collect());
-    let room = storage.iter().filter_map(|id| match core.nodes.get(id).map(judge::room) {
-        Some(judge::Room::Enough) => None,
-        Some(judge::Room::None(disk)) => Some(format!("node {} has no room in its {disk}", call(*id))),
-        Some(judge::Room::Unknown(disk)) => {
-            Some(format!("node {} does not show the size of its {disk}", call(*id)))
-        }
-        None => Some(format!("node {} does not show how much room it has", call(*id))),
+    let leaving = backlog::leaving(look, core);
+    let idle = look.met.keys().filter(|id| !core.layout.roles.contains_key(id) && !leaving.contains_key(id));
+    let idle = idle.map(|id| {
+        format!(
+            "node {} has no role in the layout: assign it one, or remove its address from --nodes",
+            call(*id)
+        )
     });
-    check("they have room", room.collect());
-    let errors = storage.iter().filter_map(|id| match look.garage.block_errors.get(id) {
-        Some(Ok(errors)) => (errors.missing > 0)
-            .then(|| format!("node {} lacks {} blocks that it could not fetch", call(*id), errors.missing)),
-        _ => Some(format!("node {} does not tell whether it lacks blocks", call(*id))),
+    let leaving = leaving.iter().filter(|(id, _)| judge::is_seen_up(&look.garage, core, **id));
+    let leaving = leaving.map(|(id, left)| format!("keep node {} running: it {left}", call(*id)));
+    check("every node has a role and no data to hand over", leaving.chain(idle).collect());
+    check("they have room", faults(|fault| matches!(fault, Fault::Full(_) | Fault::SpaceUnknown(_))));
+    check("their metadata databases work", faults(|fault| matches!(fault, Fault::Database(_))));
+    let lacking = faults(|fault| matches!(fault, Fault::LacksBlocks(_) | Fault::Silent));
+    check("none of them knows of a block that it lacks", lacking);
+    let behind = catching_up.into_iter().flat_map(|advice| {
+        backlog::behind(look, core, None)
+            .into_iter()
+            .map(move |(id, sign)| format!("node {} {sign}: {advice}", call(id)))
     });
-    check("none of them knows of a block that it lacks", errors.collect());
-    check("the clocks agree", doubt.iter().map(|&why| why.to_owned()).collect());
+    check("none of them is being refilled or has missed writes", behind.collect());
+    check("the clocks agree", seen.clock.iter().map(|&why| why.to_owned()).collect());
+    all.dedup();
     all
 }
 

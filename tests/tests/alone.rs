@@ -16,6 +16,8 @@ mod lost_metadata;
 mod refused;
 #[path = "alone/sizes.rs"]
 mod sizes;
+#[path = "alone/stopping.rs"]
+mod stopping;
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Output, Stdio};
@@ -75,6 +77,9 @@ fn main() -> ExitCode {
         lost_metadata::block_files_survive_a_change_of_the_database_engine,
         refused::bad_input_gets_one_clear_sentence_and_launches_nothing,
         a_node_may_stop_only_while_the_others_carry_the_cluster,
+        stopping::a_node_that_left_the_layout_may_not_stop_while_it_has_blocks,
+        stopping::no_node_may_stop_until_another_has_the_writes_that_it_missed,
+        stopping::a_busy_cluster_gets_yes_and_one_with_an_empty_node_gets_no_until_it_is_refilled,
     ];
     // Minutes each: `make soak` runs them.
     let long = trials![
@@ -88,6 +93,8 @@ fn main() -> ExitCode {
         lost_blocks_come_back_on_the_newest_garage,
         a_purged_block_takes_an_object_with_it_that_was_written_anew,
         long_queue::a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it,
+        stopping::a_node_that_left_the_layout_may_stop_once_its_blocks_are_handed_over,
+        stopping::a_proof_ends_the_wait_for_missed_writes_and_does_not_cover_later_ones,
         sizes::sites_of_three_sizes_are_proven_with_one_scan_of_each_node,
     ];
     trials.extend(long.into_iter().map(|trial| trial.with_ignored_flag(true)));

@@ -89,6 +89,10 @@ pub(super) fn look(
     }
     next.runs = runs;
     next.topology_hash.clone_from(&facts.topology_hash);
+    // A gateway that restarts counts from zero again. The old sum would hide what it counts next.
+    if let (Some(then), Some(now)) = (next.missed_writes, missed_writes(facts)) {
+        next.missed_writes = Some(then.min(now));
+    }
     // A proof has asked for more, and looked at each block.
     if next.phase != Phase::CaughtUp && input.verified_at.is_some_and(|at| Some(at) > next.disturbed_at) {
         enter(&mut next, Phase::CaughtUp, facts);

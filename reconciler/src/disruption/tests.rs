@@ -332,12 +332,14 @@ fn a_layout_change_that_moves_data_makes_all_nodes_catch_up_again() {
 }
 
 #[test]
-fn missed_writes_count_even_if_the_counters_were_unreadable_when_the_wait_began() {
-    let mut site = Looker::new(11);
-    site.until_allowed();
-    site.record.as_mut().unwrap().missed_writes = None;
-    assert!(site.look().is_allowed());
-    site.world.garage.read_only(2, true);
-    site.world.garage.write();
-    assert_eq!(reason(&site.pass(5)), Reason::CatchingUp);
+fn missed_writes_count_even_if_the_counters_were_unreadable_or_higher_before() {
+    for before in [None, Some(1000)] {
+        let mut site = Looker::new(11);
+        site.until_allowed();
+        site.record.as_mut().unwrap().missed_writes = before;
+        assert!(site.look().is_allowed());
+        site.world.garage.read_only(2, true);
+        site.world.garage.write();
+        assert_eq!(reason(&site.pass(5)), Reason::CatchingUp, "{before:?}");
+    }
 }

@@ -49,6 +49,16 @@ pub struct Garages {
 impl Garages {
     /// Starts so many nodes of a binary below a folder, and gives them a layout.
     pub async fn start(binary: &Path, folder: &Path, count: usize) -> Result<Self, Error> {
+        Self::start_with(binary, folder, count, RPC_TIMEOUT).await
+    }
+
+    /// The same with another `rpc_timeout`, in seconds.
+    pub async fn start_with(
+        binary: &Path,
+        folder: &Path,
+        count: usize,
+        rpc_timeout: u64,
+    ) -> Result<Self, Error> {
         // Garage hashes the token of each call, which takes a loaded machine seconds.
         let within = Duration::from_secs(30);
         let http = Http::new(Deadlines { connect: within, read: within, write: within })?;
@@ -58,7 +68,7 @@ impl Garages {
             let own = own_address();
             let [s3, rpc, admin] = [3900, 3901, 3903].map(|port| SocketAddr::from((own, port)));
             let node = Garage { id: NodeId::from_bytes([0; 32]), admin, s3, rpc, folder, process: None };
-            node.configure(count.min(3))?;
+            node.configure(count.min(3), rpc_timeout)?;
             garages.nodes.push(node);
             garages.begin(n - 1).await?;
         }
@@ -188,7 +198,7 @@ impl Garage {
         Ok(found)
     }
 
-    fn configure(&self, factor: usize) -> io::Result<()> {
+    fn configure(&self, factor: usize, rpc_timeout: u64) -> io::Result<()> {
         let (meta, data) = (self.folder.join("meta"), self.folder.join("data"));
         fs::create_dir_all(&meta)?;
         fs::create_dir_all(&data)?;
@@ -202,7 +212,7 @@ impl Garage {
             data = data.display(),
             rpc = self.rpc,
             secret = "5ec2e7".repeat(11)[..64].to_owned(),
-            timeout = RPC_TIMEOUT * 1000,
+            timeout = rpc_timeout * 1000,
             s3 = self.s3,
             admin = self.admin,
         );

@@ -102,7 +102,7 @@ async fn play(arguments: &Arguments) -> Result<(), Error> {
     }
 
     step(4, "Ask whether that node may be stopped now");
-    let stop = cli::MayStop { node: victim.id.short(), flags, output: None };
+    let stop = cli::MayStop { node: victim.id.short(), flags, wait: None, output: None };
     command(&format!("may-stop {}", stop.node), &nodes);
     let answer = may_stop::run(&stop, &timings, variable).await.map_err(|failure| failure.what)?;
     println!("{}: {}", if answer.may_stop { "yes" } else { "no" }, answer.reason);

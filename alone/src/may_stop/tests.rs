@@ -1,0 +1,399 @@
+#![allow(clippy::unwrap_used)]
+
+use holdfast_crds::ids::LayoutVersion;
+use holdfast_reconciler::garage::{NodeInfo, Secret, TableSizes};
+use holdfast_reconciler::observe::{
+    BlockError, Endpoint, GarageView, Health, History, HistoryStatus, HistoryVersion, Layout,
+    LayoutParameters, NodeState, NotObserved, Partition, PeerView, Role, Silence, Worker, WorkerState,
+    ZoneRedundancy,
+};
+use holdfast_reconciler::proof::REPAIRED_TABLES;
+
+use super::*;
+use crate::access::Address;
+use crate::backlog::Backlog;
+use crate::look::Met;
+use crate::status::checks;
+use crate::watch::Waits;
+
+type Change = fn(&mut Look);
+
+fn id(byte: u8) -> NodeId {
+    NodeId::from_bytes([byte; 32])
+}
+
+fn workers() -> Vec<Worker> {
+    let of_tables = REPAIRED_TABLES
+        .iter()
+        .flat_map(|table| ["sync", "Merkle", "queue"].map(|kind| format!("{table} {kind}")));
+    let idle = |(name, id): (String, u64)| Worker {
+        id,
+        name: name.into(),
+        state: WorkerState::Idle,
+        errors: 0,
+        consecutive_errors: 0,
+        last_error_secs_ago: None,
+        progress: None,
+        queue_length: Some(0),
+        persistent_errors: None,
+        freeform: Vec::new(),
+    };
+    ["Block resync worker #1".to_owned()].into_iter().chain(of_tables).zip(1..).map(idle).collect()
+}
+
+/// Three busy storage nodes with nothing wrong, and node 4, which has no role and no data.
+fn whole() -> Look {
+    let ids = [id(1), id(2), id(3), id(4)];
+    let storage = &ids[..3];
+    let disk = Some(Partition { available: 1 << 40, total: 1 << 41 });
+    let state = NodeState {
+        is_up: true,
+        draining: false,
+        addr: None,
+        hostname: None,
+        version: None,
+        last_seen_secs_ago: None,
+        data_partition: disk,
+        metadata_partition: disk,
+    };
+    let health = Health {
+        status: "healthy".to_owned(),
+        known_nodes: 4,
+        connected_nodes: 4,
+        storage_nodes: 3,
+        storage_nodes_up: 3,
+        partitions: 256,
+        partitions_quorum: 256,
+        partitions_all_ok: 256,
+    };
+    let role = Role { zone: "here".to_owned(), capacity: Some(1 << 40), tags: Vec::new() };
+    let version = LayoutVersion(2);
+    let core = Core {
+        answering: Some(id(1)),
+        health: health.clone(),
+        status_layout_version: version,
+        nodes: ids.iter().map(|id| (*id, state.clone())).collect(),
+        layout: Layout {
+            version,
+            roles: storage.iter().map(|id| (*id, role.clone())).collect(),
+            parameters: LayoutParameters { zone_redundancy: ZoneRedundancy::Maximum },
+            staged: Vec::new(),
+            staged_parameters: None,
+        },
+        history: History {
+            current: version,
+            min_ack: version,
+            versions: vec![HistoryVersion { version, status: HistoryStatus::Current }],
+            trackers: None,
+        },
+    };
+    let view = PeerView { health, up: ids.into_iter().collect(), heard: BTreeMap::new() };
+    let met = |id: NodeId| Met {
+        given: Address::parse("127.0.0.1", 3903).unwrap(),
+        endpoint: Endpoint {
+            address: "127.0.0.1:3903".parse().unwrap(),
+            node: Some(id),
+            admin: Secret::new("a"),
+            metrics: None,
+        },
+        info: NodeInfo { node_id: id, version: "v2.5.0".to_owned(), database: None, rpc_timeout: None },
+    };
+    let backlog = |id: &NodeId| {
+        let rows = if storage.contains(id) { 10_000 } else { 0 };
+        let sizes = TableSizes { buckets: 1, objects: rows, block_refs: rows, blocks: rows };
+        (
+            *id,
+            Backlog {
+                sizes,
+                queued: rows / 2,
+                errors: 0,
+                refs_changed: rows,
+                refs_synced: rows / 1000,
+                fetched: 0,
+            },
+        )
+    };
+    let mut garage = GarageView::not_observed(NotObserved { what: String::new() });
+    garage.core = Ok(core);
+    garage.workers = ids.iter().map(|id| (*id, Ok(workers()))).collect();
+    garage.block_errors = ids.iter().map(|id| (*id, Ok([].into_iter().collect()))).collect();
+    garage.peer_views = Some(ids.iter().map(|id| (*id, Ok(view.clone()))).collect());
+    garage.missed_writes = ids.iter().map(|id| (*id, storage.iter().map(|to| (*to, 0)).collect())).collect();
+    Look {
+        met: ids.iter().map(|id| (*id, met(*id))).collect(),
+        nobody: Vec::new(),
+        garage,
+        marks: ids.iter().map(|id| (*id, "1".to_owned())).collect(),
+        backlogs: ids.iter().map(backlog).collect(),
+        factor: Some(3),
+        clock: None,
+    }
+}
+
+fn core(look: &mut Look) -> &mut Core {
+    look.garage.core.as_mut().unwrap()
+}
+
+fn backlog(look: &mut Look, node: u8) -> &mut Backlog {
+    look.backlogs.get_mut(&id(node)).unwrap()
+}
+
+fn worker(look: &mut Look, node: u8, n: usize) -> &mut Worker {
+    &mut look.garage.workers.get_mut(&id(node)).unwrap().as_mut().unwrap()[n]
+}
+
+fn miss(look: &mut Look, writer: u8, to: u8) {
+    *look.garage.missed_writes.get_mut(&id(writer)).unwrap().get_mut(&id(to)).unwrap() += 30;
+}
+
+fn unask(look: &mut Look, node: u8) {
+    look.met.remove(&id(node));
+    look.marks.remove(&id(node));
+    look.backlogs.remove(&id(node));
+    look.garage.missed_writes.remove(&id(node));
+    look.garage.peer_views.as_mut().unwrap().remove(&id(node));
+}
+
+fn kill(look: &mut Look, node: u8) {
+    unask(look, node);
+    core(look).nodes.get_mut(&id(node)).unwrap().is_up = false;
+    look.garage.workers.insert(id(node), Err(Silence::NotConnected));
+    for view in look.garage.peer_views.iter_mut().flat_map(|views| views.values_mut()).flatten() {
+        view.up.remove(&id(node));
+    }
+}
+
+fn changed(change: Change) -> Look {
+    let mut look = whole();
+    change(&mut look);
+    look
+}
+
+fn at(second: i64) -> Time {
+    Time::new(Timestamp::from_second(second).unwrap())
+}
+
+fn seen<T>(look: &Look, second: i64, with: impl FnOnce(&Seen<'_>) -> T) -> T {
+    let access = Access { addresses: Vec::new(), admin: Secret::new("a"), metrics: None, rpc_timeout: None };
+    let core = look.garage.core.as_ref().unwrap();
+    with(&Seen { look, core, access: &access, timings: &Timings::default(), clock: None, now: at(second) })
+}
+
+/// The answer after these observations, with no earlier wait on record.
+fn asked(node: u8, looks: &[&Look]) -> Result<String, String> {
+    let mut window = Window::default();
+    for look in looks {
+        window.add(id(node), look, look.garage.core.as_ref().unwrap());
+    }
+    seen(looks.last().unwrap(), 0, |seen| decide(id(node), seen, &window, Some("wait"), &BTreeMap::new()))
+        .map_err(|why| why.what)
+}
+
+/// What `status` reports as wrong.
+fn wrong(look: &Look) -> String {
+    let all = seen(look, 0, |seen| checks(seen, Some("wait"), &BTreeMap::new()));
+    all.into_iter().filter(|check| !check.ok).map(|check| check.what).collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn a_busy_healthy_cluster_lets_a_node_stop_whatever_is_wrong_with_that_node() {
+    assert_eq!(wrong(&changed(|look| unask(look, 4))), "");
+    let changes: [Change; 6] = [
+        |_| {},
+        |look| kill(look, 1),
+        |look| miss(look, 2, 1),
+        |look| backlog(look, 1).refs_synced = 10_000,
+        |look| worker(look, 1, 0).consecutive_errors = 5,
+        // With more nodes than copies, each node has its own share of the rows.
+        |look| {
+            let role = core(look).layout.roles[&id(1)].clone();
+            core(look).layout.roles.insert(id(4), role);
+            backlog(look, 4).sizes.block_refs = 100;
+        },
+    ];
+    for change in changes {
+        let said = asked(1, &[&changed(change)]).unwrap();
+        assert!(said.contains("may be stopped") && said.contains("leave its disk as it is"), "{said}");
+    }
+}
+
+#[test]
+fn a_fault_of_another_node_is_a_no_and_status_reports_it() {
+    let changes: [(Change, &str); 16] = [
+        (|look| unask(look, 2), "nobody asked"),
+        (|look| kill(look, 2), "is down"),
+        (|look| core(look).layout.staged_parameters = Some(core(look).layout.parameters.clone()), "staged"),
+        (|look| core(look).nodes.get_mut(&id(2)).unwrap().data_partition = None, "does not show the room"),
+        (
+            |look| {
+                core(look).nodes.get_mut(&id(2)).unwrap().metadata_partition.as_mut().unwrap().available = 0
+            },
+            "no room",
+        ),
+        (|look| drop(look.garage.block_errors.remove(&id(2))), "does not report"),
+        (
+            |look| drop(look.garage.block_errors.insert(id(2), Err(Silence::Failed))),
+            "damaged metadata database",
+        ),
+        (|look| worker(look, 2, 2).consecutive_errors = 5, "damaged metadata database"),
+        (
+            |look| {
+                let views = look.garage.peer_views.as_mut().unwrap();
+                views.get_mut(&id(2)).unwrap().as_mut().unwrap().up.remove(&id(3));
+            },
+            "does not see",
+        ),
+        (
+            |look| {
+                let block = BlockError {
+                    hash: "a".to_owned(),
+                    refcount: 1,
+                    error_count: 1,
+                    last_try_secs_ago: 0,
+                    next_try_in_secs: 60,
+                };
+                look.garage.block_errors.insert(id(3), Ok([block].into_iter().collect()));
+            },
+            "lists a block that it lacks",
+        ),
+        (|look| miss(look, 1, 3), "has missed writes"),
+        (|look| backlog(look, 3).sizes.objects = 5000, "one of its tables has 5000 rows"),
+        (|look| backlog(look, 3).refs_synced = 10_000, "may lack up to 5000 blocks"),
+        (|look| backlog(look, 3).refs_changed = 0, "has not yet checked 5000 blocks"),
+        (|look| backlog(look, 4).queued = 1, "which has left the layout"),
+        (|look| look.backlogs.retain(|node, _| *node != id(3)), "does not show its tables"),
+    ];
+    for (change, why) in changes {
+        let look = changed(change);
+        let said = asked(1, &[&look]).unwrap_err();
+        assert!(said.contains(why), "{why}: {said}");
+        assert!(wrong(&look).contains(why), "{why}: {}", wrong(&look));
+    }
+}
+
+#[test]
+fn a_cluster_without_a_known_spare_node_is_a_no() {
+    let changes: [(Change, &str); 6] = [
+        (|look| look.factor = None, "replication factor"),
+        (|look| look.factor = Some(1), "nowhere else"),
+        (|look| look.factor = Some(2), "nothing can be written"),
+        (|look| drop(look.marks.remove(&id(2))), "metrics page"),
+        (|look| drop(look.garage.missed_writes.remove(&id(2))), "which of its writes failed"),
+        (|look| worker(look, 3, 0).state = WorkerState::Busy, "still fetches"),
+    ];
+    for (change, why) in changes {
+        let said = asked(1, &[&changed(change)]).unwrap_err();
+        assert!(said.contains(why), "{why}: {said}");
+    }
+}
+
+#[test]
+fn old_failed_writes_do_not_count_against_a_node_with_every_row_and_an_empty_queue() {
+    let mut look = changed(|look| miss(look, 2, 3));
+    backlog(&mut look, 3).queued = 0;
+    assert!(asked(1, &[&look, &look]).is_ok());
+    let mut later = look.clone();
+    miss(&mut later, 2, 3);
+    assert!(asked(1, &[&look, &later]).unwrap_err().contains("writes do not reach"));
+    backlog(&mut look, 3).sizes.block_refs -= 1;
+    assert!(asked(1, &[&look]).unwrap_err().contains("has missed writes"));
+}
+
+#[test]
+fn a_node_without_a_storage_role_may_stop_only_with_nothing_to_hand_over() {
+    let said = asked(4, &[&whole()]).unwrap();
+    assert!(said.contains("Do not wipe its disk") && !said.contains("stores nothing"), "{said}");
+    let mut gateway = changed(|look| unask(look, 4));
+    core(&mut gateway)
+        .layout
+        .roles
+        .insert(id(4), Role { zone: "here".to_owned(), capacity: None, tags: Vec::new() });
+    assert!(asked(4, &[&gateway]).is_ok());
+    worker(&mut gateway, 4, 0).queue_length = Some(7);
+    assert!(asked(4, &[&gateway]).unwrap_err().contains("7 blocks to hand over"));
+
+    let changes: [(Change, &str); 7] = [
+        (|look| core(look).nodes.get_mut(&id(4)).unwrap().draining = true, "still serves data"),
+        (
+            |look| {
+                let older = HistoryVersion { version: LayoutVersion(1), status: HistoryStatus::Draining };
+                core(look).history.versions.push(older);
+            },
+            "older layout version",
+        ),
+        (|look| backlog(look, 4).sizes.block_refs = 9, "9 metadata rows"),
+        (|look| backlog(look, 4).queued = 9, "9 blocks"),
+        (|look| worker(look, 4, 1).state = WorkerState::Throttled, "finished handing over"),
+        (|look| unask(look, 4), "--nodes"),
+        (|look| kill(look, 4), "is down"),
+    ];
+    for (change, why) in changes {
+        let said = asked(4, &[&changed(change)]).unwrap_err();
+        assert!(said.contains(why), "{why}: {said}");
+    }
+}
+
+/// Commands at these times, each of which reads what the one before it saved. Returns the answer of the last.
+fn waited(waits: &mut Waits, look: &Look, seconds: &[i64], verified_at: Option<Time>) -> Caught {
+    let mut caught = Caught::NotBefore(None);
+    for second in seconds {
+        *waits = serde_json::from_str(&serde_json::to_string(waits).unwrap()).unwrap();
+        caught = seen(look, *second, |seen| waits.advance(seen, Some(id(1)), verified_at));
+    }
+    caught
+}
+
+#[test]
+fn the_wait_takes_as_long_as_the_operators_and_starts_again_after_any_new_disturbance() {
+    let look = changed(|look| miss(look, 2, 3));
+    let mut waits = Waits::default();
+    assert_eq!(waited(&mut waits, &look, &[0], None), Caught::NotBefore(Some(at(1390))));
+    assert_eq!(waited(&mut waits, &look, &[720, 1389], None), Caught::NotBefore(Some(at(1390))));
+    assert_eq!(waited(&mut waits, &look, &[1390], None), Caught::Up);
+    let changes: [(Change, bool); 8] = [
+        (|look| miss(look, 2, 3), true),
+        (|look| miss(look, 1, 3), true),
+        (|look| miss(look, 4, 3), true),
+        (|look| drop(look.marks.insert(id(3), "2".to_owned())), true),
+        (|look| core(look).layout.roles.get_mut(&id(2)).unwrap().capacity = Some(1 << 30), true),
+        // The faults of the node that is to stop do not count.
+        (|look| miss(look, 2, 1), false),
+        (|look| kill(look, 1), false),
+        (|look| drop(look.marks.insert(id(1), "2".to_owned())), false),
+    ];
+    for (n, (change, disturbs)) in changes.into_iter().enumerate() {
+        let (mut look, mut waits) = (look.clone(), waits.clone());
+        change(&mut look);
+        let expected = if disturbs { Caught::NotBefore(Some(at(3390))) } else { Caught::Up };
+        assert_eq!(waited(&mut waits, &look, &[2000], None), expected, "{n}");
+        assert_eq!(waited(&mut waits, &look, &[2720, 3390], None), Caught::Up, "{n}");
+    }
+}
+
+#[test]
+fn a_valid_proof_ends_the_wait_unless_a_writer_that_it_does_not_cover_failed_since() {
+    let mut look = changed(|look| miss(look, 2, 3));
+    let mut waits = Waits::default();
+    waited(&mut waits, &look, &[0], None);
+    // This restart was before the proof, and is first seen after it.
+    look.marks.insert(id(3), "2".to_owned());
+    assert_eq!(waited(&mut waits, &look, &[100], Some(at(50))), Caught::Up);
+    miss(&mut look, 4, 3);
+    assert_ne!(waited(&mut waits, &look, &[110], Some(at(50))), Caught::Up);
+    assert_eq!(waited(&mut waits, &look, &[130], Some(at(120))), Caught::Up);
+}
+
+#[test]
+fn a_wait_that_cannot_be_saved_says_so_and_goes_on_in_memory() {
+    let folder = tempfile::tempdir().unwrap();
+    let state = folder.path().join("state.json");
+    let look = changed(|look| miss(look, 2, 3));
+    let advance = |watch: &mut Watch, second| seen(&look, second, |seen| watch.advance(seen, None, None));
+    let saved = [0, 720, 1390].map(|second| advance(&mut Watch::open(Ok(&state)), second));
+    assert_eq!(saved[2], Caught::Up);
+    std::fs::write(state.with_extension("catch-up"), "{").unwrap();
+    let mut watch = Watch::open(Ok(&state));
+    assert_ne!(advance(&mut watch, 2000), Caught::Up);
+    assert!(watch.advice(None, None).contains("state.catch-up"));
+    assert_eq!([2720, 3390].map(|second| advance(&mut watch, second))[1], Caught::Up);
+}

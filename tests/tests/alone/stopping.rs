@@ -1,0 +1,246 @@
+//! `may-stop` and `status` while data is on its way to a node or away from it.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::fs;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use holdfast_crds::ids::LayoutVersion;
+use holdfast_reconciler::garage::{Nodes, RepairKind};
+use holdfast_reconciler::observe::{Role, StagedChange};
+use holdfast_reconciler::proof::Workers;
+use holdfast_tests::bed::assets;
+use holdfast_tests::load::{Load, Pace, Store};
+use holdfast_tests::times::sleep;
+
+use crate::garages::{Error, Garage, Garages, TOKEN};
+use crate::{Ground, OBJECT, OBJECTS, end, program};
+
+/// Garage notices a missing block after two of these. A whole check must fit before that, as it does with Garage's default.
+const RPC_TIMEOUT: u64 = 30;
+const WITHIN: Duration = Duration::from_secs(240);
+const PACE: Pace = Pace { object_size: OBJECT, pause: Duration::from_millis(300), writers: 1 };
+
+/// A cluster without objects. Clients use the first two nodes.
+async fn cluster(count: usize) -> Result<Ground, Error> {
+    let folder = tempfile::tempdir()?;
+    let garages =
+        Garages::start_with(&assets::garage(assets::GARAGE)?, folder.path(), count, RPC_TIMEOUT).await?;
+    let endpoints: Vec<_> = garages.nodes.iter().take(2).map(|node| node.s3).collect();
+    let store = Store::create(garages.nodes[0].admin, TOKEN, "alone", &endpoints).await?;
+    Ok(Ground { garages, load: Load::new(store.into()), folder })
+}
+
+/// Runs a command, and checks its exit code and that its output has these words. On an overloaded machine Garage answers late and the
+/// command fails closed; only then is it repeated.
+async fn says(ground: &Ground, args: &[&str], code: i32, words: &[&str]) -> Result<String, Error> {
+    const LATE: [&str; 6] =
+        ["no answer", "did not answer", "does not show", "does not report", "not known", "no node tells"];
+    let mut tries = 5;
+    loop {
+        let mut command = program(args[0], &ground.garages.addresses(), &ground.state("state.json"));
+        command.args(&args[1..]).arg("--rpc-timeout").arg(format!("{RPC_TIMEOUT}s"));
+        let (ended, said, log) = end(command.spawn()?).await?;
+        if ended == Some(code) && words.iter().all(|word| said.contains(word)) {
+            return Ok(said);
+        }
+        let all = said + &log;
+        tries -= 1;
+        if ended == Some(0) || tries == 0 || !LATE.iter().any(|late| all.contains(late)) {
+            return Err(
+                format!("{args:?} ended with {ended:?}, not with {code} and {words:?}:\n{all}").into()
+            );
+        }
+    }
+}
+
+async fn until(what: &str, holds: impl AsyncFn() -> Result<bool, Error>) -> Result<(), Error> {
+    let begun = Instant::now();
+    while !holds().await? {
+        if begun.elapsed() > WITHIN {
+            return Err(format!("waited {WITHIN:?} until {what}").into());
+        }
+        sleep(Duration::from_millis(300)).await;
+    }
+    Ok(())
+}
+
+async fn settled(ground: &Ground) -> Result<bool, Error> {
+    for n in 0..ground.garages.nodes.len() {
+        let history = ground.garages.client(n).history().await?;
+        if history.current != LayoutVersion(2) || history.trackers.is_some() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+async fn queue(ground: &Ground, n: usize) -> Result<i64, Error> {
+    let list =
+        ground.garages.client(n).list_workers(Nodes::Itself).await?.into_one(ground.garages.nodes[n].id)?;
+    Ok(Workers::read(&list).and_then(|workers| workers.resync.queue).ok_or("no resync queue")?)
+}
+
+fn blocks(node: &Garage) -> Result<BTreeSet<OsString>, Error> {
+    Ok(node.blocks()?.iter().filter_map(|path| path.file_stem().map(ToOwned::to_owned)).collect())
+}
+
+fn ids(ground: &Ground) -> Vec<String> {
+    ground.garages.nodes.iter().map(|node| node.id.short()).collect()
+}
+
+/// Four nodes with factor 3, of which the last has lost its role and still has its blocks.
+async fn with_a_leaving_node() -> Result<Ground, Error> {
+    let ground = cluster(4).await?;
+    ground.load.write(OBJECTS, OBJECT).await?;
+    let (ids, leaving, client) = (ids(&ground), &ground.garages.nodes[3], ground.garages.client(0));
+    client.update_layout(&[StagedChange { id: leaving.id, role: None }], None).await?;
+    client.apply_layout(LayoutVersion(2)).await?;
+    let refused = ["may-stop", &ids[3]];
+    says(&ground, &refused, 3, &["no: "]).await?;
+    until("the layout has settled", async || settled(&ground).await).await?;
+    // Its next table sync sends its tables away. After that, only its resync queue shows the blocks.
+    client.launch_repair(leaving.id, RepairKind::Tables).await?;
+    let begun = Instant::now();
+    loop {
+        let said = says(&ground, &refused, 3, &["no: "]).await?;
+        if said.contains("blocks to hand over") {
+            break;
+        }
+        assert!(begun.elapsed() < WITHIN, "{said}");
+        sleep(Duration::from_secs(3)).await;
+    }
+    assert!(!leaving.blocks()?.is_empty());
+    Ok(ground)
+}
+
+pub async fn a_node_that_left_the_layout_may_not_stop_while_it_has_blocks() -> Result<(), Error> {
+    let ground = with_a_leaving_node().await?;
+    let ids = ids(&ground);
+    says(&ground, &["status"], 3, &[&format!("NO  keep node {}", ids[3])]).await?;
+    // Each of the others now has more to store.
+    says(&ground, &["may-stop", &ids[0]], 3, &["Keep this node running"]).await?;
+    Ok(())
+}
+
+/// Garage keeps an unreferenced block for ten minutes.
+pub async fn a_node_that_left_the_layout_may_stop_once_its_blocks_are_handed_over() -> Result<(), Error> {
+    let ground = with_a_leaving_node().await?;
+    let leaving = &ground.garages.nodes[3];
+    says(&ground, &["may-stop", &leaving.id.short(), "--wait", "7m"], 3, &["blocks to hand over"]).await?;
+    says(&ground, &["may-stop", &leaving.id.short(), "--wait", "7m"], 0, &["yes: ", "Do not wipe"]).await?;
+    assert_eq!(leaving.blocks()?, Vec::<PathBuf>::new());
+    for node in &ground.garages.nodes[..3] {
+        assert_eq!(node.blocks()?.len() as u64, OBJECTS);
+    }
+    Ok(())
+}
+
+/// Makes every block write on the third node fail, with its free space unchanged, as a read-only disk does. It needs no mount.
+fn break_disk(ground: &Ground, broken: bool) -> Result<(), Error> {
+    let (data, aside) = (ground.state("node-3/data"), ground.state("node-3/aside"));
+    if broken {
+        fs::rename(&data, &aside)?;
+        fs::write(&data, "")?;
+    } else {
+        fs::remove_file(&data)?;
+        fs::rename(&aside, &data)?;
+    }
+    Ok(())
+}
+
+pub async fn no_node_may_stop_until_another_has_the_writes_that_it_missed() -> Result<(), Error> {
+    let mut ground = cluster(3).await?;
+    let ids = ids(&ground);
+    break_disk(&ground, true)?;
+    ground.load.write(6, OBJECT).await?;
+    let missed = blocks(&ground.garages.nodes[0])?;
+    // The last write returns before its third copy has failed.
+    sleep(Duration::from_secs(2)).await;
+    // No client writes now, so the counters do not rise. The broken node itself may stop.
+    let (other, itself) = (["may-stop", &ids[0]], ["may-stop", &ids[2]]);
+    let named = [ids[2].as_str(), "has missed writes"];
+    says(&ground, &other, 3, &named).await?;
+    says(&ground, &["status"], 3, &named).await?;
+    says(&ground, &itself, 0, &["yes: "]).await?;
+    ground.load.run(PACE);
+    says(&ground, &other, 3, &[&ids[2]]).await?;
+
+    // The counters stay above zero, and with clients the queue is never empty.
+    break_disk(&ground, false)?;
+    says(&ground, &["may-stop", &ids[0], "--wait", "8m"], 0, &["yes: "]).await?;
+    assert!(!missed.is_empty() && missed.is_subset(&blocks(&ground.garages.nodes[2])?));
+    assert!(queue(&ground, 2).await? > 0);
+    // The next command does not wait again.
+    says(&ground, &other, 0, &["yes: "]).await?;
+    ground.load.stop().await;
+    Ok(())
+}
+
+pub async fn a_proof_ends_the_wait_for_missed_writes_and_does_not_cover_later_ones() -> Result<(), Error> {
+    let mut ground = cluster(3).await?;
+    let other = ["may-stop", &ids(&ground)[0]];
+    break_disk(&ground, true)?;
+    ground.load.write(6, OBJECT).await?;
+    says(&ground, &["status"], 3, &["has missed writes"]).await?;
+    break_disk(&ground, false)?;
+    ground.load.run(PACE);
+    says(&ground, &["verify"], 0, &["Verified"]).await?;
+    says(&ground, &other, 0, &["yes: "]).await?;
+    says(&ground, &["status"], 0, &[]).await?;
+    ground.load.stop().await;
+    break_disk(&ground, true)?;
+    ground.load.write(2, OBJECT).await?;
+    break_disk(&ground, false)?;
+    says(&ground, &other, 3, &["no: "]).await?;
+    Ok(())
+}
+
+pub async fn a_busy_cluster_gets_yes_and_one_with_an_empty_node_gets_no_until_it_is_refilled()
+-> Result<(), Error> {
+    let mut ground = cluster(3).await?;
+    ground.load.write(OBJECTS, OBJECT).await?;
+    let written = blocks(&ground.garages.nodes[0])?;
+    let first = ground.garages.nodes[0].id.short();
+    ground.load.run(PACE);
+    says(&ground, &["may-stop", &first], 0, &["yes: "]).await?;
+    says(&ground, &["status"], 0, &[]).await?;
+    assert!(queue(&ground, 1).await? > 0);
+    ground.load.stop().await;
+    assert!(!ground.state("state.catch-up").exists(), "a healthy cluster needs no record");
+
+    let old = ground.garages.nodes[2].id;
+    ground.garages.nodes[2].kill()?;
+    for disk in ["node-3/meta", "node-3/data"] {
+        fs::remove_dir_all(ground.state(disk))?;
+        fs::create_dir(ground.state(disk))?;
+    }
+    ground.garages.begin(2).await?;
+    ground.garages.connect().await?;
+    let (new, client) = (&ground.garages.nodes[2], ground.garages.client(0));
+    until("the old identity is down", async || Ok(!client.status().await?.1[&old].is_up)).await?;
+    says(
+        &ground,
+        &["status"],
+        3,
+        &[&format!("NO  node {}", old.short()), "is down", "has no role in the layout"],
+    )
+    .await?;
+    let role = Role { zone: "here".to_owned(), capacity: Some(1_000_000_000), tags: Vec::new() };
+    let changes = [StagedChange { id: new.id, role: Some(role) }, StagedChange { id: old, role: None }];
+    client.update_layout(&changes, None).await?;
+    client.apply_layout(LayoutVersion(2)).await?;
+    client.skip_dead_nodes(LayoutVersion(2)).await?;
+    until("the layout has settled", async || settled(&ground).await).await?;
+    until("its metadata has arrived", async || Ok(queue(&ground, 2).await?.unsigned_abs() >= OBJECTS))
+        .await?;
+
+    assert_eq!(new.blocks()?, Vec::<PathBuf>::new());
+    let (other, id) = (["may-stop", &first], new.id.short());
+    let named = [id.as_str(), "is still being refilled"];
+    tokio::try_join!(says(&ground, &other, 3, &named), says(&ground, &["status"], 3, &named))?;
+    says(&ground, &["may-stop", &first, "--wait", "8m"], 0, &["yes: "]).await?;
+    assert!(written.is_subset(&blocks(new)?));
+    Ok(())
+}
