@@ -331,6 +331,8 @@ reasons! {
         UnsafeChange,
         /// False: a member answers its clients with errors.
         MemberFails,
+        /// False: a member is down, and its Node is not Ready.
+        NodeNotReady,
         /// False: a member is being taken out of service: its activation is gone, its process may run.
         Stopping,
         /// False: a member is out of service: its process was seen to end.

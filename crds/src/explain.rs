@@ -326,6 +326,9 @@ table! {
         MemberFails False Act
             "A member runs and answers its clients with errors."
             "Do what the message says: it names the member. With a damaged database see 'The disk is dead already' in the runbook of replacing a disk.";
+        NodeNotReady False Act
+            "A member is down, and its Node is not Ready."
+            "Do not stop another member. Start the machine, unless it is rebooting. If it or its disk is lost, follow the runbook for replacing a disk.";
         Stopping False Working
             "A member is being taken out of service: its activation is gone, and its process may still run."
             "Wait; NodeLocalOutOfService says for what. The disk must not be touched yet.";

@@ -37,6 +37,14 @@ pub struct Target {
     pub kubeconfig: Option<PathBuf>,
 }
 
+/// How the operator is found, to check that it is running.
+#[derive(Debug, Args)]
+pub struct Operator {
+    /// The operator's Lease; default: found through the operator's Deployment
+    #[arg(long = "operator-lease", env = "HOLDFAST_OPERATOR_LEASE", value_name = "NAMESPACE/NAME")]
+    pub lease: Option<crate::operator::LeaseName>,
+}
+
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -47,6 +55,9 @@ pub enum Command {
         /// Format; absent: a table
         #[arg(short = 'o', long, value_enum)]
         output: Option<Output>,
+        /// Where the operator is.
+        #[command(flatten)]
+        operator: Operator,
     },
     /// Wait for an outcome, with progress; exits 0 when it is reached, 3 when a person must act, 4 when time runs
     /// out, 5 when nobody asked for it
@@ -62,6 +73,12 @@ pub enum Command {
         /// Go on waiting when a person must act
         #[arg(long)]
         keep_waiting: bool,
+        /// Where the operator is.
+        #[command(flatten)]
+        operator: Operator,
+        /// Unsafe: do not check that an operator is running and that the status matches the Nodes and Pods
+        #[arg(long)]
+        trust_status: bool,
     },
     /// Take a member out of service: sets node-local-out-of-service
     Hold {

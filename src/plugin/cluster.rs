@@ -1,15 +1,23 @@
 //! The one place that talks to the API server.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_crds::names::HAND_FIELD_MANAGER;
+use futures::{StreamExt as _, TryStreamExt as _};
+use holdfast_crds::names::{HAND_FIELD_MANAGER, label};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::v1beta2::GarageCluster;
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config};
 
 use crate::cli::Target;
+use crate::machines::{Machines, node_of};
+use crate::notice::Notice;
+use crate::operator::LeaseName;
 use crate::request::{self, Plan, patch};
 use crate::{Failure, code, print, proxy};
 
@@ -17,6 +25,8 @@ use crate::{Failure, code, print, proxy};
 const DEADLINE: Duration = Duration::from_secs(15);
 /// How often a site is judged that changes all the time.
 const ATTEMPTS: u32 = 5;
+/// Nodes that are read at once.
+const CONCURRENCY: usize = 8;
 /// How to look in another namespace than the one that is named.
 const ELSEWHERE: &str =
     "-n NAMESPACE looks in another one, `kubectl holdfast status -A` shows the sites of all";
@@ -27,12 +37,14 @@ pub struct Site {
     pub cluster: GarageCluster,
     /// GarageNodes; perhaps of other clusters too.
     pub nodes: Vec<GarageNode>,
+    /// What must be said before its status, the most important first.
+    pub notices: Vec<Notice>,
 }
 
 impl Site {
     /// From its objects.
     pub const fn new(cluster: GarageCluster, nodes: Vec<GarageNode>) -> Self {
-        Self { cluster, nodes }
+        Self { cluster, nodes, notices: Vec::new() }
     }
 
     /// Its namespace.
@@ -148,6 +160,47 @@ impl Cluster {
             self.call("garagenodes", "", async { nodes.list(&params).await })
         )?;
         Ok(Site::new(cluster, nodes.items))
+    }
+
+    /// With a client of a test's own.
+    #[cfg(test)]
+    pub fn with(client: Client, namespace: &str) -> Self {
+        Self { client, namespace: namespace.to_owned() }
+    }
+
+    /// The namespace that is meant.
+    pub fn namespace(&self) -> &str {
+        &self.namespace
+    }
+
+    /// The operator's Deployments in all namespaces.
+    pub async fn operators(&self) -> Result<Vec<Deployment>, Failure> {
+        let ours = ListParams::default().labels(&format!("{}={}", label::APP_NAME, label::APP_NAME_HOLDFAST));
+        Ok(self.call("deployments", "", Api::all(self.client.clone()).list(&ours)).await?.items)
+    }
+
+    /// A Lease, if it exists.
+    pub async fn lease(&self, lease: &LeaseName) -> Result<Option<Lease>, Failure> {
+        let api = Api::namespaced(self.client.clone(), &lease.namespace);
+        self.call("leases", &lease.name, api.get_opt(&lease.name)).await
+    }
+
+    /// A site's Pods, and the Nodes of these and of its members.
+    pub async fn machines(&self, site: &Site) -> Result<Machines, Failure> {
+        let name = site.cluster.metadata.name.as_deref().unwrap_or_default();
+        let own = ListParams::default().labels(&format!("{}={name}", label::CLUSTER));
+        let pods: Api<Pod> = Api::namespaced(self.client.clone(), site.namespace());
+        let pods = self.call("pods", "", pods.list(&own)).await?.items;
+        let of_members = site.members().filter_map(|member| Some(member.pair()?.node.to_string()));
+        let names: BTreeSet<String> =
+            pods.iter().filter_map(node_of).map(str::to_owned).chain(of_members).collect();
+        let api: &Api<Node> = &Api::all(self.client.clone());
+        let reads = futures::stream::iter(names).map(|name| async move {
+            let node = self.call("nodes", &name, api.get_opt(&name)).await?;
+            Ok::<_, Failure>(node.map(|node| (name, node)))
+        });
+        let nodes: Vec<_> = reads.buffered(CONCURRENCY).try_collect().await?;
+        Ok(Machines { pods, nodes: nodes.into_iter().flatten().collect() })
     }
 
     /// `namespace/name` of a site in the namespace that is meant.

@@ -5,8 +5,12 @@ mod cli;
 mod cluster;
 mod disk;
 mod explain;
+mod freshness;
 mod generate;
+mod machines;
 mod next;
+mod notice;
+mod operator;
 mod pending;
 #[path = "../proxy.rs"]
 mod proxy;
@@ -103,8 +107,9 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
     }
     let api = cluster::Cluster::connect(target).await?;
     match command {
-        Command::Status { cluster, output } => {
-            let sites = api.sites(cluster.as_deref(), target.all_namespaces).await?;
+        Command::Status { cluster, output, operator } => {
+            let mut sites = api.sites(cluster.as_deref(), target.all_namespaces).await?;
+            Box::pin(freshness::Checker::new(&api, operator.lease).annotate(&mut sites)).await;
             print(&table::show(
                 &sites,
                 output,
@@ -113,8 +118,10 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
                 jiff::Timestamp::now(),
             )?)
         }
-        Command::Wait { cluster, goal, timeout, keep_waiting } => {
-            wait::run(&api, cluster.as_deref(), wait::Wish { goal, timeout, keep_waiting }).await
+        Command::Wait { cluster, goal, timeout, keep_waiting, operator, trust_status } => {
+            let checker = (!trust_status).then(|| freshness::Checker::new(&api, operator.lease));
+            Box::pin(wait::run(&api, cluster.as_deref(), wait::Wish { goal, timeout, keep_waiting }, checker))
+                .await
         }
         Command::Hold { cluster, member, unverified, yes, dry_run } => {
             let plan = if unverified { request::hold_unverified } else { request::hold };

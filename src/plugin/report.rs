@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason};
+use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, PoolsReason};
 use holdfast_crds::explain::{Urgency, explain};
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::node::GarageNode;
@@ -10,8 +10,10 @@ use holdfast_crds::status::{NodeLocalService, Phase, Redundancy, Scope, StorageN
 use holdfast_crds::v1beta2::GarageCluster;
 use serde::Serialize;
 
+use crate::machines::PERMISSIONS;
 use crate::next::addressed;
 use crate::nodes::{Member, Node};
+use crate::notice::{Notice, Reason};
 use crate::pending::{Pending, hold_stands, pending, proof_is_pending};
 
 /// A GarageCluster with its GarageNodes.
@@ -22,6 +24,9 @@ pub struct Report {
     pub namespace: String,
     /// Its name.
     pub name: String,
+    /// What must be known before the rest is read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notices: Vec<Notice>,
     /// `status.phase`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
@@ -126,6 +131,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
             .filter_map(|key| Some((key, cluster.annotation(key)?.to_owned())))
             .collect();
     Report {
+        notices: Vec::new(),
         phase: status.phase,
         layout_version: status.layout_version,
         garage_version: status.build_info.and_then(|b| b.version),
@@ -139,6 +145,44 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         name,
     }
 }
+
+impl Report {
+    /// Adds notices, and withdraws what they contradict: a permission from a stale status, and the advice to wait or to run a proof
+    /// while a machine is down.
+    pub fn with(mut self, notices: &[Notice]) -> Self {
+        let is_stale = notices.iter().any(Notice::is_stale);
+        let is_down = notices.iter().any(|notice| notice.reason == Reason::NodeDown);
+        if let Some(service) = self.service.as_mut().filter(|_| is_stale) {
+            service.safe_since = None;
+        }
+        for c in &mut self.conditions {
+            let is = |kind: ConditionType| c.kind == kind.as_str();
+            let next = if c.status == "True" {
+                (is_stale && PERMISSIONS.into_iter().any(is)).then_some(STALE)
+            } else {
+                let follows = is(ConditionType::FullyReplicated)
+                    || is(ConditionType::DisruptionAllowed)
+                    || is(ConditionType::Ready)
+                    || is(ConditionType::NodeLocalPoolsReady)
+                        && c.reason == PoolsReason::WaitingForMembers.as_str();
+                // Any other reason that needs an administrator has a cause of its own.
+                let is_own =
+                    c.weight == Some(Urgency::Act) && c.reason != FullyReplicatedReason::NotVerified.as_str();
+                (is_down && follows && !is_own).then_some(DOWN)
+            };
+            if let Some(next) = next {
+                c.next = Some(next.to_owned());
+                c.weight = Some(Urgency::Waiting);
+                c.urgency = c.weight.map(Urgency::word);
+            }
+        }
+        self.notices = notices.to_vec();
+        self
+    }
+}
+
+const STALE: &str = "Do not stop a machine or touch a disk based on this: the status may be outdated.";
+const DOWN: &str = "First bring back or replace the machine that is down.";
 
 /// Whether Garage did not answer in the last pass: then every figure is of a pass before.
 fn is_silent(conditions: &[k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition]) -> bool {

@@ -38,8 +38,8 @@ pub struct Plan {
 /// An annotation that changes together with the request; `None` removes it.
 type Also = (&'static str, Option<String>);
 
-/// Takes a member out of service. The request of a replacement that is completed does nothing more, and admission would
-/// refuse the hold beside it: it goes with the same write.
+/// Takes a member out of service. The request of a replacement that is completed does nothing more, and is
+/// removed by the same write.
 pub fn hold(site: &Site, member: &str) -> Result<Plan, Failure> {
     let pair = pair_of(find(site, member)?);
     let spent = spent_replacement(site);
@@ -54,8 +54,8 @@ pub fn hold(site: &Site, member: &str) -> Result<Plan, Failure> {
     )?;
     if let Some(key) = spent {
         plan.warnings.push(format!(
-            "{key} of the completed replacement is removed; remove it also from the manifest in Git, if one has it, or \
-             the next apply is refused"
+            "{key} of the completed replacement is removed. If a manifest in Git has it, remove it there too; applying it \
+             again is accepted and does not repeat the replacement"
         ));
     }
     Ok(plan)
@@ -440,7 +440,19 @@ mod tests {
             patch(&done, &plan)["metadata"]["annotations"],
             json!({key::OUT_OF_SERVICE: "fast/kn-1", key::REPLACE_IDENTITY: null})
         );
-        assert!(plan.warnings.iter().any(|w| w.contains("manifest in Git")), "{:?}", plan.warnings);
+        assert!(
+            plan.warnings.iter().any(|w| w.contains("applying it again is accepted")),
+            "{:?}",
+            plan.warnings
+        );
+        let request = format!("fast/kn-3/{}", id(3));
+        let held = site(
+            &json!({key::OUT_OF_SERVICE: "fast/kn-1"}),
+            &json!({"spentRequests": {"completedReplacement": request},
+                "nodeLocalService": crate::report::tests::service("kn-1", "OutOfService", "OutOfService")}),
+        );
+        let again = Change::one(key::REPLACE_IDENTITY, Some(request));
+        super::plan(&held, again, String::new(), String::new()).unwrap();
         assert!(hold(&after("Waiting", 3), "kn-1").unwrap_err().what.starts_with("refused by V2"));
         assert!(hold(&after("Completed", 2), "kn-1").unwrap_err().what.starts_with("refused by V2"));
     }

@@ -12,6 +12,7 @@ use crate::Failure;
 use crate::cli::Output;
 use crate::cluster::Site;
 use crate::nodes::{node_table, or_dash};
+use crate::notice::Notice;
 use crate::report::{Condition, Report, report};
 use crate::style::{Cell, Style, columns, span};
 
@@ -23,7 +24,7 @@ pub fn show(
     style: Style,
     now: Timestamp,
 ) -> Result<String, Failure> {
-    let reports: Vec<Report> = sites.iter().map(|s| report(&s.cluster, &s.nodes)).collect();
+    let reports: Vec<Report> = sites.iter().map(|s| report(&s.cluster, &s.nodes).with(&s.notices)).collect();
     match output {
         Some(Output::Json) => serde_json::to_string_pretty(&reports)
             .map(|text| text + "\n")
@@ -59,7 +60,15 @@ pub fn summary(reports: &[Report], style: Style) -> String {
             service_cell(r),
         ]
     }));
-    columns(&rows, "", style)
+    reports.iter().map(|r| notices(r, style)).collect::<String>() + &columns(&rows, "", style)
+}
+
+/// The lines that come before everything else.
+fn notices(r: &Report, style: Style) -> String {
+    let line = |notice: &Notice| {
+        style.paint(Some(Urgency::Act), &format!("{}/{}: {}", r.namespace, r.name, notice.message)) + "\n"
+    };
+    r.notices.iter().map(line).collect()
 }
 
 /// A site's hold or refill in two words; what is asked for and not looked at yet stands before what was.
@@ -73,7 +82,7 @@ fn service_cell(r: &Report) -> Cell {
 /// Everything about one site.
 pub fn whole(r: &Report, style: Style, now: Timestamp) -> String {
     let ago = |t: holdfast_crds::status::Time| span(now.as_second() - t.as_second());
-    let mut out = String::new();
+    let mut out = notices(r, style);
     let mut head = style.heading(&format!("{}/{}", r.namespace, r.name));
     for part in [
         r.phase.clone(),
@@ -234,6 +243,51 @@ Foreign=True Whatever (4m5s)
         let both = vec![site(&asked, &proving()), site(&json!({}), &json!({}))];
         let text = show(&both, None, false, Style::PLAIN, now()).unwrap();
         assert!(text.contains("hold requested fast/kn-2"), "{text}");
+    }
+
+    #[test]
+    fn a_machine_that_is_down_comes_first_and_no_step_is_to_wait_or_to_prove() {
+        let condition = |kind: &str, status: &str, reason: &str, message: &str| {
+            json!({"type": kind, "status": status, "reason": reason, "message": message,
+                "lastTransitionTime": "2026-01-02T03:00:00Z"})
+        };
+        let status = json!({"conditions": [
+            condition("FullyReplicated", "Unknown", "NotVerified", "m"),
+            condition("DisruptionAllowed", "False", "NodeAway", "m"),
+            condition("NodeLocalPoolsReady", "False", "NodeNotReady", "Node kn-3 is down"),
+        ]});
+        let mut site = site(&json!({}), &status);
+        site.notices.extend(crate::machines::down_by_status(&site));
+        let text = show(&[site], None, false, Style::PLAIN, now()).unwrap();
+        assert!(text.starts_with("objects/site-a: Node kn-3 is down\n"), "{text}");
+        assert!(!text.contains("next: Wait") && !text.contains("holdfast verify"), "{text}");
+        let lost = json!({"conditions": [condition("FullyReplicated", "False", "MetadataMayBeLost", "m")]});
+        let lost = report(&cluster(&json!({}), &lost), &[]);
+        let down = lost.clone().with(&[Notice::new(crate::notice::Reason::NodeDown, "m")]);
+        assert_eq!(down.conditions[0].next, lost.conditions[0].next);
+    }
+
+    #[test]
+    fn a_stale_status_shows_no_disk_as_safe_in_any_format() {
+        let status = json!({
+            "nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-3", "operation": "OutOfService", "phase": "OutOfService",
+                "safeSince": "2026-01-02T03:03:00Z"},
+            "conditions": [{"type": "NodeLocalOutOfService", "status": "True", "reason": "SafeToService", "message": "m",
+                "lastTransitionTime": "2026-01-02T03:00:00Z"}]});
+        let stale = || {
+            let mut site =
+                site(&json!({"garage.rajsingh.info/node-local-out-of-service": "fast/kn-3"}), &status);
+            site.notices.push(Notice::new(crate::notice::Reason::OperatorNotRunning, "stopped"));
+            site
+        };
+        let text = show(&[stale()], None, false, Style::PLAIN, now()).unwrap();
+        assert!(!text.contains("safe to service") && text.contains("next: Do not stop a machine"), "{text}");
+        let summary = show(&[stale(), stale()], None, false, Style::PLAIN, now()).unwrap();
+        assert!(summary.starts_with("objects/site-a: stopped\n"), "{summary}");
+        let json = show(&[stale()], Some(Output::Json), false, Style::PLAIN, now()).unwrap();
+        let json: Value = serde_json::from_str(&json).unwrap();
+        assert_eq!(json[0]["notices"], json!([{"reason": "OperatorNotRunning", "message": "stopped"}]));
+        assert_eq!(json[0]["service"].get("safeSince"), None);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! What a look at a GarageCluster says of an outcome that somebody waits for: a pure function of the object.
 
-use holdfast_crds::conditions::{ConditionType, DisruptionReason};
+use holdfast_crds::conditions::{ConditionType, DisruptionReason, PoolsReason};
 use holdfast_crds::explain::{Urgency, explain};
 use holdfast_crds::ids::is_named_in;
 use holdfast_crds::names::annotation::cluster as key;
@@ -74,9 +74,10 @@ fn not_yet(cluster: &GarageCluster, c: Option<&Condition>) -> Verdict {
 }
 
 /// What keeps a returning member away, where that is the pools' to say and a person's to mend: a missing marker, a
-/// Garage that ends again and again.
+/// Garage that ends again and again. A machine that is still booting is waited for.
 fn kept_away(cluster: &GarageCluster, service: &NodeLocalService) -> Option<Verdict> {
-    let pools = condition(cluster, ConditionType::NodeLocalPoolsReady)?;
+    let pools = condition(cluster, ConditionType::NodeLocalPoolsReady)
+        .filter(|c| c.reason != PoolsReason::NodeNotReady.as_str())?;
     let verdict = not_yet(cluster, Some(pools).filter(|c| is_named_in(&c.message, &service.member())));
     matches!(verdict, Verdict::Act(_)).then_some(verdict)
 }
@@ -290,7 +291,9 @@ mod tests {
         for other in ["fast/kn-2", "fast/kn-10"] {
             assert_eq!(at(other, "MarkerMissing"), Verdict::Waiting("Restoring: it returns".into()));
         }
-        assert_eq!(at("fast/kn-1", "WaitingForMembers"), Verdict::Waiting("Restoring: it returns".into()));
+        for reason in ["WaitingForMembers", "NodeNotReady"] {
+            assert_eq!(at("fast/kn-1", reason), Verdict::Waiting("Restoring: it returns".into()));
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 
 use crate::cli::Goal;
 use crate::cluster::{Cluster, Site};
+use crate::freshness::Checker;
 use crate::report::report;
 use crate::screen::{self, Screen};
 use crate::style::{Style, span};
@@ -30,8 +31,18 @@ pub struct Wish {
     pub keep_waiting: bool,
 }
 
-/// Waits; the exit code is the outcome.
-pub async fn run(api: &Cluster, name: Option<&str>, wish: Wish) -> Result<(), Failure> {
+/// Waits; the exit code is the outcome. Without a `checker` the status is taken as it is.
+pub async fn run(
+    api: &Cluster,
+    name: Option<&str>,
+    wish: Wish,
+    mut checker: Option<Checker<'_>>,
+) -> Result<(), Failure> {
+    if checker.is_none() {
+        eprintln!(
+            "warning: with --trust-status the answer may come from a status that no operator maintains"
+        );
+    }
     let name = match name {
         Some(name) => name.to_owned(),
         None => api.only().await?,
@@ -40,7 +51,11 @@ pub async fn run(api: &Cluster, name: Option<&str>, wish: Wish) -> Result<(), Fa
     let mut watch = Watch::new(wish);
     let mut screen = Screen::new();
     loop {
-        let end = look(&mut watch, &mut screen, api.site(&name).await, started.elapsed());
+        let site = match &mut checker {
+            Some(checker) => Box::pin(checker.site(&name)).await,
+            None => Box::pin(api.site(&name)).await,
+        };
+        let end = look(&mut watch, &mut screen, site, started.elapsed());
         let now = started.elapsed();
         if let Some(end) = end.or_else(|| watch.out_of_time(&api.full_name(&name), now)) {
             screen.clear();
@@ -60,7 +75,11 @@ fn look(
     match site {
         Ok(site) => {
             screen.say(watch.is_back());
-            let verdict = judge(&site.cluster, watch.wish.goal);
+            // An operator comes back after a reboot and updates the status, so a stale one is waited out.
+            let verdict = match site.notices.iter().find(|notice| notice.is_stale()) {
+                Some(stale) => Verdict::Waiting(stale.message.clone()),
+                None => judge(&site.cluster, watch.wish.goal),
+            };
             // What may be the end is said once, by the end itself.
             if !watch.may_end(&verdict) || screen.live {
                 let (style, live) = (screen.style, screen.live);

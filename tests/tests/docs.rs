@@ -2,6 +2,8 @@
 //! of them, and every page is in the table of contents.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
+#[path = "docs/argo.rs"]
+mod argo;
 #[path = "docs/reasons.rs"]
 mod reasons;
 #[path = "docs/rules.rs"]

@@ -39,6 +39,7 @@ fn main() -> ExitCode {
             test!(the_plugin_shows_and_proves_a_site),
             test!(lint_judges_by_the_cluster_what_it_cannot_offline),
             test!(a_disk_is_swapped_with_nothing_but_the_plugin),
+            test!(the_plugin_gives_no_answer_while_the_operator_is_stopped),
             test!(the_dashboard_and_the_documentation_find_what_they_look_for_on_the_site),
             test!(an_upgrade_and_a_rollback_start_no_repair_and_void_nothing),
             test!(every_permission_is_used_and_nothing_else_is_needed),
@@ -168,6 +169,24 @@ async fn the_users_annotations_are_not_the_products(bed: &Bed, site: &Site) -> T
     Ok(())
 }
 
+/// Why Pods are not scheduled.
+const SCHEDULING: &str = r#"{.items[*].status.conditions[?(@.type=="PodScheduled")].reason}"#;
+
+/// Waits until a field of the site's Pods with a label has a value.
+async fn pod_is(bed: &Bed, label: &str, path: &str, value: &str) -> TestResult {
+    let deadline = Instant::now() + STEP;
+    loop {
+        let found = bed
+            .kubectl(&["-n", "objects", "get", "pods", "-l", label, "-o", &format!("jsonpath={path}")])
+            .await?;
+        if found.trim() == value {
+            return Ok(());
+        }
+        assert!(Instant::now() < deadline, "{path} of {label} is {found:?}, not {value:?}");
+        holdfast_tests::times::sleep(Duration::from_secs(1)).await;
+    }
+}
+
 async fn a_disk_is_swapped_with_nothing_but_the_plugin(bed: Arc<Bed>) -> TestResult {
     let site = site();
     let old = site.identity(&bed, NODE).await?;
@@ -182,9 +201,33 @@ async fn a_disk_is_swapped_with_nothing_but_the_plugin(bed: Arc<Bed>) -> TestRes
     plugin(&bed, "hold -n objects site-a kn-2", 3).await?;
 
     site.swap_disks(&bed, NODE)?;
+    // A Job that still waits for its image at the release keeps Garage off the Node.
+    let job =
+        plugin(&bed, "disk -n objects site-a kn-3 --new database --job --image unavailable:1", 0).await?;
+    let create = async || bed.kubectl_with(&["create", "-f", "-"], Some(&job)).await;
+    let delete = ["-n", "objects", "delete", "jobs", "--all", "--cascade=foreground"];
+    create().await?;
+    pod_is(&bed, "job-name", "{.items[*].spec.nodeName}", NODE).await?;
     plugin(&bed, "release -n objects site-a", 0).await?;
+    pod_is(&bed, "garage.rajsingh.info/cluster", SCHEDULING, "Unschedulable").await?;
+    bed.kubectl(&delete).await?;
     let said = plugin(&bed, "wait -n objects site-a --for release --timeout 5m", 3).await?;
     says(&said, &["DifferentIdentity", &old]);
+    // One that is created after the release gets no Node.
+    create().await?;
+    pod_is(&bed, "job-name", SCHEDULING, "Unschedulable").await?;
+    // At its deadline the runbook's wait ends.
+    let runbook = std::fs::read_to_string(workspace().join("docs/src/runbook-replace-a-disk.md"))?;
+    let wait = runbook.lines().find(|line| line.contains(r#"wait "$job" --for=jsonpath"#)).unwrap();
+    let ended = format!(
+        r#"set -eu
+        job=$(kubectl -n objects get jobs -o name)
+        kubectl -n objects patch "$job" -p '{{"spec":{{"activeDeadlineSeconds":8}}}}'
+        {wait}
+        kubectl -n objects get "$job" -o yaml"#
+    );
+    says(&bed.shell(&ended).await?, &["DeadlineExceeded"]);
+    bed.kubectl(&delete).await?;
     says(&plugin(&bed, "replace -n objects site-a kn-3 --dry-run", 0).await?, &[&old]);
     says(&plugin(&bed, "replace -n objects site-a kn-3", 3).await?, &["--yes"]);
     let no = bed.plugin_on_a_terminal("replace -n objects site-a kn-3", "n\n").await?;
@@ -198,6 +241,46 @@ async fn a_disk_is_swapped_with_nothing_but_the_plugin(bed: Arc<Bed>) -> TestRes
     plugin(&bed, "verify -n objects site-a", 0).await?;
     says(&plugin(&bed, "wait -n objects site-a --timeout 15m", 0).await?, &["Verified"]);
     the_users_annotations_are_not_the_products(&bed, &site).await
+}
+
+/// As a user with no more than the role that the manual gives.
+async fn the_plugin_gives_no_answer_while_the_operator_is_stopped(bed: Arc<Bed>) -> TestResult {
+    let page = std::fs::read_to_string(workspace().join("docs/src/wait.md"))?;
+    bed.apply(page.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap()).await?;
+    let kubeconfig = bed.root.join("pipeline.kubeconfig").display().to_string();
+    bed.shell(&format!(
+        r#"set -eu
+        kubectl -n objects create serviceaccount pipeline
+        kubectl create clusterrolebinding pipeline --clusterrole garage-holdfast-wait --serviceaccount objects:pipeline
+        token=$(kubectl -n objects create token pipeline)
+        kubectl config view --raw >'{kubeconfig}'
+        export KUBECONFIG='{kubeconfig}'
+        kubectl config set-credentials pipeline --token "$token"
+        kubectl config set-context --current --user pipeline"#
+    ))
+    .await?;
+    let pipeline = async |args: &str, code| {
+        plugin(&bed, &format!("{args} -n objects --kubeconfig {kubeconfig}"), code).await
+    };
+    let scale = async |to: &str| {
+        bed.kubectl(&["-n", NAMESPACE, "scale", "deployment", NAMESPACE, "--replicas", to]).await
+    };
+    says(&pipeline("wait --for next --timeout 5m", 0).await?, &["AllCaughtUp"]);
+
+    scale("0").await?;
+    let ours = "app.kubernetes.io/instance=garage-holdfast,pod-template-hash";
+    bed.kubectl(&["-n", NAMESPACE, "wait", "--for=delete", "pods", "-l", ours, "--timeout=2m"]).await?;
+    assert_eq!(condition(&site().get(&bed.client).await?.data, "DisruptionAllowed")["status"], "True");
+    for goal in ["next", "redundancy", "release", "replacement"] {
+        says(&pipeline(&format!("wait --for {goal} --timeout 1s"), 4).await?, &["No operator is running"]);
+    }
+    let status = pipeline("status", 0).await?;
+    says(status.lines().next().unwrap(), &["No operator is running", "garage-holdfast/garage-holdfast"]);
+
+    scale("2").await?;
+    says(&pipeline("wait --for next --timeout 5m", 0).await?, &["AllCaughtUp"]);
+    bed.kubectl(&["-n", NAMESPACE, "rollout", "status", "deployment", NAMESPACE, "--timeout=2m"]).await?;
+    Ok(())
 }
 
 async fn the_dashboard_and_the_documentation_find_what_they_look_for_on_the_site(

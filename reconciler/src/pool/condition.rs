@@ -19,6 +19,7 @@ use super::site::Site;
 use super::spec::ClusterView;
 use super::{Input, gate};
 use crate::garage::Version;
+use crate::observe::kubernetes::ready_condition;
 use crate::observe::{GarageView, judge};
 
 /// How long a scheduled Pod may take to start before a missing marker is named.
@@ -59,6 +60,7 @@ const ORDER: &[PoolsReason] = &[
     PoolsReason::NotManaged,
     PoolsReason::RemovalNotManaged,
     PoolsReason::NoNodesSelected,
+    PoolsReason::NodeNotReady,
     PoolsReason::Stopping,
     PoolsReason::OutOfService,
     PoolsReason::WaitingForReplacement,
@@ -235,10 +237,13 @@ pub fn waiting(
         if let Some(problem) = different_identity(member, input) {
             problems.push(problem);
         } else if let Some(problem) = start(site, member, now, &mut wake) {
-            problems.push(problem);
+            problems.push(machine_down(member).unwrap_or(problem));
         } else {
             match &input.observation.garage.core {
-                Err(_) => silent = true,
+                Err(_) => {
+                    silent = true;
+                    problems.extend(machine_down(member));
+                }
                 Ok(core) => {
                     let Some(id) = member.identity() else { continue };
                     let what = if !core.nodes.get(&id).is_some_and(|node| node.is_up) {
@@ -248,10 +253,12 @@ pub fn waiting(
                     } else {
                         continue;
                     };
-                    problems.push(Problem::new(
-                        PoolsReason::WaitingForMembers,
-                        format!("{} ({}) {what}", member.pair, id.short()),
-                    ));
+                    problems.push(machine_down(member).unwrap_or_else(|| {
+                        Problem::new(
+                            PoolsReason::WaitingForMembers,
+                            format!("{} ({}) {what}", member.pair, id.short()),
+                        )
+                    }));
                 }
             }
         }
@@ -290,7 +297,19 @@ fn different_identity(member: &Member<'_>, input: &Input<'_>) -> Option<Problem>
 /// What keeps a member's process from running or from being known, in the words of this condition: whoever waits for
 /// that process says what it waits for.
 pub fn hindrance(site: &Site, member: &Member<'_>, now: Timestamp) -> Option<String> {
-    start(site, member, now, &mut None).map(|problem| problem.message)
+    start(site, member, now, &mut None).map(|problem| machine_down(member).unwrap_or(problem).message)
+}
+
+/// N48: the cause of whatever else a member lacks, if its Node is not Ready. A held member's machine may be switched off.
+fn machine_down(member: &Member<'_>) -> Option<Problem> {
+    let is_down = !member.held && ready_condition(member.node).is_some_and(|ready| ready.status != "True");
+    is_down.then(|| {
+        let pair = &member.pair;
+        Problem::new(
+            PoolsReason::NodeNotReady,
+            format!("Node {} of member {pair} is down: it is not Ready", pair.node),
+        )
+    })
 }
 
 /// What a member lacks until its process runs and has told its identity.

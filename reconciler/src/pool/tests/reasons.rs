@@ -339,6 +339,22 @@ fn a_garage_that_ends_again_and_again_is_named_with_its_exit_code_and_where_its_
 }
 
 #[test]
+fn a_member_that_is_down_with_its_node_is_reported_by_that_node() {
+    let mut world = site();
+    world.edit(Kind::Node, "kn-3", |n| {
+        n["status"] = json!({"conditions": [{"type": "Ready", "status": "Unknown"}]})
+    });
+    // Only its kubelet is silent.
+    shows(&world, PoolsReason::Converged, &[]);
+    let mut observation = world.observe();
+    let down = world.running().into_iter().find(|(name, _)| name.ends_with("kn-3")).unwrap().1;
+    observation.garage.core.as_mut().unwrap().nodes.get_mut(&down).unwrap().is_up = false;
+    assert_eq!(world.plan_on(&observation).condition.unwrap().reason, PoolsReason::NodeNotReady);
+    world.edit(Kind::Pod, "site-a-storage-fast-kn-3", |p| p["status"]["containerStatuses"] = json!([]));
+    shows(&world, PoolsReason::NodeNotReady, &["Node kn-3 of member fast/kn-3 is down"]);
+}
+
+#[test]
 fn a_held_member_is_skipped_by_activation() {
     let mut world = site();
     let label = "garage.rajsingh.info/gc-f9cd9413b7e1ed0a-node-local-pool-115dc3606fbf8691";

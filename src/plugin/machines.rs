@@ -1,0 +1,228 @@
+//! H23: a site's Nodes and Pods as they are now, compared with its status.
+
+use std::collections::BTreeMap;
+
+use holdfast_crds::conditions::{ConditionType, PoolsReason};
+use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::names::{h16, label};
+use holdfast_crds::status::NodeLocalService;
+use holdfast_reconciler::observe::kubernetes::ready_condition;
+use holdfast_reconciler::pool::identity::incarnation;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::ResourceExt as _;
+
+use crate::cluster::Site;
+use crate::notice::{Notice, Reason};
+
+/// The conditions on whose True somebody stops a machine or wipes a disk.
+pub const PERMISSIONS: [ConditionType; 3] =
+    [ConditionType::DisruptionAllowed, ConditionType::NodeLocalOutOfService, ConditionType::FullyReplicated];
+
+/// A site's Pods, and those of its Nodes that exist.
+#[derive(Debug, Default)]
+pub struct Machines {
+    pub pods: Vec<Pod>,
+    pub nodes: BTreeMap<String, Node>,
+}
+
+impl Machines {
+    /// The machines that are down, and whether the status is outdated.
+    pub fn notices(&self, site: &Site) -> Vec<Notice> {
+        let held = site.cluster.service().filter(|service| service.is_off()).and_then(NodeLocalService::pair);
+        let down = stored(site).filter(|(pair, _)| Some(pair) != held.as_ref()).filter_map(|(pair, _)| {
+            let message = format!(
+                "Node {} of member {pair} is down: it {}. Do not stop another member. Start the machine; if it or its disk is lost, \
+                 follow the runbook for replacing a disk",
+                pair.node,
+                self.fault(pair.node.as_str())?
+            );
+            Some(Notice::new(Reason::NodeDown, message))
+        });
+        let outdated = self.change(site).map(|change| {
+            Notice::new(
+                Reason::StatusOutdated,
+                format!("Do not rely on this status. It does not show yet that {change}"),
+            )
+        });
+        down.chain(outdated).collect()
+    }
+
+    /// The first fact that contradicts a condition of [`PERMISSIONS`] that is True.
+    fn change(&self, site: &Site) -> Option<String> {
+        let status = site.cluster.status.as_ref()?;
+        let granted = |kind: ConditionType| status.condition(kind.as_str()).filter(|c| c.status == "True");
+        let oldest = PERMISSIONS.into_iter().filter_map(granted).map(|c| c.observed_generation).min()?;
+        if oldest.is_some() && oldest < site.cluster.metadata.generation {
+            return Some("the spec has changed".to_owned());
+        }
+        let serviced =
+            site.cluster.service().filter(|service| service.is_under_way()).and_then(NodeLocalService::pair);
+        if let Some(held) =
+            serviced.as_ref().filter(|_| granted(ConditionType::NodeLocalOutOfService).is_some())
+            && let Some(pod) = self.pods_of(held).next()
+        {
+            return Some(format!("the held member {held} has Pod {}", pod.name_any()));
+        }
+        let runs = status.disruption.as_ref().map(|disruption| &disruption.runs);
+        for (pair, id) in stored(site).filter(|(pair, _)| Some(pair) != serviced.as_ref()) {
+            if let Some(fault) = self.fault(pair.node.as_str()) {
+                return Some(format!("Node {} {fault}", pair.node));
+            }
+            let now: Vec<String> = self.pods_of(&pair).filter_map(|pod| self.run(pod)).collect();
+            if now.is_empty() {
+                return Some(format!("Garage is not running on {pair}"));
+            }
+            if runs.zip(id).and_then(|(runs, id)| runs.get(&id)).is_some_and(|then| !now.contains(then)) {
+                return Some(format!("Garage was restarted on {pair}"));
+            }
+        }
+        // Storage nodes outside of the pools are known only by their runs.
+        let is_up = |run: &String| {
+            let pod = self.pods.iter().find(|pod| self.run(pod).as_ref() == Some(run));
+            pod.and_then(node_of).is_some_and(|node| self.fault(node).is_none())
+        };
+        granted(ConditionType::DisruptionAllowed)?;
+        let (id, _) = runs?.iter().find(|(_, run)| !is_up(run))?;
+        Some(format!("storage node {} is down or was restarted", id.short()))
+    }
+
+    /// What is wrong with a Node.
+    fn fault(&self, name: &str) -> Option<&'static str> {
+        let Some(node) = self.nodes.get(name) else { return Some("does not exist") };
+        ready_condition(node).is_some_and(|ready| ready.status != "True").then_some("is not Ready")
+    }
+
+    fn pods_of(&self, pair: &Pair) -> impl Iterator<Item = &Pod> {
+        self.pods.iter().filter(move |pod| {
+            pod.labels().get(label::NODE_LOCAL_POOL).is_some_and(|pool| pool == pair.pool.as_str())
+                && node_of(pod) == Some(pair.node.as_str())
+        })
+    }
+
+    /// The run of a Pod's Garage, in the form of `status.disruption.runs`.
+    fn run(&self, pod: &Pod) -> Option<String> {
+        let process = incarnation(pod)?;
+        let info = self.nodes.get(node_of(pod)?).and_then(|node| node.status.as_ref()?.node_info.as_ref());
+        let boot = info.map_or("", |info| info.boot_id.as_str());
+        Some(h16(&format!("{}/{}/{boot}", process.pod_uid, process.restarts)))
+    }
+}
+
+/// The Node that a Pod is bound to.
+pub fn node_of(pod: &Pod) -> Option<&str> {
+    pod.spec.as_ref()?.node_name.as_deref()
+}
+
+/// The members of the pools that have a role.
+fn stored(site: &Site) -> impl Iterator<Item = (Pair, Option<NodeId>)> {
+    let in_layout = site.members().filter(|node| node.status.as_ref().is_some_and(|status| status.in_layout));
+    in_layout.filter_map(|node| Some((node.pair()?, node.node_id())))
+}
+
+/// What the status itself says of a machine that is down, for a user who cannot read Nodes.
+pub fn down_by_status(site: &Site) -> Option<Notice> {
+    let pools = site.cluster.status.as_ref()?.condition(ConditionType::NodeLocalPoolsReady.as_str())?;
+    (pools.reason == PoolsReason::NodeNotReady.as_str())
+        .then(|| Notice::new(Reason::NodeDown, &pools.message))
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    #![allow(clippy::unwrap_used)]
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::report::tests::{cluster, id, member, service};
+
+    /// The Pod of `fast/kn-<n>`.
+    pub fn pod(n: u8) -> Value {
+        json!({"apiVersion": "v1", "kind": "Pod",
+            "metadata": {"name": format!("pod-{n}"), "uid": format!("uid-{n}"), "labels": {label::NODE_LOCAL_POOL: "fast"}},
+            "spec": {"nodeName": format!("kn-{n}"), "containers": []},
+            "status": {"podIP": "192.0.2.1", "containerStatuses": [
+                {"name": "garage", "image": "", "imageID": "", "ready": true, "restartCount": 0, "state": {"running": {}}}]}})
+    }
+
+    /// A Node with this status of its condition `Ready`.
+    pub fn node(ready: &str) -> Value {
+        let mut info = json!(k8s_openapi::api::core::v1::NodeSystemInfo::default());
+        info["bootID"] = json!("boot");
+        json!({"apiVersion": "v1", "kind": "Node", "metadata": {},
+            "status": {"nodeInfo": info, "conditions": [{"type": "Ready", "status": ready}]}})
+    }
+
+    /// A status with one condition, written while the three Pods ran.
+    pub fn status(kind: &str, value: &str) -> Value {
+        let runs: BTreeMap<_, _> = (1..=3).map(|n| (id(n), h16(&format!("uid-{n}/0/boot")))).collect();
+        json!({"disruption": {"phase": "CaughtUp", "runs": runs}, "conditions": [{"type": kind, "status": value,
+            "reason": "R", "message": "m", "observedGeneration": 1, "lastTransitionTime": "2026-01-02T03:00:00Z"}]})
+    }
+
+    fn site(status: &Value) -> Site {
+        Site::new(cluster(&json!({}), status), (1..=3).map(member).collect())
+    }
+
+    /// Three healthy machines after a change of the Pod and the Node of `kn-1`; null removes either.
+    fn machines(change: impl Fn(&mut Value, &mut Value)) -> Machines {
+        let (mut first_pod, mut first_node) = (pod(1), node("True"));
+        change(&mut first_pod, &mut first_node);
+        let pods = [first_pod, pod(2), pod(3)].into_iter().filter(Value::is_object);
+        let nodes = [("kn-1", first_node), ("kn-2", node("True")), ("kn-3", node("True"))];
+        let nodes = nodes.into_iter().filter(|(_, node)| node.is_object());
+        Machines {
+            pods: pods.map(|pod| serde_json::from_value(pod).unwrap()).collect(),
+            nodes: nodes
+                .map(|(name, node)| (name.to_owned(), serde_json::from_value(node).unwrap()))
+                .collect(),
+        }
+    }
+
+    fn changes() -> [(Machines, &'static str); 7] {
+        let restarted = "Garage was restarted on fast/kn-1";
+        [
+            (machines(|_, it| *it = node("Unknown")), "Node kn-1 is not Ready"),
+            (machines(|_, it| *it = Value::Null), "Node kn-1 does not exist"),
+            (machines(|_, it| it["status"]["nodeInfo"]["bootID"] = json!("next")), restarted),
+            (machines(|it, _| it["metadata"]["uid"] = json!("next")), restarted),
+            (machines(|it, _| it["status"]["containerStatuses"][0]["restartCount"] = json!(1)), restarted),
+            (machines(|it, _| *it = Value::Null), "Garage is not running on fast/kn-1"),
+            (
+                machines(|it, _| it["metadata"]["deletionTimestamp"] = json!("2026-01-02T03:00:00Z")),
+                "Garage is not running on fast/kn-1",
+            ),
+        ]
+    }
+
+    #[test]
+    fn a_true_condition_is_outdated_by_any_change_of_a_members_node_or_pod() {
+        for kind in PERMISSIONS.map(ConditionType::as_str) {
+            assert_eq!(machines(|_, _| ()).notices(&site(&status(kind, "True"))), []);
+            for (machines, change) in changes() {
+                assert_eq!(machines.change(&site(&status(kind, "True"))).as_deref(), Some(change), "{kind}");
+                assert_eq!(machines.change(&site(&status(kind, "False"))), None, "{kind}: {change}");
+            }
+            let mut edited = site(&status(kind, "True"));
+            edited.cluster.metadata.generation = Some(2);
+            assert_eq!(machines(|_, _| ()).change(&edited).as_deref(), Some("the spec has changed"));
+        }
+    }
+
+    #[test]
+    fn a_storage_node_outside_of_the_pools_is_compared_by_its_run() {
+        let site = Site::new(cluster(&json!({}), &status("DisruptionAllowed", "True")), Vec::new());
+        assert_eq!(machines(|_, _| ()).change(&site), None);
+        for (machines, change) in changes() {
+            assert!(machines.change(&site).unwrap().contains("0101010101010101"), "{change}");
+        }
+    }
+
+    #[test]
+    fn a_held_member_may_be_switched_off_and_must_have_no_pod() {
+        let mut held = status("NodeLocalOutOfService", "True");
+        held["nodeLocalService"] = service("kn-1", "OutOfService", "OutOfService");
+        let off = machines(|pod, it| (*pod, *it) = (Value::Null, node("Unknown")));
+        assert_eq!(off.notices(&site(&held)), []);
+        let change = machines(|_, _| ()).change(&site(&held));
+        assert_eq!(change.as_deref(), Some("the held member fast/kn-1 has Pod pod-1"));
+    }
+}
