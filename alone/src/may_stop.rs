@@ -260,8 +260,14 @@ fn decide(
             call(*id)
         ));
     }
-    if let Some(id) = others.iter().find(|id| !seen.look.garage.missed_writes.contains_key(id)) {
-        return not_yet(format!("node {} does not report which of its writes failed", call(*id)));
+    // Garage counts a failed write on the node that sent it, which can be a gateway.
+    let is_unread =
+        |id: &NodeId| judge::is_up(seen.core, *id) && !seen.look.garage.missed_writes.contains_key(id);
+    if let Some(id) = seen.core.layout.roles.keys().find(|id| **id != node && is_unread(id)) {
+        return not_yet(format!(
+            "node {} does not report which of its writes failed: add its address to --nodes, and its metrics token if it has one",
+            call(*id)
+        ));
     }
     if let Some(((id, sign), advice)) = window.behind.first_key_value().zip(catching_up) {
         return not_yet(format!("node {} {sign}. Keep this node running: {advice}", call(*id)));
@@ -269,10 +275,20 @@ fn decide(
     if let Some(id) = others.difference(&window.rested).next() {
         return not_yet(format!("node {} still fetches blocks: this node may have the only copy", call(*id)));
     }
+    let is_blind = |id: &NodeId| {
+        !judge::notices_failed_writes(seen.core.nodes.get(id).and_then(|it| it.version.as_deref()))
+    };
+    let unseen = if others.iter().any(is_blind) {
+        ". A Garage that is older than 2.3.0, or of an unknown version, may not report failed block writes: check its disks first"
+    } else if is_unread(&node) {
+        ". Its own failed writes were not read: if clients use only this node, add its address to --nodes and ask again"
+    } else {
+        ""
+    };
     let others: Vec<String> = others.into_iter().map(call).collect();
     Ok(format!(
         "node {} may be stopped: {} see each other, have free space and show no sign of missing data. Start it again before you \
-         stop another node, and leave its disk as it is: this check does not verify the data",
+         stop another node, and leave its disk as it is: this check does not verify the data{unseen}",
         call(node),
         others.join(", ")
     ))

@@ -218,6 +218,28 @@ fn a_busy_healthy_cluster_lets_a_node_stop_whatever_is_wrong_with_that_node() {
 }
 
 #[test]
+fn writes_that_cannot_be_checked_are_never_passed_over_in_silence() {
+    let mut look = changed(|look| {
+        core(look).nodes.values_mut().for_each(|node| node.version = Some("v2.5.0".to_owned()));
+        core(look)
+            .layout
+            .roles
+            .insert(id(4), Role { zone: "here".to_owned(), capacity: None, tags: Vec::new() });
+    });
+    assert!(asked(1, &[&look]).unwrap().ends_with("does not verify the data"));
+    look.garage.missed_writes.remove(&id(1));
+    assert!(asked(1, &[&look]).unwrap().contains("Its own failed writes were not read"));
+    core(&mut look).nodes.get_mut(&id(2)).unwrap().version = Some("v2.0.0".to_owned());
+    assert!(asked(1, &[&look]).unwrap().contains("older than 2.3.0"));
+    unask(&mut look, 4);
+    assert!(
+        asked(1, &[&look])
+            .unwrap_err()
+            .contains("0404040404040404 does not report which of its writes failed")
+    );
+}
+
+#[test]
 fn a_fault_of_another_node_is_a_no_and_status_reports_it() {
     let changes: [(Change, &str); 16] = [
         (|look| unask(look, 2), "nobody asked"),

@@ -58,6 +58,6 @@ fn to_served(
                 .map_err(Failed::Text)?;
             converter.convert(&flat, to, out).map_err(Failed::Object)
         }
-        converted => converted,
+        other => other,
     }
 }
