@@ -153,11 +153,9 @@ fn stands(
     now: Time,
 ) -> Proof {
     let not = |what: String| Proof { stands: false, what };
-    if let Some(what) = operated(core) {
-        return not(what);
-    }
     let Some(mut record) = record.filter(|record| record.redundancy.is_some()) else {
-        return not("no proof was made from here: `garage-holdfast verify` makes one".to_owned());
+        let none = || "no proof was made from here: `garage-holdfast verify` makes one".to_owned();
+        return not(operated(core).unwrap_or_else(none));
     };
     remember(&mut record, look, now);
     let phase = record.redundancy.as_ref().and_then(|r| r.verification.as_ref()).map(|v| v.phase);

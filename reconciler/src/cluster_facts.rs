@@ -22,6 +22,7 @@ use crate::proof::{Busy, Member, PodFacts, PreviousCondition, Site, SiteRole};
 pub fn for_proof(view: &KubernetesView, memory: &pool::Memory) -> Site {
     let cluster = &view.cluster;
     let spec = &cluster.spec;
+    let running = cluster.status.as_ref().and_then(|status| status.running_config.as_ref());
     Site {
         namespace: cluster.namespace().unwrap_or_default(),
         name: cluster.name_any(),
@@ -39,7 +40,10 @@ pub fn for_proof(view: &KubernetesView, memory: &pool::Memory) -> Site {
             .and_then(|value| RequestToken::parse(value).ok().flatten())
             .map(|token| token.to_string()),
         accepted_loss: cluster.annotation(annotation::cluster::ACCEPT_METADATA_LOSS).map(str::to_owned),
-        replication_factor: usize::try_from(spec.replication_factor()).ok(),
+        replication_factor: usize::try_from(
+            running.map_or(spec.replication_factor().into(), |config| config.replication_factor),
+        )
+        .ok(),
         rpc_timeout: spec
             .network
             .as_ref()
