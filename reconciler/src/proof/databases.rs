@@ -51,7 +51,8 @@ impl Databases {
         let seen: BTreeMap<NodeId, Seen> =
             f.local.iter().filter_map(|id| Some((*id, Seen::read(f, previous, *id)?))).collect();
         let unrecorded = all.signs_without_record(f, previous, &seen);
-        let beyond_sync = all.is_beyond_sync(f);
+        let regrown =
+            all.suspects(f).map(|(_, loss)| loss.seen.blocks).max().filter(|_| all.is_beyond_sync(f));
         let of_peers = all.of_full_copies(f, &seen);
         for (id, seen) in &seen {
             let record = all.records.entry(*id).or_insert_with(|| DatabaseRecord {
@@ -61,7 +62,7 @@ impl Databases {
                 suspected_loss: None,
             });
             if record.suspected_loss.is_some() {
-                follow_suspect(f, record, seen, beyond_sync, of_peers);
+                follow_suspect(f, record, seen, regrown, of_peers);
             } else if let Some(sign) = sign_of_loss(f, record, seen).or_else(|| unrecorded.get(id).copied()) {
                 record.suspected_loss = Some(SuspectedLoss { sign, since: f.now, seen: seen.state.clone() });
                 all.newly_suspect.push(*id);
@@ -237,11 +238,13 @@ fn was_freed(record: &DatabaseRecord, then: &DatabaseState, seen: &Seen) -> bool
 }
 
 /// Ends a suspicion, or keeps up with what the node holds meanwhile (P37).
+///
+/// `regrown` is the most blocks last seen on any suspect node; `None` while an intact copy is left to sync from.
 fn follow_suspect(
     f: &Facts<'_>,
     record: &mut DatabaseRecord,
     seen: &Seen,
-    beyond_sync: bool,
+    regrown: Option<i64>,
     of_peers: Option<(i64, i64)>,
 ) {
     let Some(mut loss) = record.suspected_loss.take() else { return };
@@ -262,9 +265,10 @@ fn follow_suspect(
     let restarted = differ(last.process.as_ref(), now.process.as_ref());
     // New writes make an empty database grow too, so with no copy to sync from only another database ends the suspicion.
     // The one that it replaces must be far smaller: after a conversion, the old engine's database looks intact but is stale.
-    let restored = other_engine && last.blocks == 0
-        || (other_engine || restarted) && is_far_below(last.blocks, now.blocks);
-    if sign.is_none() && (restored || !beyond_sync) {
+    let switched_back = other_engine && (last.blocks == 0 || is_far_below(last.blocks, now.blocks));
+    // A node that restarts may also have synced those writes from a peer, and what other sites hold is not known.
+    let restored = |regrown| restarted && is_far_below(regrown, now.blocks) && f.remote().next().is_none();
+    if sign.is_none() && (switched_back || regrown.is_none_or(restored)) {
         record_intact(f, record, seen);
         return;
     }

@@ -164,7 +164,10 @@ impl Schedule {
             let loss = [Event::EmptyDatabases(losses.one_in(2)), Event::Pass(60), Event::Write];
             let before = if losses.one_in(2) { &request[..] } else { &request[..1] };
             // A new identity has no record, and the old databases could not be restored to it.
-            out.events.retain(|event| !matches!(event, Event::Replace(_)));
+            // Further writes could refill half of these small databases between two observations, which nothing can detect.
+            out.events.retain(|event| {
+                !matches!(event, Event::Replace(_) | Event::Write | Event::Burst(_) | Event::Roll(_))
+            });
             out.events = [before, &loss, &out.events, &[Event::RestoreDatabases]].concat();
         }
         out
@@ -430,7 +433,7 @@ fn apply(w: &mut World, event: Event, tokens: &mut u32) -> Result<(), Broken> {
 /// must be quiet.
 fn calm_end(w: &mut World, schedule: &Schedule) -> Result<(), Broken> {
     w.garage.restore_databases();
-    // Where the old database is smaller than the one that grew meanwhile, or all identities are new, only a person can tell.
+    // In a federation, or where all identities are new, only an administrator can tell that the metadata is right.
     let may_accept =
         schedule.events.iter().any(|e| matches!(e, Event::EmptyDatabases(_) | Event::Replace(_)));
     w.garage.heal();

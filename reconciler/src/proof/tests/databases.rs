@@ -40,6 +40,23 @@ fn empty_databases_end_a_standing_proof_and_get_no_blocks_repair() {
 }
 
 #[test]
+fn a_node_that_returns_and_syncs_new_writes_does_not_count_as_restored() {
+    let mut w = verified();
+    w.garage.empty_databases(false);
+    w.run(120, 60).unwrap();
+    w.garage.kill(1);
+    for _ in 0..4 {
+        w.garage.write();
+        w.run(60, 60).unwrap();
+    }
+    w.garage.start(1, true);
+    w.garage.nodes[1].items = w.garage.nodes[0].items;
+    w.request("two");
+    w.run(3600, 60).unwrap();
+    assert_eq!((w.reason(), blocks_launched(&w)), (LOST, 0));
+}
+
+#[test]
 fn the_proof_continues_once_the_old_databases_are_back() {
     for other_engine in [false, true] {
         let mut w = verified();
