@@ -1,4 +1,4 @@
-//! What conversion costs: lists as whole reviews, read and answered, in processor time (`make bench`).
+//! Measures the CPU time of converting lists as whole reviews, from request to response (`make bench`).
 //!
 //! A controller-runtime webhook for the same kinds converts 8,700 to 11,800 objects of 1.4 KB a CPU-second.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]

@@ -1,4 +1,4 @@
-//! A GarageCluster's status: what this product fills or reads; its own part is in
+//! The fields of a GarageCluster's status that the operator writes or reads. The operator's own additions are in
 //! [`status`](crate::status).
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -13,110 +13,110 @@ use crate::schema;
 use crate::status::{NodeLocalService, Redundancy, SpentRequests, Time};
 use crate::units::Quantity;
 
-/// What is known of a GarageCluster; the same in both versions.
+/// The observed state of a GarageCluster. It is the same in both versions.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GarageClusterStatus {
     /// `Pending`, `Creating`, `Running`, `Ready`, `Degraded`, `Updating`, `Deleting`, `Failed` or `Unknown`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
-    /// Nodes of all tiers.
+    /// The number of nodes in all tiers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<i32>,
-    /// Of these, ready.
+    /// The number of ready nodes in all tiers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_replicas: Option<i32>,
-    /// For the scale subresource.
+    /// The replica count for the scale subresource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scale_replicas: Option<i32>,
     /// Label selector of the Pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
-    /// For the scale subresource.
+    /// The label selector for the scale subresource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scale_selector: Option<String>,
-    /// Nodes of the storage tier.
+    /// The number of storage nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_replicas: Option<i32>,
-    /// Of these, ready.
+    /// The number of ready storage nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_ready_replicas: Option<i32>,
-    /// Nodes of the gateway tier.
+    /// The number of gateway nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway_replicas: Option<i32>,
-    /// Of these, ready.
+    /// The number of ready gateway nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway_ready_replicas: Option<i32>,
-    /// Garage's name for the cluster.
+    /// Garage's identifier for the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// What runs.
+    /// The running Garage build.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build_info: Option<BuildInfo>,
-    /// Version of the layout.
+    /// The current layout version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_version: Option<i64>,
-    /// Nodes being drained, counted by the full operator.
+    /// The number of nodes that are being drained. Written only by another operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub draining_nodes: Option<i64>,
-    /// The generation that this status is about.
+    /// The generation that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Garage's own word on its health.
+    /// The cluster's health, as reported by Garage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<HealthStatus>,
-    /// Room.
+    /// Disk usage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_stats: Option<StorageStats>,
     /// Garage's layout versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_history: Option<LayoutHistoryStatus>,
-    /// Where the APIs are.
+    /// The addresses of the APIs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<EndpointsStatus>,
-    /// What is wrong with the layout, in a sentence.
+    /// A one-sentence description of a problem with the layout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_diagnosis: Option<String>,
-    /// A factor migration of the full operator; any shape. Read only.
+    /// Another operator's factor migration. This operator only reads it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub factor_migration: Option<Value>,
-    /// A drain of the full operator; any shape. Read only.
+    /// Another operator's drain. This operator only reads it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub storage_drain: Option<Value>,
-    /// A rollout of the full operator; any shape. Read only.
+    /// Another operator's rollout. This operator only reads it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub storage_rollout: Option<Value>,
-    /// Blocks with resync errors in the cluster; absent unless every storage node answered.
+    /// The number of blocks with resync errors. Set only if every storage node responded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub block_errors: Option<i32>,
-    /// Blocks in resync queues of the cluster; absent unless every storage node answered.
+    /// The number of blocks in resync queues. Set only if every storage node responded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resync_queue_length: Option<i64>,
-    /// Some of the blocks with errors; absent unless every storage node answered.
+    /// A sample of the blocks with errors. Set only if every storage node responded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub block_error_details: Option<BlockErrorDetails>,
     /// The proof that every object is on every node that should hold it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redundancy: Option<Redundancy>,
-    /// Hold and refill of a pool's member.
+    /// The current or last hold or replacement of a pool member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_local_service: Option<NodeLocalService>,
-    /// Requests whose annotation may stay, and does nothing.
+    /// Requests that have no effect although their annotation may remain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spent_requests: Option<SpentRequests>,
-    /// Whether every storage node has what was written while one of them was away.
+    /// Whether every storage node has caught up on the writes that it missed while it was down.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "disruption::read")]
     pub disruption: Option<Disruption>,
-    /// How far a change of the spec has come to the pools' members.
+    /// The progress of a rollout to the pool members.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rollout::read")]
     pub member_rollout: Option<MemberRollout>,
     /// The database engine, replication factor and consistency modes that the pools' members run with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running_config: Option<RunningConfig>,
-    /// Conditions.
+    /// The current conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]
     pub conditions: Vec<Condition>,
@@ -135,34 +135,34 @@ pub struct BuildInfo {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HealthStatus {
-    /// Garage's word.
+    /// The health status that Garage reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<String>,
-    /// Whether that word is `healthy`.
+    /// Whether the status is `healthy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healthy: Option<bool>,
     /// Whether requests are served.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub available: Option<bool>,
-    /// Nodes that Garage knows.
+    /// The number of nodes that Garage knows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known_nodes: Option<i64>,
-    /// Of these, connected.
+    /// The number of connected nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connected_nodes: Option<i64>,
-    /// Storage nodes of the live layout versions.
+    /// The number of storage nodes in the active layout versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_nodes: Option<i64>,
-    /// Of these, up.
+    /// The number of storage nodes that are up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_nodes_ok: Option<i64>,
-    /// Partitions.
+    /// The number of partitions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<i64>,
-    /// Of these, with a quorum.
+    /// The number of partitions that have a quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions_quorum: Option<i64>,
-    /// Of these, with every node.
+    /// The number of partitions with all their nodes up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions_all_ok: Option<i64>,
 }
@@ -171,13 +171,13 @@ pub struct HealthStatus {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StorageStats {
-    /// Bytes in all.
+    /// Total bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total_capacity: Option<Quantity>,
-    /// Bytes used.
+    /// Used bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_capacity: Option<Quantity>,
-    /// Bytes left.
+    /// Free bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub available_capacity: Option<Quantity>,
 }
@@ -192,26 +192,26 @@ pub struct LayoutHistoryStatus {
     /// Lowest version that every node acknowledged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_ack: Option<i64>,
-    /// The versions that Garage shows.
+    /// The layout versions that Garage reports.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub versions: Vec<LayoutHistoryVersion>,
 }
 
-/// `layoutHistory.versions[]`.
+/// One layout version.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LayoutHistoryVersion {
-    /// Which.
+    /// The version number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<i64>,
-    /// Garage's word.
+    /// The status that Garage reports for this version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<String>,
-    /// Its storage nodes.
+    /// The number of storage nodes in this version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_nodes: Option<i64>,
-    /// Its gateways.
+    /// The number of gateways in this version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway_nodes: Option<i64>,
 }
@@ -220,13 +220,13 @@ pub struct LayoutHistoryVersion {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EndpointsStatus {
-    /// The S3 API.
+    /// The address of the S3 API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<String>,
-    /// The Admin API.
+    /// The address of the Admin API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin: Option<String>,
-    /// The RPC.
+    /// The RPC address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc: Option<String>,
 }
@@ -235,34 +235,34 @@ pub struct EndpointsStatus {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BlockErrorDetails {
-    /// Blocks with errors.
+    /// The number of blocks with errors.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<i32>,
-    /// The last error.
+    /// When the last error occurred.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error_at: Option<Time>,
-    /// Those with the most errors.
+    /// The blocks with the most errors.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub top_errors: Vec<BlockError>,
 }
 
-/// `blockErrorDetails.topErrors[]`.
+/// A block with resync errors.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BlockError {
-    /// Which block.
+    /// The block's hash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub block_hash: Option<String>,
-    /// How often it failed.
+    /// The number of failed attempts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error_count: Option<i32>,
-    /// In Garage's words.
+    /// The last error that Garage reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
-    /// When it was last tried.
+    /// The time of the last attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_attempt: Option<Time>,
-    /// When it is tried next.
+    /// The time of the next attempt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_retry: Option<Time>,
 }

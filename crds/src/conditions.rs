@@ -1,4 +1,4 @@
-//! Condition types and reasons: every one that this product sets, in one place.
+//! Every condition type and reason that the operator sets.
 
 /// Longest message of a condition, in bytes.
 pub const MESSAGE_MAX: usize = 4096;

@@ -1,8 +1,8 @@
 //! The CustomResourceDefinitions, built from the types.
 //!
-//! `crds/yaml/` is generated from here; a test tells when it is not. The files lie in the chart, which has to be whole by
-//! itself: Flux, a zip download and Windows drop links.
-//! `HOLDFAST_UPDATE=1 cargo test --locked --workspace --test crd` writes it.
+//! `crds/yaml/` is generated from this module, and a test fails when it is out of date. The files are stored in the chart,
+//! which must be self-contained because Flux, zip downloads and Windows drop symbolic links. Regenerate them with
+//! `HOLDFAST_UPDATE=1 cargo test --locked --workspace --test crd`.
 
 use k8s_openapi::ByteString;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
@@ -268,7 +268,7 @@ fn node_status_extras() -> Value {
         })),
         "managedPVCs": {
             "type": "array",
-            "description": "Written by the full operator.",
+            "description": "Written only by another operator.",
             "x-kubernetes-list-type": "map",
             "x-kubernetes-list-map-keys": ["name"],
             "items": {

@@ -1,4 +1,4 @@
-//! `status.redundancy.databases`: what each storage node's metadata database held, so that its loss is noticed.
+//! `status.redundancy.databases`: records each storage node's metadata database, so that the operator can detect its loss.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,9 +10,9 @@ use crate::status::Time;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DatabaseRecord {
-    /// The node.
+    /// The node's identity.
     pub node_id: NodeId,
-    /// The database. Absent if it was never seen intact.
+    /// The last intact state of the database. Unset if it was never observed intact.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub intact: Option<DatabaseState>,
     /// Bytes in use on its data file system when `intact.blocks` was recorded.
@@ -32,7 +32,7 @@ pub struct DatabaseState {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub engine: Option<String>,
-    /// Blocks that it knows of.
+    /// The number of blocks that the database knows.
     #[schemars(range(min = 0))]
     pub blocks: i64,
     /// References to blocks, including those deleted within the last day.
@@ -48,9 +48,9 @@ pub struct DatabaseState {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SuspectedLoss {
-    /// What shows it.
+    /// The evidence of the loss.
     pub sign: LossSign,
-    /// When it was first seen.
+    /// When the loss was first suspected.
     pub since: Time,
     /// The database as last seen.
     pub seen: DatabaseState,

@@ -1,4 +1,4 @@
-//! Which directories of a Node a pool's members run on, and which changes would start them on others.
+//! The directories that a pool's members use, and the spec changes that would start the members on other disks.
 
 use crate::ids::{Quoted, Whole};
 use crate::names::{DiskLayout, DiskLayoutPath, clean_path};
@@ -52,8 +52,8 @@ impl std::fmt::Display for DiskMove {
     }
 }
 
-const OTHER_DISK: &str = "keep it; to change the disk, hold one member at a time and mount the new one, with a copy of the \
-                          data, at the old path";
+const OTHER_DISK: &str = "keep the current path. To change the disk, hold one member at a time and mount the new disk, with a copy of the data, at \
+ that path";
 
 /// V14: what of `new` would start members on other disks than `old`; empty where it may be applied. Directories may be
 /// added, and one that Garage only reads may go.
@@ -111,19 +111,19 @@ fn gone(was: &DiskLayoutPath, new: &DiskLayout) -> DiskMove {
     if let Some(is) = new.data_paths().iter().find(|is| is_same(&is.host_path, &was.host_path)) {
         return DiskMove {
             what: format!(
-                "the data in {} would be at {} instead of {} for Garage",
+                "Garage would see the data in {} at {} instead of {}",
                 Quoted(&was.host_path),
                 Quoted(&is.path),
                 Quoted(&was.path)
             ),
-            on_purpose: format!("write path: {} for it", Whole(&was.path)),
+            on_purpose: format!("set its path to {}", Whole(&was.path)),
         };
     }
     DiskMove {
-        what: format!("the data directory {} would go, with the blocks in it", Quoted(&was.host_path)),
+        what: format!("the data directory {} would be removed with its blocks", Quoted(&was.host_path)),
         on_purpose:
-            "keep it; to empty it first, give it readOnly: true, restart the members one at a time, run \
-                     `garage repair --yes rebalance` on each, and remove it when these are done"
+            "keep it. To empty it first, set readOnly: true, restart the members one at a time and run `garage repair --yes \
+             rebalance` on each. Remove it when the repairs finish"
                 .to_owned(),
     }
 }
@@ -132,11 +132,11 @@ fn gone(was: &DiskLayoutPath, new: &DiskLayout) -> DiskMove {
 fn loosened(host_path: &str, was: &str, is: &str) -> Option<DiskMove> {
     (was == HostPathType::Directory.as_str() && is != was).then(|| DiskMove {
         what: format!(
-            "hostPathType of {} would become {}, and where its disk is not mounted Garage would start on an empty directory",
+            "hostPathType of {} would become {}, so Garage would start on an empty directory if the disk is not mounted",
             Quoted(host_path),
             Quoted(is)
         ),
-        on_purpose: "keep Directory; where the directory or its marker file is missing, create it on the Node".to_owned(),
+        on_purpose: "keep Directory, and create a missing directory or marker file on the Node".to_owned(),
     })
 }
 
@@ -198,7 +198,7 @@ mod tests {
         let old = several(&[("/a", "/srv/a"), ("/b", "/srv/b")]);
         assert_eq!(
             said(&old, &several(&[("/a", "/srv/a")])),
-            [r#"the data directory "/srv/b" would go, with the blocks in it"#]
+            [r#"the data directory "/srv/b" would be removed with its blocks"#]
         );
         assert_eq!(
             said(&old, &several(&[("/a", "/srv/b"), ("/b", "/srv/a")])).len(),
@@ -206,7 +206,7 @@ mod tests {
             "two that are swapped"
         );
         let renamed = moves(&one("/m", "/d"), &several(&[("/data/d", "/d")]));
-        assert_eq!(renamed[0].on_purpose, r#"write path: "/data/data" for it"#);
+        assert_eq!(renamed[0].on_purpose, r#"set its path to "/data/data""#);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! `status.disruption`: whether every storage node has what was written while one of them was away.
+//! `status.disruption`: whether every storage node has caught up on the writes that it missed while it was down.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,37 +9,36 @@ use crate::ids::NodeId;
 use crate::schema;
 use crate::status::Time;
 
-/// What the condition `DisruptionAllowed` remembers from pass to pass.
+/// The state that the `DisruptionAllowed` condition keeps between reconciliations.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Disruption {
-    /// What is waited for.
+    /// The current phase of catching up.
     pub phase: DisruptionPhase,
-    /// Since when; absent while blocks are missing.
+    /// When this phase started. Unset while blocks are missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
-    /// The node that was away, or missed something, last.
+    /// The node that was most recently down or missed data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_id: Option<NodeId>,
-    /// When that was first seen.
+    /// When that was first observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disturbed_at: Option<Time>,
-    /// Nodes that were not yet seen in this phase as they have to be once.
+    /// Nodes that have not yet been observed to complete this phase.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(extend("maxItems" = 256, "x-kubernetes-list-type" = "set"))]
     pub waits_for_node_ids: BTreeSet<NodeId>,
-    /// Which run of its process each node of this site had, in a hash: another Pod, another start and another boot of its
-    /// machine are another one.
+    /// A hash that identifies each local node's process. It changes with a new Pod, a container restart or a reboot.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::map_of::<String>", extend("maxProperties" = 256))]
     pub runs: BTreeMap<NodeId, String>,
-    /// Errors of the table syncs of all nodes.
+    /// The total table sync errors of all nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sync_errors: Option<i64>,
-    /// Calls of these syncs that failed, where the nodes tell.
+    /// The number of failed table sync calls, if the nodes report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_sync_calls: Option<i64>,
-    /// Writes that a node of this site missed, where the nodes tell.
+    /// The number of writes that local nodes missed, if the nodes report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missed_writes: Option<i64>,
     /// Hash of the storage roles in the layout. A change moves data between the nodes, so they must catch up again.

@@ -1,18 +1,18 @@
-//! What every condition reason means and what to do next: one table, read by `kubectl holdfast` and by the
-//! page of the documentation that is generated from it.
+//! The meaning and the next step of every condition reason. `kubectl holdfast` and the generated reference page both read
+//! this table.
 
 use crate::conditions::ConditionType;
 
-/// How much a person has to do about a condition.
+/// Whether an administrator has to act on a condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Urgency {
-    /// Nothing: it is as it should be.
+    /// No action: this is the desired state.
     Good,
-    /// Nothing: the product works.
+    /// No action: the operator is working.
     Working,
-    /// Nothing yet: it waits for something that often comes by itself; the message names it.
+    /// No action yet: the operator waits for something that often resolves automatically. The message names it.
     Waiting,
-    /// Something: it does not go on by itself.
+    /// Action is required before the operator can continue.
     Act,
 }
 
@@ -37,7 +37,7 @@ pub struct Explanation {
     pub reason: &'static str,
     /// The condition's status with this reason.
     pub status: &'static str,
-    /// How much a person has to do.
+    /// Whether an administrator has to act.
     pub urgency: Urgency,
     /// What it means, in a sentence.
     pub meaning: &'static str,
@@ -62,28 +62,32 @@ pub fn find(word: &str) -> Vec<&'static Explanation> {
 pub const fn condition_meaning(condition: ConditionType) -> &'static str {
     match condition {
         ConditionType::FullyReplicated => {
-            "Every block is on every node that should hold it. Set by a completed proof and by nothing else; it never gates `Ready`."
+            "Every block is on every node that should hold it. Only a completed proof sets this condition to True. It never affects `Ready`."
         }
         ConditionType::NodeLocalOutOfService => {
-            "The hold that `node-local-out-of-service` asks for. True, and only True, means that the disk may be touched."
+            "The state of the hold that `node-local-out-of-service` requests. Do not touch the disk unless this condition is True."
         }
         ConditionType::NodeLocalIdentityReplaced => {
-            "The refill that `node-local-replace-identity` authorizes. True means that the new identity has the old one's role; the data follows, and a proof tells when it is there."
+            "The state of the replacement that `node-local-replace-identity` authorizes. True means that the new identity has the old identity's role. The refill follows, and a proof shows when it is complete."
         }
         ConditionType::NodeLocalPoolsReady => {
             "Every Node that a pool selects runs an active member that is connected and in the layout."
         }
         ConditionType::AnotherController => {
-            "Whether another controller writes the status fields that are ours."
+            "Whether another controller writes this operator's status fields."
         }
-        ConditionType::StatusPruned => "Whether the installed CRD cuts status fields that we write.",
-        ConditionType::Ready => "The object as a whole, as the full operator of the group means it.",
-        ConditionType::QuorumAtRisk => "A partition has lost its write quorum. True is bad.",
+        ConditionType::StatusPruned => {
+            "Whether the installed CRD drops status fields that the operator writes."
+        }
+        ConditionType::Ready => {
+            "The overall state of the object. It has the same meaning as with other operators of this API group."
+        }
+        ConditionType::QuorumAtRisk => "True means that a partition has lost its write quorum.",
         ConditionType::DisruptionAllowed => {
-            "Whether one more storage node may go away for a while, as for a reboot, without clients losing reads or writes. It comes back by itself after each. It is no proof: wipe no disk on it."
+            "Whether one more storage node can be down temporarily, such as for a reboot, without failing client reads or writes. It returns to True automatically after each reboot. This condition does not verify redundancy. Do not wipe a disk based on it."
         }
         ConditionType::StorageRolloutReady => {
-            "Every member of the pools runs the image and the configuration that the spec asks for. A change is rolled out to one member after the other."
+            "Every pool member runs the image and the configuration in the spec. The operator rolls out a change to one member at a time."
         }
     }
 }
@@ -105,329 +109,329 @@ macro_rules! table {
 table! {
     FullyReplicated {
         NotObserved Unknown Waiting
-            "Garage's Admin API did not answer, so nothing can be said about redundancy; the counters in status are the last ones seen."
-            "Look at the Garage Pods and at the admin token Secret that the message speaks of. Nothing is launched until Garage answers.";
+            "Garage's Admin API did not respond, so redundancy is unknown. The counters in the status are the last observed values."
+            "Check the Garage Pods and the admin token Secret that the message names. The operator starts no repair until Garage responds.";
         SiteRoleUnset Unknown Act
-            "Storage roles of other sites are in the layout, and this site does not know whether it leads."
+            "The layout has storage roles of other sites, and this site has no site role."
             "Set spec.layoutManagement.siteRole: Writer on exactly one site, Follower on all others.";
         WaitingForOtherSite Unknown Waiting
-            "Another site's repair was seen a short while ago; two repairs at a time would disturb each other's evidence."
-            "Wait: the message says which node was seen and when this site starts. A repair that somebody runs by hand there counts too.";
+            "Another site ran a repair recently. Two concurrent repairs would invalidate each other's results."
+            "Wait. The message names the node that ran the repair and says when this site starts. A manual repair on another site has the same effect.";
         PreconditionsNotMet Unknown Waiting
-            "A proof is asked for and something must be mended or finished first; the message names the first such thing and the node."
-            "Mend what the message names (a node without room, staged layout changes, a drain, a suspended cluster, clocks that differ); the proof then goes on by itself. For room see 'A disk is full' in the documentation on troubleshooting.";
+            "A proof is requested, but something must be fixed or finished first. The message names the first obstacle and its node."
+            "Fix what the message names: a node without free space, staged layout changes, a drain, a suspended cluster or clock skew. The proof then continues automatically. For free space, see 'A disk is full' in the troubleshooting guide.";
         MetadataMayBeLost False Act
-            "A storage node's metadata database is empty, far smaller than recorded, or uses another engine. A blocks repair would delete every block that it does not reference, so none is launched."
+            "A storage node's metadata database is empty, is far smaller than recorded, or uses another engine. A blocks repair would delete every block that the database does not reference, so the operator starts none."
             "Do not wipe a disk or run `garage repair blocks`. Restore the previous database, or accept the loss with the code in the message. See 'Metadata may be lost' in the troubleshooting guide.";
         Stalled False Act
-            "The proof makes no progress: 30 minutes without any, errors of a repair, or block errors that grow."
-            "Look at the node in the message: its Pod's log, its disk, its network. The proof goes on by itself once work moves; a new verify-redundancy token starts it over.";
+            "The proof is stuck: it made no progress for 30 minutes, a repair reports errors, or block errors are increasing."
+            "Check the Pod log, the disk and the network of the node in the message. The proof continues automatically when the work progresses. A new verify-redundancy token restarts it.";
         BlockErrors False Waiting
-            "Nodes list blocks that they could not fetch, and the number does not grow."
-            "Garage retries by itself, up to an hour apart. If it stays, find the blocks with `garage block list-errors`; after a node died during uploads they are often those of an upload that never ended. See 'A block missing on every replica'. An empty list right after a retry proves nothing.";
+            "Nodes report blocks that they could not fetch. The number is not increasing."
+            "Wait: Garage retries automatically, at intervals of up to an hour. If the errors persist, list the blocks with `garage block list-errors` and see 'A block missing on every replica'. After a node failed during uploads, they often belong to an incomplete upload. An empty list right after a retry proves nothing.";
         Verifying False Working
-            "A proof runs; the message has the phase and the node."
-            "Wait: `kubectl holdfast wait`. Do not service another node meanwhile.";
+            "A proof is running. The message shows the phase and the node."
+            "Do not start maintenance on any node. Wait with `kubectl holdfast wait`.";
         Partial False Waiting
-            "Every node that could be proven is, and some were put off: down, not reporting, or failed three times."
-            "Bring the named nodes back; they are tried again by themselves after 10 minutes. One with RepairFailed is tried again only by a new verify-redundancy token.";
+            "All other nodes are verified, but some are deferred because they are down, do not respond, or failed their repair three times."
+            "Bring the named nodes back. The operator retries them automatically after 10 minutes. To retry a node with RepairFailed, set a new verify-redundancy token.";
         Verified True Good
-            "A proof over every storage node of the layout was completed and nothing has voided it since."
-            "Nothing. This is the moment at which one node may be serviced.";
+            "A proof of every storage node in the layout completed and is still valid."
+            "Nothing. You can now hold one member for maintenance.";
         VerifiedLocal True Good
-            "A proof over this site's storage nodes was completed; what other sites hold was not looked at here."
-            "Nothing here. Ask the other sites for their own proof: no site reports for the whole federation.";
+            "A proof of this site's storage nodes completed. It did not check the data on other sites."
+            "Nothing on this site. Request a proof on each other site, because no site reports on the whole federation.";
         NotVerified Unknown Act
-            "No proof stands: none was ever asked for, or a change or an outage voided it; the message says which."
+            "There is no valid proof. Either none was requested, or a change or an outage invalidated it. The message says which."
             "Request one with `kubectl holdfast verify CLUSTER`, or set the annotation that the message names.";
     }
     NodeLocalOutOfService {
         SafeToService True Good
-            "The member's Pod was seen to end, Garage reports the identity down, and nothing can start it: the disk may be touched."
-            "Do the work. Then `kubectl holdfast release CLUSTER`, or after a wiped disk also `kubectl holdfast replace CLUSTER MEMBER`.";
+            "You may touch the disk. The member's Pod has terminated, Garage reports its identity as down, and nothing can start it."
+            "Do the maintenance, then run `kubectl holdfast release CLUSTER`. If you wiped the disk, also run `kubectl holdfast replace CLUSTER MEMBER`.";
         WaitingForProof False Waiting
-            "FullyReplicated is not True for the layout as it is now, so the other copies are not known to be whole."
-            "Wait for FullyReplicated; the hold then goes on by itself. Only if no proof runs, request one (`kubectl holdfast verify CLUSTER`): a new request begins a running one again.";
+            "FullyReplicated is not True for the current layout, so the other copies may be incomplete."
+            "Wait for FullyReplicated. The hold then continues automatically. Run `kubectl holdfast verify CLUSTER` only if no proof is running, because a new request restarts a running proof.";
         NotProven False Act
-            "The member is out of service without a proof: it ran on a wrong disk, or served while another member was away. Its own disks may hold the only copy of something."
-            "Wipe none of its disks. Put the right one back if it was missing, and release the hold; then request a proof before the next one. If a disk is lost, release the hold and replace the identity.";
+            "The member is out of service without a valid proof: it ran on the wrong disk, or served requests while another member was down. Its disks may hold the only copy of some data."
+            "Do not wipe any of its disks. If the correct disk was missing, put it back. Release the hold, and request a proof before the next hold. If a disk is lost, release the hold and replace the identity.";
         Stopped False Act
-            "The member was stopped without a proof, on an acknowledgement. Its process has ended and stays off, also after a restart of the machine. Its disk may hold what is nowhere else."
-            "Mend the machine or put a new disk in, and keep the old one as it is until the refilled site is proven. Then `kubectl holdfast release CLUSTER`. See 'The disk is dead already' in the runbook of replacing a disk.";
+            "The member was stopped without a proof, as you acknowledged. Its process has ended and stays stopped, even after a reboot. Its disk may hold the only copy of some data."
+            "Keep the old disk unchanged until a proof completes after the refill. Repair the machine or install a new disk, then run `kubectl holdfast release CLUSTER`. See 'The disk is dead already' in the disk replacement runbook.";
         WaitingForCopies False Waiting
-            "The member is out of service, and another one missed writes, or cannot tell that it has them all: this disk may hold one of the last copies."
-            "Do not touch the disk. Mend the node that the message names; Garage then copies what it lacks, and the message says when that is certain. If that node cannot be mended, release the hold to bring this one back.";
+            "The member is out of service, and another member missed writes or cannot confirm that it has them all. This disk may hold one of the last copies."
+            "Do not touch the disk. Fix the node that the message names. Garage then copies the missing data, and the message says when that is certain to be complete. If you cannot fix that node, release the hold to bring this member back.";
         WaitingForHealth False Waiting
-            "In some node's view the site is not healthy: a node is down, unreachable from another, or a partition is not complete."
-            "Mend what the message names. Taking one more member away now could stop writes.";
+            "At least one node reports the site as unhealthy: a node is down, a node cannot reach another, or a partition lacks a replica."
+            "Fix what the message names. Stopping another member now could stop writes.";
         WaitingForLayout False Waiting
             "The layout is not settled: a version is still draining, or changes are staged."
-            "Wait for the transition to end. Apply staged changes with `garage layout apply`, or revert them with `garage layout revert --yes`.";
+            "Wait for the layout to settle. Apply staged changes with `garage layout apply`, or revert them with `garage layout revert --yes`.";
         WaitingForMembers False Waiting
-            "Another member of the cluster, or this one itself, is not active or not up."
-            "Do what the message says: it names the member.";
+            "This member or another one is inactive or down."
+            "Follow the message, which names the member.";
         WaitingForRoom False Waiting
-            "Another storage node has no room left, so its copies of new writes would be missing."
-            "Free or add space on the node in the message: see 'A disk is full' in the documentation on troubleshooting. Garage does not report a full disk as unhealthy.";
+            "Another storage node has no free space, so it would miss new writes."
+            "Free or add space on the node in the message. See 'A disk is full' in the troubleshooting guide. Garage does not report a full disk as unhealthy.";
         Refused False Act
-            "The request is not allowed for this site; the message has the rule."
+            "The request is not allowed on this site. The message names the rule."
             "Correct or remove the annotation as the message says. Nothing was changed.";
         Deactivating False Working
-            "The gate was passed and the activation label is being removed from the Node."
-            "Wait. The disk must not be touched yet.";
+            "All preconditions are met, and the operator is removing the activation label from the Node."
+            "Do not touch the disk yet. Wait.";
         Terminating False Working
-            "The member's Pod is ending, or Garage still sees the identity up."
-            "Wait. The disk must not be touched yet.";
+            "The member's Pod is terminating, or Garage still reports its identity as up."
+            "Do not touch the disk yet. Wait.";
         TerminationUnconfirmed False Act
-            "The Node of the member is not Ready, or was not when its Pod vanished: nobody saw the process end, and it may still be writing to the disk."
-            "Bring the Node back to Ready, or make sure that the machine is off and taint the Node with node.kubernetes.io/out-of-service. Not before is the disk safe.";
+            "The member's Node is not Ready, or was not Ready when its Pod disappeared. The process may still be running and writing to the disk."
+            "Do not touch the disk. Bring the Node back to Ready, or make sure that the machine is off and taint the Node with node.kubernetes.io/out-of-service.";
         ActivationContested False Act
-            "Somebody puts the activation label back while the hold stands."
-            "Find who writes the label (a script, another operator) and stop it, or release the hold. The disk is not safe meanwhile.";
+            "Another client keeps restoring the activation label during the hold."
+            "Do not touch the disk. Find and stop the client that sets the label, such as a script or another operator, or release the hold.";
         QuorumLost False Act
-            "During the hold another member went down, or the remaining ones lost their quorum. Nothing is undone by itself."
+            "During the hold, another member went down or the remaining members lost their quorum. The operator does not release the hold automatically."
             "Bring the other member back, or release the hold to bring this one back, whichever is quicker.";
         Restoring False Working
-            "The hold is released: the label is back and the member returns."
-            "Wait until it is in service (30 s up in every node's view). If the message names what keeps it away, such as a marker file that its Pod lacks, a Node that its pool no longer selects, or a damaged record, mend that. To have the disk in hand once more, hold the member again.";
+            "The hold is released. The activation label is restored and the member is starting."
+            "Wait until every node has seen the member up for 30 seconds. If the message names an obstacle, fix it: for example a missing marker file, a Node that the pool no longer selects, or a damaged record. To work on the disk again, hold the member again.";
         InService False Good
             "The member is back with its own identity."
-            "Request a proof before the next service: the outage has voided the last one.";
+            "Request a proof before the next maintenance. The downtime invalidated the last one.";
         DifferentIdentity False Act
-            "The member came back with another identity: its metadata disk is new or was wiped. It gets no role by itself."
-            "If that is what you did, run `kubectl holdfast replace CLUSTER MEMBER`. If not, the wrong disk is mounted: hold the member again (`kubectl holdfast hold`), and put the right one back when that is safe.";
+            "The member came back with a different identity, because its metadata disk is new or was wiped. It does not get a role automatically."
+            "If you replaced or wiped the disk, run `kubectl holdfast replace CLUSTER MEMBER`. Otherwise the wrong disk is mounted: hold the member again with `kubectl holdfast hold`, and put the correct disk back when the hold says that it is safe.";
         Spent False Act
-            "The annotation came with the manifest that created the cluster. Its member runs, and nothing is held."
+            "The annotation was in the manifest that created the cluster, so it has no effect. The member is running and is not held."
             "Remove the annotation, also from the manifest in Git. To hold the member now, set it again afterwards.";
         NotObserved Unknown Act
-            "Garage's Admin API or the API server did not answer, so it is not known whether the disk may be touched."
-            "Do not touch the disk. The message names what is silent; mend that, and the condition tells again.";
+            "Garage's Admin API or the API server did not respond, so it is unknown whether the disk is safe to touch."
+            "Do not touch the disk. Fix the component that the message names. The condition then updates automatically.";
     }
     NodeLocalIdentityReplaced {
         Replaced True Good
-            "The new identity has the old one's role. Its data is still being copied."
-            "Request a proof (`kubectl holdfast verify CLUSTER`) and wait for FullyReplicated before the next node is touched. The annotation may be removed.";
+            "The new identity has the old identity's role. Its data is still being copied."
+            "Do not touch another node until a new proof completes. Request one with `kubectl holdfast verify CLUSTER` and wait for FullyReplicated. You can remove the annotation.";
         Refused False Act
-            "The request is not allowed, or names an identity that is not the current one; the message has the rule."
+            "The request is not allowed, or does not name the member's current identity. The message names the rule."
             "Correct or remove the annotation as the message says. Nothing was changed.";
         WaitingForService False Waiting
-            "A hold or another service is not finished."
-            "Wait until the member that the message names is back; NodeLocalOutOfService says what that waits for.";
+            "A hold or another replacement is not finished."
+            "Wait until the member that the message names is back. NodeLocalOutOfService shows what it is waiting for.";
         WaitingForLayoutRoles False Waiting
-            "The layout does not have exactly as many storage roles as the factor, or not exactly one storage node is down."
-            "This refill is for a site with factor storage nodes of which one is gone. Bring other nodes back; with spare nodes use Garage's own layout commands.";
+            "The number of storage roles differs from the replication factor, or the number of storage nodes that are down is not exactly one."
+            "Bring the other nodes back. A replacement requires exactly as many storage nodes as the replication factor, with one of them down. On a site with spare nodes, use Garage's layout commands.";
         WaitingForOldIdentity False Waiting
-            "The identity to replace is still up, or does not hold the role of this member."
-            "If it is up on a disk that is alive, nothing needs replacing: remove the annotation. If it still runs on a disk that is dead or was taken away, delete its Pod. Otherwise wait: a death is seen after some seconds, or as late as a pulled cable, after 90.";
+            "The identity to replace is still up, or does not have this member's role."
+            "If it runs on a healthy disk, remove the annotation: there is nothing to replace. If it still runs on a dead or removed disk, delete its Pod. Otherwise wait. Garage detects a stopped node within seconds, and a lost network link within 90 seconds.";
         WaitingForQuorum False Waiting
-            "A partition lacks its quorum in the view of some living node, or a gateway is down, without which the new layout would not settle."
-            "Bring the other nodes back and mend the network between them. For a gateway that is gone for good see 'A gateway is down' in the runbook of replacing a disk.";
+            "A running node reports a partition without quorum, or a gateway is down and would keep the new layout from settling."
+            "Bring the other nodes back and fix the network between them. If a gateway is permanently gone, see 'A gateway is down' in the disk replacement runbook.";
         WaitingForLayout False Waiting
             "The layout is not settled."
-            "Wait for the transition to end.";
+            "Wait for the layout to settle.";
         BothIdentitiesInLayout False Act
-            "The layout holds the old and the new identity at once, by another hand. With the old one dead that does not settle."
-            "Remove the role of the old one by hand, as the runbook of replacing a disk says; the replacement then goes on.";
+            "An external change put both the old and the new identity in the layout. The layout cannot settle while the old identity is down."
+            "Remove the old identity's role manually. See 'Both identities are in the layout' in the disk replacement runbook. The replacement then continues.";
         ForeignStagedChanges False Act
-            "Layout changes that are not ours are staged; applying ours would apply them too."
-            "Revert them with `garage layout revert --yes`; applied while a node is dead they may never settle. They are never reverted here.";
+            "Another client has staged layout changes. Applying the replacement would apply them too."
+            "Revert them with `garage layout revert --yes`. If they are applied while a node is down, the layout may never settle. The operator never reverts them.";
         WaitingForOtherOperation False Waiting
-            "A drain, a migration, a suspension or another hand is on the layout."
-            "Let it finish, or end it; the message names it.";
+            "A drain, a migration, a suspension or another client blocks layout changes."
+            "Let the operation that the message names finish, or end it.";
         NoSuccessor False Act
-            "The member's Kubernetes Node is gone, and its pool has no member without a role, or several; or nothing is left to replace."
-            "Do what the message says: exactly one member of the pool without a role takes the place of the one that is gone.";
+            "The member's Kubernetes Node is gone, and its pool does not have exactly one member without a role. Or there is nothing left to replace."
+            "Follow the message. The pool needs exactly one member without a role, which takes over from the missing member.";
         WaitingForNewProcess False Waiting
-            "No process with a new identity is proven on that Node yet: no running Pod, no answer from its own Admin API, or still the old identity."
-            "Look at the Pod of the member. With hostPathType Directory a fresh file system needs the marker file; NodeLocalPoolsReady names it.";
+            "The operator has not yet confirmed a process with a new identity on that Node. No Pod is running, its Admin API does not respond, or it still has the old identity."
+            "Check the member's Pod. With hostPathType Directory, a new file system needs the marker file. NodeLocalPoolsReady shows its path.";
         WaitingForPeers False Waiting
             "The other nodes do not see the new identity, or it already has a role."
-            "Mend the network between the nodes. An identity that has a role was put there by hand: look at `garage layout show`.";
+            "Fix the network between the nodes. If the identity already has a role, it was assigned manually: check `garage layout show`.";
         IdentityInUse False Act
             "The new identity belongs to another GarageNode: a metadata disk was copied or moved."
-            "Never run two processes on copies of one metadata directory. Wipe the copy and let the member start with an identity of its own.";
+            "Never run two processes on copies of one metadata directory. Wipe the copy, so that the member starts with its own identity.";
         WaitingForRoom False Waiting
-            "The file systems under the new process have no room, or the one for data is clearly smaller than the old one was and than the role's capacity."
-            "Mount the right file systems at the declared paths, or free space.";
+            "The new process's file systems have no free space, or its data file system is much smaller than both the old one and the role's capacity."
+            "Mount the correct file systems at the declared paths, or free some space.";
         PinWriteRefused False Act
-            "A dry run shows that another admission webhook would refuse to move the pins, so that the replacement would stick half-way."
-            "Mend or exempt the webhook or policy that the message names.";
+            "A dry run shows that another admission webhook would refuse to update the pins, which would leave the replacement half done."
+            "Fix the webhook or policy that the message names, or exempt the operator from it.";
         Applying False Working
-            "The one layout version that swaps the identities is being applied."
-            "Wait. Keep every other node up: until it settles, one more failure stops the site.";
+            "The operator is applying the layout version that swaps the identities."
+            "Keep every other node up, and wait. Until the layout settles, one more failure stops the site.";
         Settling False Working
-            "The new version is applied; the dead identity is being skipped so that the old version retires."
-            "Wait. Keep every other node up.";
+            "The new layout version is applied. The operator is skipping the dead identity, so that Garage can retire the old version."
+            "Keep every other node up, and wait.";
         SettlingBlocked False Act
-            "Another node is down, so the dead identity cannot be skipped without risking data, and the old version stays alive."
-            "Bring the named node back at once; until then one more failure stops reads and writes. If it is the new one and its disk is lost too, see 'The new disk dies as well' in the runbook of replacing a disk.";
+            "Another node is down, so skipping the dead identity would risk data. The old layout version stays active."
+            "Bring the named node back immediately. Until then, one more failure stops reads and writes. If it is the new node and its disk is lost too, see 'The new disk dies as well' in the disk replacement runbook.";
         RepairingPins False Working
-            "The records on the Node and the GarageNode move to the new identity."
+            "The operator is updating the records on the Node and the GarageNode to the new identity."
             "Wait.";
         IdentityReappeared False Act
-            "Somebody put the old identity back into the layout after it was replaced."
-            "Find out who. Nothing here fights over it; a new request is needed after the layout is clean.";
+            "Another client put the old identity back into the layout after the replacement."
+            "Find that client. The operator does not undo its change. Clean up the layout, then make a new request.";
         Spent False Act
-            "The annotation came with the manifest that created the cluster. Nothing is replaced."
-            "Remove the annotation, also from the manifest in Git. If a disk was wiped since, set it again afterwards with the identity that the member has.";
+            "The annotation was in the manifest that created the cluster, so it has no effect. Nothing is replaced."
+            "Remove the annotation, also from the manifest in Git. If a disk has been wiped since then, set it again with the member's recorded identity.";
     }
     NodeLocalPoolsReady {
         Converged True Good
             "Every selected member is active, connected and in the layout."
             "Nothing.";
         WaitingForMembers False Waiting
-            "Members are still to be scheduled, to start, to connect or to get their role."
-            "Wait. If it lasts, look at the Pod and the Node that the message names.";
+            "Some members are not yet scheduled, started, connected or assigned a role."
+            "Wait. If this persists, check the Pod and the Node that the message names.";
         WaitingForReplacement False Waiting
-            "A member came up with another identity than the recorded one, or a replacement is not finished."
-            "See NodeLocalIdentityReplaced; if a disk was replaced, run `kubectl holdfast replace`.";
+            "A member started with an identity other than the recorded one, or a replacement is not finished."
+            "See NodeLocalIdentityReplaced. If you replaced a disk, run `kubectl holdfast replace`.";
         WaitingForLayoutSync False Waiting
-            "The layout is still moving, or in another hand: staged changes that are not ours, a drain, a Manual policy."
-            "Where the message names changes that are staged, apply them with `garage layout apply` while every node is up, or revert them with `garage layout revert --yes`; with a Manual policy apply the layout by hand. Everything else ends by itself.";
+            "The layout is still changing, or something else controls it: another client's staged changes, a drain or a Manual layout policy."
+            "If the message names staged changes, apply them with `garage layout apply` while every node is up, or revert them with `garage layout revert --yes`. With a Manual policy, apply the layout manually. Other causes resolve automatically.";
         WaitingForPreviousNodeLocalPoolPod False Waiting
-            "An older Pod of the pool still holds the directory of that Node."
-            "Wait for it to end; a Pod on a dead Node ends only when the Node does.";
+            "An older Pod of the pool still uses the directory on that Node."
+            "Wait for the Pod to terminate. A Pod on a dead Node remains until the Node is removed.";
         IdentityCollision False Act
-            "Two records of one member's identity differ, or the disk says another identity than the pin."
-            "Put the right disk back, or replace the identity with `kubectl holdfast replace`. It never enters the layout by itself.";
+            "Two records of a member's identity differ, or the identity on the disk differs from the recovery pin."
+            "Put the correct disk back, or replace the identity with `kubectl holdfast replace`. The operator never adds the new identity to the layout automatically.";
         SelectorConflict False Act
             "A Node is selected by two pools."
             "Change the selectors or the Node's labels so that each Node is in one pool.";
         HostPathConflict False Act
-            "Directories of pools on one Node are the same or lie in each other."
+            "Pool directories on one Node are the same, or one contains another."
             "Give each pool its own directories.";
         MemberLimitExceeded False Act
             "There are more pools or selected Nodes than the limits allow."
             "Narrow the selectors, or use fewer pools.";
         MarkerMissing False Act
-            "The marker file is missing, so the disk counts as not mounted and the Pod does not start."
-            "Mount the disk. Only if it is mounted and new, create the marker file that the message names inside it, once.";
+            "The marker file is missing, so the operator treats the disk as not mounted and the Pod does not start."
+            "Mount the disk. Create the marker file that the message names only if the disk is mounted and new.";
         PodRefused False Act
-            "Kubernetes makes no Pod for a member: a taint of its Node, Pod Security that forbids HostPath, a quota, or another admission rule."
-            "Do what the message says; the Pod then comes by itself, within some minutes.";
+            "Kubernetes does not create a member's Pod, because of a Node taint, a Pod Security level that forbids HostPath, a quota or another admission rule."
+            "Follow the message. Kubernetes then creates the Pod within a few minutes.";
         NotManaged False Act
-            "The cluster has a default storage group or a gateway tier, which are not run here; the pools go on."
+            "The cluster has a default storage group or a gateway tier, which this operator does not run. It still runs the pools."
             "Set storage.replicas to 0 and remove the gateway tier, or run another operator for these and set pools.manage to false.";
         RemovalNotManaged False Act
-            "A Node is gone or no longer selected, came back after its role went to another one, or another operator is removing a member; members are not removed here."
-            "Do what the message says: select the Node again, let the machine that takes its place have its role, or let the other operator finish.";
+            "A Node is gone, is no longer selected, or came back after its role moved to another Node. Or another operator is removing a member. This operator does not remove members."
+            "Follow the message: select the Node again, give its role to the machine that replaces it, or let the other operator finish.";
         NoNodesSelected False Act
             "No Node matches a pool's selector."
             "Label the Nodes, or correct the selector.";
         ConfigurationInvalid False Act
             "A Secret or a setting that the pools need is missing or damaged."
-            "Mend what the message names.";
+            "Fix what the message names.";
         RecordDamaged False Act
             "A record on a Node (the HostPath claim or the identity) cannot be read."
-            "Look at the annotation that the message names. It is not overwritten: it may be the only record of who lives on that disk.";
+            "Check the annotation that the message names. The operator does not overwrite it, because it may be the only record of the identity on that disk.";
         UnsafeChange False Act
             "The spec contains a change that would harm running members: other disks, an older Garage, another database engine or replication factor, or scheduling rules that exclude their Nodes. The operator does not apply it."
-            "Take the change back, or make it on purpose as the message says.";
+            "Revert the change, or follow the message to make it deliberately.";
         MemberFails False Act
-            "A member runs and answers its clients with errors."
-            "Do what the message says: it names the member. With a damaged database see 'The disk is dead already' in the runbook of replacing a disk.";
+            "A member is running but returns errors to its clients."
+            "Follow the message, which names the member. If its database is damaged, see 'The disk is dead already' in the disk replacement runbook.";
         NodeNotReady False Act
             "A member is down, and its Node is not Ready."
             "Do not stop another member. Start the machine, unless it is rebooting. If it or its disk is lost, follow the runbook for replacing a disk.";
         Stopping False Working
-            "A member is being taken out of service: its activation is gone, and its process may still run."
-            "Wait; NodeLocalOutOfService says for what. The disk must not be touched yet.";
+            "A member is being taken out of service. Its activation label is removed, but its process may still be running."
+            "Do not touch the disk yet. NodeLocalOutOfService shows what the hold is waiting for.";
         OutOfService False Waiting
-            "A member is out of service: its process was seen to end, and it stays off until the hold is released."
-            "NodeLocalOutOfService says what may be done with its disk. Then `kubectl holdfast release CLUSTER`.";
+            "A member is out of service. Its process has ended and stays stopped until you release the hold."
+            "Check NodeLocalOutOfService before you touch its disk. When you are done, run `kubectl holdfast release CLUSTER`.";
         Suspended False Waiting
             "maintenance.suspended is set on the cluster or on a member."
             "Remove it when the maintenance is over.";
         NotObserved Unknown Waiting
-            "Kubernetes or Garage could not be read."
-            "Look at the Pods and at the product's log; it is tried again by itself.";
+            "The operator could not read the state of Kubernetes or Garage."
+            "Check the Pods and the operator's log. The operator retries automatically.";
     }
     AnotherController {
         StatusContested True Act
-            "The proof or the service in status was changed by a write that is not ours. Launching and acting have stopped."
-            "Run one controller for these fields: set pools.manage to false or uninstall one of the two; see 'Beside another operator'.";
+            "Another controller changed status.redundancy or status.nodeLocalService. The operator has stopped acting on this cluster."
+            "Run only one controller for these fields: set pools.manage to false, or uninstall one of the two. See 'Beside another operator'.";
     }
     StatusPruned {
         FieldNotStored True Act
-            "The API server cut a status field of ours: the installed CRD is older than this release. Nothing is launched."
-            "Install the CRDs of this release, or add our fields to the present ones with `garage-holdfast crds merge`.";
+            "The API server dropped one of the operator's status fields, because the installed CRD is older than this release. The operator starts no operation."
+            "Install the CRDs of this release, or add the operator's fields to the installed CRDs with `garage-holdfast crds merge`.";
     }
     Ready {
         ClusterReady True Good
-            "Every member is ready, and the layout is there and settled."
+            "Every member is ready, and the layout exists and is settled."
             "Nothing.";
         NotAllReplicasReady False Waiting
             "Some of the cluster's Pods are not ready."
-            "Look at the Pods.";
+            "Check the Pods.";
         NodeLocalPoolsNotReady False Waiting
             "The node-local pools are not converged."
             "See NodeLocalPoolsReady.";
         ReconcileFailed False Act
-            "On a GarageNode: it could not be brought to its desired state; the message has the error."
-            "Mend what the message names.";
+            "The operator could not reconcile this GarageNode. The message shows the error."
+            "Fix what the message names.";
         NodeReady True Good
-            "On a GarageNode: it has a role and Garage sees it."
+            "This GarageNode has a role, and Garage reports it as up."
             "Nothing.";
         NotInLayout False Waiting
-            "On a GarageNode: it has no role in the layout."
+            "This GarageNode has no role in the layout."
             "See NodeLocalPoolsReady on its GarageCluster.";
         NodeDisconnected False Waiting
-            "On a GarageNode: Garage does not see it up."
-            "Look at its Pod, its Node and the network.";
+            "Garage does not report this GarageNode as up."
+            "Check its Pod, its Node and the network.";
     }
     QuorumAtRisk {
         PartitionsBelowQuorum True Act
-            "Some partitions have fewer living nodes than a write needs; client writes fail."
-            "Bring storage nodes back at once.";
+            "Some partitions have fewer running nodes than a write needs, so client writes fail."
+            "Bring the storage nodes back immediately.";
         AllPartitionsQuorate False Good
             "Every partition has its quorum."
             "Nothing.";
         NotObserved Unknown Waiting
-            "Garage's Admin API did not answer, so nobody knows whether writes are accepted."
-            "Look at the Garage Pods; the other conditions name what did not answer.";
+            "Garage's Admin API did not respond, so it is unknown whether writes succeed."
+            "Check the Garage Pods. The other conditions show what did not respond.";
     }
     DisruptionAllowed {
         AllCaughtUp True Good
-            "Every storage node is up, sees the others and has caught up with what was written while one was away: the next machine may be rebooted. A disk may not be wiped, which needs a proof and a hold."
+            "Every storage node is up, reaches the others and has caught up on missed writes. You may reboot the next machine. Do not wipe a disk: that requires a proof and a hold."
             "Nothing.";
         NoSpareNode False Good
-            "With this replication.factor and consistencyMode each node that goes away stops some reads or writes, so this is never True."
+            "With this replication.factor and consistencyMode, some reads or writes fail whenever any node is down. This condition is never True."
             "Stop the clients before a reboot. Editing the factor in the spec does not help: the running members keep theirs.";
         PreconditionsNotMet False Waiting
-            "A member is held or replaced, another operator is at work, the layout changes, or a node has no room; the message names it."
-            "Finish or mend what the message names; the rest comes by itself.";
+            "A hold or a replacement is in progress, another operator is working on the site, the layout is changing, or a node has no free space. The message says which."
+            "Finish or fix what the message names. The condition then updates automatically.";
         NodeAway False Waiting
-            "A storage node is down, was started seconds ago, or two of them do not reach each other."
-            "Wait for the machine that is being rebooted. If it does not come back, look at its Node and its Pod: NodeLocalPoolsReady says what it lacks.";
+            "A storage node is down or has just started, or two storage nodes cannot reach each other."
+            "Wait for the rebooting machine. If it does not come back, check its Node and its Pod. NodeLocalPoolsReady shows what is missing.";
         BlocksMissing False Waiting
-            "A storage node lists blocks that it needs and could not get."
-            "Garage retries by itself, up to an hour apart. If it stays, see 'A block missing on every replica'.";
+            "A storage node reports blocks that it needs and could not fetch."
+            "Wait: Garage retries automatically, at intervals of up to an hour. If the errors persist, see 'A block missing on every replica'.";
         CatchingUp False Working
-            "A storage node was away, and what was written meanwhile comes to it by Garage's own comparison of tables. No repair is launched for it."
-            "Wait: with Garage's default RPC timeout it takes 23 minutes and more. The message says until when at the soonest.";
+            "A storage node was down, and Garage's periodic table sync is delivering the writes that it missed. The operator starts no repair for this."
+            "Wait. With Garage's default RPC timeout, this takes at least 23 minutes. The message shows the earliest end.";
         NotObserved Unknown Waiting
-            "Garage's Admin API or the API server did not answer, so nothing can be said."
-            "Look at the Garage Pods and at what the message names; let no machine go until then.";
+            "Garage's Admin API or the API server did not respond, so it is unknown whether a node can be stopped."
+            "Do not reboot or drain any machine. Check the Garage Pods and the component that the message names.";
     }
     StorageRolloutReady {
         Converged True Good
-            "Every member runs what the spec asks for."
+            "Every member runs the configuration in the spec."
             "Nothing.";
         Initializing False Working
-            "The pools' workloads are being made, or follow a change of the spec."
-            "Wait some seconds. If it stays, NodeLocalPoolsReady says what they lack.";
+            "The operator is creating the pools' workloads, or updating them after a spec change."
+            "Wait a few seconds. If this persists, NodeLocalPoolsReady shows what is missing.";
         RollingOut False Working
-            "A member is being renewed, or comes back and gets what it missed. The next one waits for that, however long it takes."
-            "Wait. If the member does not come back, NodeLocalPoolsReady says what it lacks; taking the change back renews it again.";
+            "A member is restarting or catching up on missed writes. The next member waits for it, with no time limit."
+            "Wait. If the member does not come back, NodeLocalPoolsReady shows what is missing. Reverting the change restarts the member again.";
         Waiting False Waiting
-            "Members run an older configuration, and the next one is not renewed yet; the message says what it waits for."
-            "Finish or mend what the message names; the roll then goes on by itself.";
+            "Some members run an older configuration, and the next one cannot restart yet. The message says why."
+            "Finish or fix what the message names. The rollout then continues automatically.";
         OnDelete False Waiting
-            "Members run an older configuration, and their Pods are left to a person: by spec.updateStrategy, or since no member can go without stopping requests."
+            "Some members run an older configuration, and you must delete their Pods manually. Either spec.updateStrategy says so, or no member can restart without failing requests."
             "Delete the Pods one at a time, as the message says.";
         Refused False Act
-            "The spec asks for another disk, an older Garage or another major version, which is not rolled out. What runs stays as it is."
-            "Do what the message says.";
+            "The spec requests another disk, an older Garage or another major version. The operator does not roll this out, and the running members are unchanged."
+            "Follow the message.";
     }
 }
 

@@ -1,4 +1,4 @@
-//! Containers and volumes of a user's own beside Garage (N42): what they must leave alone, as the full operator has it.
+//! Validates user-defined containers and volumes in Garage's Pod (N42). The reserved names match those of garage-operator.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ pub fn check(pod: &PodFields) -> Result<(), String> {
         let of_ours = name.strip_prefix("data-").is_some_and(|rest| rest.bytes().all(|b| b.is_ascii_digit()));
         if of_ours || name.starts_with("verify-") || VOLUMES.contains(&name.as_str()) {
             return Err(format!(
-                "extraVolumes[{index}] has the name {}, which a volume of Garage has; give it another",
+                "extraVolumes[{index}] has the name {}, which is reserved for a Garage volume; rename it",
                 Quoted(&name)
             ));
         }
@@ -37,7 +37,7 @@ pub fn check(pod: &PodFields) -> Result<(), String> {
             let name = &container.name;
             if CONTAINERS.contains(&name.as_str()) || name.starts_with("garage-operator-") {
                 return Err(format!(
-                    "{list}[{index}] has the name {}, which is reserved; give it another",
+                    "{list}[{index}] has the name {}, which is reserved; rename it",
                     Quoted(name)
                 ));
             }
@@ -45,13 +45,13 @@ pub fn check(pod: &PodFields) -> Result<(), String> {
             // Garage's own disks hold the node's key, and no second writer may be there.
             if let Some(mount) = mounts.into_iter().find(|mount| !volumes.contains(&mount.name)) {
                 return Err(format!(
-                    "{list}[{index}] mounts {}, which extraVolumes does not declare; Garage's own volumes are for Garage alone",
+                    "{list}[{index}] mounts {}, which extraVolumes does not declare; only Garage may mount Garage's volumes",
                     Quoted(&mount.name)
                 ));
             }
             if !names.insert(container.name.clone()) {
                 return Err(format!(
-                    "{list}[{index}] has the name {} of another container; give it another",
+                    "{list}[{index}] has the name {}, which another container uses; rename it",
                     Quoted(name)
                 ));
             }
@@ -140,7 +140,7 @@ mod tests {
             ),
             (
                 json!({"initContainers": [container(json!({}))], "extraContainers": [container(json!({}))]}),
-                "of another container",
+                "which another container uses",
             ),
         ] {
             let error = said(pod).unwrap_err();

@@ -1,4 +1,4 @@
-//! Newtypes for what must not be mixed up. Parsing says what is wrong and how to write it.
+//! Newtypes for identifiers and names. A parse error says what is wrong and gives the correct form.
 
 use std::borrow::Cow;
 use std::fmt;

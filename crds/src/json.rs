@@ -1,7 +1,7 @@
-//! JSON for serde, read by the scanner of conversion: what nobody asks for is validated and skipped, sixteen bytes at a
-//! time, where `serde_json` looks at every byte.
+//! A serde deserializer built on the conversion's JSON scanner. It validates and skips unused values sixteen bytes at a
+//! time, whereas `serde_json` examines every byte.
 //!
-//! It accepts what `serde_json` accepts, but for an array in place of a struct, and its errors hold nothing of the text.
+//! It accepts the same input as `serde_json`, except for an array in place of a struct. Its errors never quote the input.
 
 use std::borrow::Cow;
 use std::marker::PhantomData;

@@ -1,4 +1,4 @@
-//! Reading what others wrote: what may be odd without making a whole object unreadable.
+//! Lenient deserializers, so that an odd value from another client does not make a whole object unreadable.
 
 use std::borrow::Cow;
 use std::str::FromStr;

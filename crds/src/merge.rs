@@ -1,4 +1,4 @@
-//! Adds our fields to the CustomResourceDefinitions of another operator of the group, and changes nothing else.
+//! Adds this operator's fields to another operator's CustomResourceDefinitions of the same group, and changes nothing else.
 
 use serde_json::{Map, Value};
 
@@ -10,11 +10,13 @@ use crate::names::GROUP;
 pub enum MergeError {
     /// Not a definition of ours.
     #[error(
-        "{0} is no CustomResourceDefinition of {GROUP}: feed the output of `kubectl get crd garageclusters.{GROUP} -o yaml`"
+        "{0} is not a CustomResourceDefinition of {GROUP}: pass the output of `kubectl get crd garageclusters.{GROUP} -o yaml`"
     )]
     NotOurs(String),
     /// A version without a place for a field.
-    #[error("version {version} of {name} has no {path} in its schema, so our fields have no place in it")]
+    #[error(
+        "version {version} of {name} has no {path} in its schema, so the operator's fields cannot be added"
+    )]
     NoPlace {
         /// The definition.
         name: String,
@@ -30,7 +32,7 @@ pub enum MergeError {
     #[error(transparent)]
     Own(#[from] CrdError),
     /// Our own definition cannot be read as JSON.
-    #[error("our own definition cannot be read: {0}")]
+    #[error("the built-in definition cannot be read: {0}")]
     Json(#[from] serde_json::Error),
 }
 
@@ -257,13 +259,13 @@ mod tests {
     #[test]
     fn what_is_no_definition_of_the_group_is_refused_by_name() {
         let pod = merge(json!({"kind": "Pod", "metadata": {"name": "p"}})).unwrap_err().to_string();
-        assert!(pod.starts_with("p is no CustomResourceDefinition"), "{pod}");
+        assert!(pod.starts_with("p is not a CustomResourceDefinition"), "{pod}");
         assert!(merge(json!(null)).is_err() && merge(json!([])).is_err());
         let mut old = theirs();
         old["spec"]["versions"] = json!([{"name": "v1alpha1", "served": true}]);
         assert!(merge(old).unwrap_err().to_string().contains("none of the versions"));
         let mut bare = theirs();
         bare["spec"]["versions"][2]["schema"] = json!({});
-        assert!(merge(bare).unwrap_err().to_string().contains("no place"));
+        assert!(merge(bare).unwrap_err().to_string().contains("cannot be added"));
     }
 }

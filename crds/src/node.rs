@@ -1,6 +1,6 @@
 //! GarageNode v1beta1.
 //!
-//! Whoever decides from a list of GarageNodes counts one that cannot be read as "the list cannot be read".
+//! Code that decides from a list of GarageNodes must treat the whole list as unreadable if one of them is.
 
 use k8s_openapi::api::core::v1::{EnvFromSource, EnvVar};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -18,7 +18,7 @@ use crate::spec::{
 use crate::status::Time;
 use crate::units::Quantity;
 
-/// What a GarageNode asks for.
+/// The desired state of a GarageNode.
 #[derive(CustomResource, Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(group = "garage.rajsingh.info", version = "v1beta1", kind = "GarageNode", namespaced)]
 #[kube(status = "GarageNodeStatus", shortname = "gn", derive = "PartialEq")]
@@ -28,14 +28,14 @@ use crate::units::Quantity;
     "message": "a node that is neither a gateway nor external needs a capacity"
 }]))]
 pub struct GarageNodeSpec {
-    /// Which GarageCluster it belongs to.
+    /// The GarageCluster that this node belongs to.
     pub cluster_ref: ClusterRef,
-    /// Its zone.
+    /// The zone of the node's role.
     pub zone: String,
-    /// Its zone from a label of the Kubernetes Node.
+    /// Takes the zone from a label of the Kubernetes Node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone_from: Option<ZoneFrom>,
-    /// Its identity; never on a pool's member.
+    /// The node's identity. Never set on a pool member.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -43,68 +43,68 @@ pub struct GarageNodeSpec {
     )]
     #[schemars(with = "Option<String>", regex(pattern = r"^[0-9a-fA-F]{64}$"))]
     pub node_id: Option<NodeId>,
-    /// Its capacity.
+    /// The capacity of the node's role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<Quantity>,
-    /// Whether it is a gateway.
+    /// Whether the node is a gateway.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<bool>,
-    /// User tags of its role.
+    /// User-defined tags of the node's role.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
-    /// What runs it; absent means `StatefulSet`.
+    /// The workload that runs the node. Defaults to `StatefulSet`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backing: Option<Backing>,
-    /// The Kubernetes Node of a pool's member.
+    /// The Kubernetes Node of a pool member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes_node_name: Option<String>,
-    /// The pool of a pool's member.
+    /// The pool of a pool member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_local_pool_name: Option<String>,
-    /// A node that runs elsewhere.
+    /// Set for a node that runs outside this Kubernetes cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external: Option<ExternalNode>,
     /// Volumes of a node that a StatefulSet runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "node_storage")]
     pub storage: Option<Value>,
-    /// Overrides the cluster's.
+    /// Overrides the cluster's image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
-    /// Overrides the cluster's.
+    /// Overrides the cluster's image repository.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_repository: Option<String>,
-    /// Overrides the cluster's.
+    /// Overrides the cluster's image pull policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_pull_policy: Option<String>,
-    /// Overrides the cluster's.
+    /// Overrides the cluster's image pull secrets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_pull_secrets: Vec<LocalSecretRef>,
-    /// Overrides the cluster's.
+    /// Overrides the cluster's ServiceAccount.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_account_name: Option<String>,
-    /// Overrides the cluster's.
+    /// Overrides the cluster's Pod fields.
     #[serde(flatten)]
     pub pod: PodFields,
-    /// Overrides the cluster's.
+    /// Overrides the cluster's environment variables.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::core::<Vec<EnvVar>>")]
     pub env: Vec<EnvVar>,
-    /// Overrides the cluster's.
+    /// Overrides the cluster's sources of environment variables.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::core::<Vec<EnvFromSource>>")]
     pub env_from: Vec<EnvFromSource>,
-    /// How others reach it.
+    /// Network settings of the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<NodeNetwork>,
-    /// How other sites reach it.
+    /// The endpoint at which other sites reach the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub public_endpoint: Option<Value>,
-    /// Maintenance.
+    /// Maintenance settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<MaintenanceSpec>,
-    /// Logs.
+    /// Logging settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logging: Option<LoggingSpec>,
 }
@@ -113,12 +113,12 @@ pub struct GarageNodeSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterRef {
-    /// Its name.
+    /// The name of the GarageCluster.
     pub name: String,
-    /// Its namespace; only the node's own.
+    /// The namespace of the GarageCluster. Must be the GarageNode's own namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// Refused by the full operator.
+    /// Not supported. Do not set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kube_config_secret_ref: Option<SecretKeyRef>,
 }
@@ -137,13 +137,13 @@ pub enum Backing {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExternalNode {
-    /// Its address.
+    /// The node's address.
     pub address: String,
-    /// Its RPC port.
+    /// The node's RPC port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3901))]
     pub port: Option<i32>,
-    /// Refused by the full operator.
+    /// Not supported. Do not set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub remote_cluster_ref: Option<Value>,
@@ -153,7 +153,7 @@ pub struct ExternalNode {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeNetwork {
-    /// Address of the `rpc-address:` tag.
+    /// The address in the `rpc-address:` tag.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_public_addr: Option<String>,
 }
@@ -169,16 +169,16 @@ fn node_storage(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
         },
         "x-kubernetes-validations": [{
             "rule": "!(has(self.data) && has(self.dataPaths))",
-            "message": "data and dataPaths exclude each other",
+            "message": "data and dataPaths are mutually exclusive",
         }],
     })
 }
 
-/// What is known of a GarageNode.
+/// The observed state of a GarageNode.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GarageNodeStatus {
-    /// Its identity, read from its own process.
+    /// The identity that the node's process reports.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -186,98 +186,98 @@ pub struct GarageNodeStatus {
     )]
     #[schemars(with = "Option<String>")]
     pub node_id: Option<NodeId>,
-    /// Zone of its role.
+    /// The zone of the node's role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// The Pod that the identity was read from.
+    /// The UID of the Pod that reported the identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_pod_uid: Option<String>,
-    /// Address of its RPC.
+    /// The node's RPC address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// Its host's name.
+    /// The node's host name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,
     /// Garage's version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// The newest Garage that ran on its disks, as Garage writes its version.
+    /// The newest Garage version that has run on the node's disks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest_version: Option<String>,
-    /// Tags of its role.
+    /// The tags of the node's role.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
-    /// `Pending`, `Ready`, `Failed`, `Deleting`, and others.
+    /// The phase, such as `Pending`, `Ready`, `Failed` or `Deleting`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
-    /// Whether it has a role. Always written.
+    /// Whether the node has a role. Always set.
     #[serde(default)]
     #[schemars(with = "Option<bool>")]
     pub in_layout: bool,
-    /// Whether Garage sees it. Always written.
+    /// Whether Garage reports the node as up. Always set.
     #[serde(default)]
     #[schemars(with = "Option<bool>")]
     pub connected: bool,
-    /// Version of the layout that it was seen in.
+    /// The layout version in which the node was observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_version: Option<i64>,
-    /// The generation that this status is about.
+    /// The generation that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Written by the full operator.
+    /// Written only by another operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent_deletion_request_generation: Option<i64>,
-    /// Partitions of its role.
+    /// The number of partitions that the node stores.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<i64>,
-    /// When Garage last saw it.
+    /// When Garage last saw the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_seen: Option<Time>,
-    /// Room for data.
+    /// Usage of the data file system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_partition: Option<PartitionStatus>,
-    /// Room for metadata.
+    /// Usage of the metadata file system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_partition: Option<PartitionStatus>,
-    /// That it lacks many blocks, and which of Garage's settings were changed there until it has them.
+    /// Set while the node lacks many blocks. Records the Garage settings that the operator changed for the refill.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refill: Option<Refill>,
-    /// Conditions.
+    /// The current conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]
     pub conditions: Vec<Condition>,
 }
 
-/// `status.refill`: written before anything is changed, and gone when all is as it was.
+/// `status.refill`. It is written before any setting is changed, and removed when all are restored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Refill {
-    /// The identity whose settings these are: Garage keeps them on its disk.
+    /// The identity that the settings belong to. Garage stores them on its disk.
     pub node_id: NodeId,
-    /// Since when.
+    /// When the refill started.
     pub since: Time,
-    /// How fast it goes now: slower than asked for while clients suffer.
+    /// The current speed. It is lower than requested while clients are slowed down.
     pub speed: RefillSpeed,
-    /// Since when.
+    /// When the current speed was set.
     pub speed_since: Time,
-    /// Milliseconds that a client's request took on average before.
+    /// The average duration of a client request before the refill, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub request_millis: Option<i64>,
-    /// What was changed.
+    /// The worker variables that the operator changed.
     #[serde(default)]
     #[schemars(length(max = 8))]
     pub worker_variables: Vec<ChangedVariable>,
 }
 
-/// `refill.workerVariables[]`.
+/// A worker variable that the operator changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ChangedVariable {
-    /// Garage's name for it.
+    /// The variable's name in Garage.
     pub name: String,
-    /// Its value before, which comes back.
+    /// The original value, which the operator restores.
     pub before: String,
-    /// What a refill may have set since. Any other value is somebody else's, and stays.
+    /// The values that the operator may have set. Any other value was set by another client and is kept.
     #[serde(default)]
     #[schemars(length(max = 8))]
     pub set: Vec<String>,
@@ -290,14 +290,14 @@ impl ChangedVariable {
     }
 }
 
-/// Room in a file system.
+/// Usage of a file system.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PartitionStatus {
-    /// Bytes left.
+    /// Free bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub available: Option<Quantity>,
-    /// Bytes in all.
+    /// Total bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub total: Option<Quantity>,
     /// Percent used.

@@ -15,7 +15,7 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     (
         cluster::VERIFY_REDUNDANCY,
         "any token of at most 253 characters",
-        "GarageCluster. A value that was not handled yet requests one full proof; an empty one is ignored. Never removed by us.",
+        "GarageCluster. A new value requests one full proof. An empty value is ignored. The operator never removes it.",
     ),
     (
         cluster::ACCEPT_METADATA_LOSS,
@@ -25,17 +25,17 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     (
         cluster::OUT_OF_SERVICE,
         "`pool/kubernetes-node`",
-        "GarageCluster. Hold this member out of service while the annotation is there.",
+        "GarageCluster. Holds this member out of service while the annotation is set.",
     ),
     (
         cluster::ACKNOWLEDGE_UNVERIFIED,
-        "the member's 64-hex ID",
-        "GarageCluster, beside the hold only. Hold exactly this member also where nothing can be proven, because it is broken itself.",
+        "the member's identity (64 hex characters)",
+        "GarageCluster, only with a hold. Allows the hold of this broken member when no proof is possible.",
     ),
     (
         cluster::REPLACE_IDENTITY,
         "`pool/kubernetes-node/old-64-hex-id`",
-        "GarageCluster. Authorizes replacing exactly that identity, once. One that is left behind or applied again does nothing more.",
+        "GarageCluster. Authorizes one replacement of exactly this identity. Afterwards the annotation has no effect, even if it is applied again.",
     ),
     (
         cluster::UPGRADE_WITHOUT_SNAPSHOT,
@@ -45,49 +45,57 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     (
         cluster::V1BETA2_NODE_LOCAL_POOLS,
         "JSON",
-        "GarageCluster, v1beta1 view. Reserved for conversion: leave it alone.",
+        "GarageCluster, v1beta1 view. Reserved for conversion. Do not edit it.",
     ),
     (
         cluster::V1BETA2_GATEWAY_TIER,
         "JSON",
-        "GarageCluster, v1beta1 view. Reserved for conversion: leave it alone.",
+        "GarageCluster, v1beta1 view. Reserved for conversion. Do not edit it.",
     ),
-    (cluster::V1BETA2_ONLY, "words", "GarageCluster, v1beta1 view. Reserved for conversion: leave it alone."),
-    (cluster::HOLDFAST_CARRIED, "JSON", "GarageCluster. Reserved for conversion: leave it alone."),
+    (
+        cluster::V1BETA2_ONLY,
+        "a comma-separated list",
+        "GarageCluster, v1beta1 view. Reserved for conversion. Do not edit it.",
+    ),
+    (cluster::HOLDFAST_CARRIED, "JSON", "GarageCluster. Reserved for conversion. Do not edit it."),
     (
         cluster::PURGE_CLUSTER_LAYOUT,
         "`factor=N`",
-        "GarageCluster. Another operator's factor migration; while it is there nothing is launched.",
+        "GarageCluster. Requests another operator's factor migration. While it is set, this operator starts no operation.",
     ),
-    (cluster::RPC_IDENTITY_SHA256, "hex", "Written by the pools: which RPC secret is in use."),
-    (cluster::RPC_IDENTITY_SOURCE, "`namespace/secret:key`", "Written by the pools: where it came from."),
+    (cluster::RPC_IDENTITY_SHA256, "hex", "Set by the operator: the fingerprint of the RPC secret in use."),
+    (
+        cluster::RPC_IDENTITY_SOURCE,
+        "`namespace/secret:key`",
+        "Set by the operator: the source of the RPC secret.",
+    ),
     (
         cluster::STATIC_CREDENTIALS_SECRET,
         "a name",
-        "Written by the pools: the copy of the tokens that Pods mount.",
+        "Set by the operator: the Secret with the copy of the tokens that Pods mount.",
     ),
-    (cluster::STATIC_CREDENTIALS_REVISION, "a revision", "Written by the pools."),
-    (cluster::STATIC_CREDENTIALS_SOURCES, "references", "Written by the pools."),
+    (cluster::STATIC_CREDENTIALS_REVISION, "a revision", "Set by the operator: the revision of that copy."),
+    (cluster::STATIC_CREDENTIALS_SOURCES, "references", "Set by the operator: the sources of that copy."),
     (
         node::RECOVERY_PIN,
         "64 hex characters",
-        "GarageNode. The one identity that this member may have; it moves only with an authorized replacement.",
+        "GarageNode. The recovery pin: the only identity that this member may have. It changes only with an authorized replacement.",
     ),
-    (node::KUBERNETES_NODE, "a name", "GarageNode. Written by the pools: the exact Node name."),
+    (node::KUBERNETES_NODE, "a name", "GarageNode. Set by the operator: the exact name of the Node."),
     (
         node::DRAIN,
         "`true`",
-        "GarageNode. Another operator drains the member; while it is there nothing is launched.",
+        "GarageNode. Another operator is draining the member. While it is set, this operator starts no operation.",
     ),
     (
         node::ACKNOWLEDGE_LOST_SOURCE,
         "an identity",
-        "GarageNode. Another operator's; while it is there nothing is launched.",
+        "GarageNode. Used by another operator. While it is set, this operator starts no operation.",
     ),
     (
         node::OPERATOR_SUSPENDED,
-        "any but `false`",
-        "GarageNode. Another operator's: work on the member is suspended. The value may be the name of an operation.",
+        "any value except `false`",
+        "GarageNode. Another operator has suspended work on the member. The value may be the name of an operation.",
     ),
 ];
 
@@ -103,7 +111,7 @@ pub fn page() -> Result<String, CrdError> {
     for (key, value, meaning) in ANNOTATIONS {
         let _ = writeln!(out, "| `{key}` | {value} | {meaning} |");
     }
-    out.push_str("\n## Conditions\n\n`kubectl holdfast explain REASON` shows the same on a terminal.\n");
+    out.push_str("\n## Conditions\n\n`kubectl holdfast explain REASON` prints the same text.\n");
     for condition in ConditionType::ALL {
         let _ = writeln!(out, "\n### {condition}\n\n{}\n", condition_meaning(*condition));
         out.push_str("| status | reason | what it means | what to do |\n| --- | --- | --- | --- |\n");

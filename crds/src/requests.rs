@@ -1,4 +1,4 @@
-//! What the request annotations say, and why a value says nothing.
+//! Parses the values of the request annotations, and explains why a value is invalid.
 
 use std::fmt;
 use std::str::FromStr;
@@ -31,7 +31,7 @@ pub enum InvalidRequest {
         place: &'static str,
     },
     /// Not the right number of segments, or an empty one.
-    #[error("{} has {found} segments{}, not {expected}: write {form}", Quoted(.value), if *.empty { " of which one is empty" } else { "" })]
+    #[error("{} has {found} segments{}, not {expected}: write {form}", Quoted(.value), if *.empty { " (one is empty)" } else { "" })]
     Segments {
         /// As it stands.
         value: String,
@@ -54,7 +54,7 @@ pub enum InvalidRequest {
     },
     /// A token that is too long.
     #[error(
-        "the token has {length} characters, at most {REQUEST_TOKEN_MAX} are allowed: write a shorter one, for example a date"
+        "the token has {length} characters, but at most {REQUEST_TOKEN_MAX} are allowed: use a shorter one, such as a date"
     )]
     TooLong {
         /// Characters that it has.

@@ -1,4 +1,4 @@
-//! `status.memberRollout`: how far a change of the spec has come to the pools' members.
+//! `status.memberRollout`: the progress of a rollout to the pool members.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,19 +6,19 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{NodeId, Pair};
 use crate::status::Time;
 
-/// What a roll remembers from pass to pass.
+/// The state that a rollout keeps between reconciliations.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberRollout {
-    /// What differs of the spec up to this `metadata.generation` is not rolled by itself.
+    /// Spec changes up to this `metadata.generation` are not rolled out automatically.
     pub settled_generation: i64,
-    /// The newest `metadata.generation` that was looked at here. Where `status.observedGeneration` is newer, another release or
-    /// another operator was in charge meanwhile.
+    /// The newest `metadata.generation` that the rollout has seen. If `status.observedGeneration` is newer, another release or
+    /// operator managed the cluster in between.
     pub observed_generation: i64,
-    /// Since when a roll has renewed no further member; absent while there is none.
+    /// When the rollout started or last finished a member. Unset if there is no rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
-    /// The member that is being renewed.
+    /// The member that is being restarted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<RenewedMember>,
     /// The image with another Garage version that may enter the Pod templates, because the members have their snapshots.
@@ -29,15 +29,15 @@ pub struct MemberRollout {
     pub snapshots: Vec<MemberSnapshot>,
 }
 
-/// One of `memberRollout.snapshots`.
+/// The metadata snapshot of one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberSnapshot {
     /// The member, as `pool/kubernetes-node`.
     pub member: String,
-    /// The identity whose database it holds.
+    /// The identity whose database the snapshot contains.
     pub node_id: NodeId,
-    /// When it was complete.
+    /// When the snapshot completed.
     pub completed_at: Time,
     /// Garage reported success. False if the snapshot outlasted Garage's RPC timeout, so that only its end was observed.
     pub confirmed: bool,
@@ -47,15 +47,15 @@ pub struct MemberSnapshot {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RenewedMember {
-    /// Its pool.
+    /// The member's pool.
     pub pool: String,
-    /// Its Kubernetes Node.
+    /// The member's Kubernetes Node.
     pub kubernetes_node: String,
-    /// The Pod that goes.
+    /// The UID of the Pod that is being replaced.
     pub pod_uid: String,
-    /// Where it stands.
+    /// The current phase of the restart.
     pub phase: RenewalPhase,
-    /// Since when; while it returns, since its Pod was deleted.
+    /// When this phase started. In `Returning`, when the Pod was deleted.
     pub since: Time,
 }
 

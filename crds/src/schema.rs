@@ -1,4 +1,5 @@
-//! Schemas of what is stored whole and not described: core types would make the CRDs larger than Kubernetes takes.
+//! Schemas for values that are stored without descriptions. Fully described core types would exceed the size limit of a
+//! CRD.
 
 use schemars::transform::{self, Transform};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};

@@ -1,4 +1,4 @@
-//! Our part of a GarageCluster's status, the same in both versions.
+//! The operator's own part of a GarageCluster's status. It is the same in both versions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -81,20 +81,20 @@ pub struct Redundancy {
     /// Counts of the current layout's storage roles.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub storage_nodes: Option<StorageNodes>,
-    /// The proof. Absent under `SiteRoleUnset`.
+    /// The proof. Unset while the reason is `SiteRoleUnset`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verification: Option<Verification>,
-    /// When `nodes` was last rewritten.
+    /// When `nodes` was last updated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress_observed_at: Option<Time>,
-    /// Last time remaining work decreased; moves in steps of at least 60 s.
+    /// When the remaining work last decreased. Updated at most every 60 seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_progress_at: Option<Time>,
-    /// Nodes whose turn is put off.
+    /// Nodes that the proof has deferred.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["nodeId"]))]
     pub deferred_nodes: Vec<DeferredNode>,
-    /// Federated sites only.
+    /// Repairs observed on other sites. Set only on federated sites.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub coordination: Option<Coordination>,
     /// Progress per node, sorted by node ID.
@@ -122,33 +122,33 @@ pub struct StorageNodes {
     /// Storage roles of the current layout.
     #[schemars(range(min = 0))]
     pub total: i32,
-    /// Of these, local.
+    /// The number of storage roles on this site.
     #[schemars(range(min = 0))]
     pub local: i32,
-    /// Of these, remote.
+    /// The number of storage roles on other sites.
     #[schemars(range(min = 0))]
     pub remote: i32,
-    /// Local nodes finished in the current or last proof.
+    /// The number of local nodes that the current or last proof has finished.
     #[schemars(range(min = 0))]
     pub verified: i32,
 }
 
-/// A node whose turn is put off.
+/// A node that the proof has deferred.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DeferredNode {
-    /// Which node.
+    /// The node's identity.
     pub node_id: NodeId,
-    /// Why.
+    /// Why the node is deferred.
     pub reason: DeferReason,
-    /// Since when.
+    /// When the node was deferred.
     pub since: Time,
-    /// Not before. Absent for `RepairFailed`: only a new token retries such a node.
+    /// The earliest time of the next attempt. Unset for `RepairFailed`, which only a new token retries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retry_after: Option<Time>,
 }
 
-/// Why a node's turn is put off.
+/// Why a node is deferred.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub enum DeferReason {
     /// It is down.
@@ -167,50 +167,49 @@ pub struct Coordination {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::counters", extend("maxProperties" = 256))]
     pub remote_repair_worker_ids: BTreeMap<NodeId, i64>,
-    /// Last activity of another site's proof; moves in steps of 60 s.
+    /// When another site's proof was last active. Updated at most every 60 seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_remote_repair_at: Option<Time>,
-    /// Where it was seen.
+    /// The node on which that activity was observed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_remote_repair_node_id: Option<NodeId>,
 }
 
-/// `status.redundancy.nodes[]`. A counter never observed is absent, not 0.
+/// The progress of one node. A counter that was never observed is unset, not 0.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeRedundancy {
-    /// Which node.
+    /// The node's identity.
     pub node_id: NodeId,
-    /// Whether it answered in this pass; if not, its counters keep their previous values.
+    /// Whether the node responded to the last poll. If not, its counters keep their previous values.
     pub observed: bool,
-    /// Blocks in its resync queue, delayed rechecks included.
+    /// The number of blocks in the resync queue, including delayed rechecks.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub resync_queue_length: Option<i64>,
-    /// Every enabled resync worker is idle.
+    /// Whether every enabled resync worker is idle.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resync_idle: Option<bool>,
-    /// Blocks with resync errors there.
+    /// The number of blocks with resync errors.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub block_errors: Option<i32>,
-    /// Sum over the five tables' sync queues; 0 between passes, and of a site at rest.
+    /// The total length of the five tables' sync queues. It is 0 between syncs and on an idle site.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub metadata_sync_partitions: Option<i32>,
-    /// Sum over the five tables' Merkle and insert queues.
+    /// The total length of the five tables' Merkle and insert queues.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub metadata_queue_length: Option<i64>,
-    /// Garage's words for the repair that this proof adopted, only while it runs (max 64).
+    /// The progress that Garage reports for this proof's blocks repair. Set only while the repair runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub block_repair_progress: Option<String>,
-    /// When this node, of a Garage before 2.3.0, was last seen without room; absent again after a scrub
-    /// that completed later.
+    /// When this node, running Garage older than 2.3.0, was last seen without free space. A later scrub clears it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub no_room_seen_at: Option<Time>,
-    /// Writes that it missed, as this site's nodes have counted them since each started.
+    /// The number of writes that the node missed, as counted by this site's nodes since each started.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub missed_writes: Option<i64>,
@@ -220,18 +219,18 @@ pub struct NodeRedundancy {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Verification {
-    /// Where the proof stands.
+    /// The current phase of the proof.
     pub phase: Phase,
-    /// Why it runs or ran.
+    /// What started the proof.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Trigger>,
-    /// When it started.
+    /// When the proof started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
-    /// When this phase began.
+    /// When this phase started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub phase_started_at: Option<Time>,
-    /// When a proof last completed; kept across invalidation.
+    /// When a proof last completed. It is kept when the proof becomes invalid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verified_at: Option<Time>,
     /// No block scan of this proof began before this time.
@@ -240,41 +239,42 @@ pub struct Verification {
     /// This proof made no progress for a day, so it starts again when it can continue.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expired: Option<bool>,
-    /// Layout version that the proof or baseline is about.
+    /// The layout version that the proof or baseline applies to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub layout_version: Option<LayoutVersion>,
-    /// First 32 hex over the storage node IDs, last 32 over ID, zone, capacity and parameters.
+    /// Two hashes of 32 hex characters: one of the storage node IDs, and one that also covers zones, capacities and layout
+    /// parameters.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"^[0-9a-f]{64}$"))]
     pub topology_hash: Option<String>,
-    /// The last handled `verify-redundancy` token (max 253).
+    /// The last `verify-redundancy` token that the operator handled.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub request_token: Option<String>,
-    /// Whose turn it is.
+    /// The node that is being repaired.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current_node_id: Option<NodeId>,
-    /// Nodes with both turns done.
+    /// Nodes that have completed both the tables repair and the blocks repair.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(extend("maxItems" = 256, "x-kubernetes-list-type" = "set"))]
     pub completed_node_ids: BTreeSet<NodeId>,
-    /// The member that is out of service and no part of this proof, which is never True therefore.
+    /// The out-of-service member that this proof excludes. Such a proof never sets `FullyReplicated` to True.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub without_node_id: Option<NodeId>,
-    /// Since when all others are proven to have what any of them knows of.
+    /// When all other members were verified to have all data that any of them references.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub others_verified_at: Option<Time>,
-    /// Whether every storage node was proven since the layout changed or one of them was in somebody's hands.
+    /// Whether every storage node was verified since the last layout change or maintenance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub was_whole: Option<bool>,
-    /// The member that was in somebody's hands last.
+    /// The member that was last under maintenance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub serviced_node_id: Option<NodeId>,
-    /// Whether every storage node was proven when that began, and none of the others was refilled since: then they miss nothing
-    /// that only its disk knows of.
+    /// Whether every storage node was verified when that maintenance began, and no other member was refilled since. If so, the
+    /// others lack nothing that only its disk references.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub others_were_whole: Option<bool>,
-    /// What the running proof must remember. Reading it never fails: see [`Evidence::unrecognized`].
+    /// The internal state of the running proof. If its format is not recognized, the proof restarts.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "read_evidence")]
     pub evidence: Option<Evidence>,
 }
@@ -297,7 +297,7 @@ pub enum Phase {
     Settling,
     /// Nothing left to do, but nodes are deferred or due a recheck.
     Partial,
-    /// The proof stands.
+    /// The proof is complete and valid.
     Verified,
 }
 
@@ -343,34 +343,34 @@ pub struct Evidence {
     /// When the stage's repair was launched.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stage_launched_at: Option<Time>,
-    /// Highest worker ID before the launch.
+    /// The highest worker ID before the repair was launched.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub worker_baseline: Option<i64>,
     /// `errors` of the five sync workers before the launch, by worker name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::counters")]
     pub sync_error_baselines: BTreeMap<String, i64>,
-    /// First of the two clean observations of a tables stage.
+    /// The time of the first of the two clean observations that end a tables stage.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub idle_since: Option<Time>,
-    /// The adopted `Block repair worker`.
+    /// The ID of the `Block repair worker` that the proof tracks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repair_worker_id: Option<i64>,
-    /// Launches of this stage (0..3).
+    /// How often this stage's repair was launched (0 to 3).
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 3))]
     pub launches: Option<i32>,
-    /// End of the pause after a blocks turn.
+    /// When the pause after a blocks repair ends.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pause_until: Option<Time>,
-    /// A peer was missed in this tables stage.
+    /// Whether a peer was down during this tables stage.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peer_down_seen: Option<bool>,
-    /// Nodes with a clean tables turn.
+    /// Nodes whose tables repair completed without errors.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(extend("maxItems" = 256, "x-kubernetes-list-type" = "set"))]
     pub tables_done_node_ids: BTreeSet<NodeId>,
-    /// Nodes whose tables turn must be repeated.
+    /// Nodes whose tables repair must be repeated.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(extend("maxItems" = 256, "x-kubernetes-list-type" = "set"))]
     pub tables_recheck_node_ids: BTreeSet<NodeId>,
@@ -378,54 +378,54 @@ pub struct Evidence {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::counters")]
     pub resync_error_baselines: BTreeMap<String, i64>,
-    /// Failed table-sync calls of the current node before the stage.
+    /// The number of failed table sync calls of the current node before the stage.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sync_rpc_error_baseline: Option<i64>,
-    /// When the adopted repair was first seen done.
+    /// When the tracked repair was first observed as complete.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repair_done_seen_at: Option<Time>,
-    /// Per finished node, what would show that it went down between two passes.
+    /// For each finished node, the values that would reveal a restart between two polls.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::map_of::<Incarnation>", extend("maxProperties" = 256))]
     pub incarnations: BTreeMap<NodeId, Incarnation>,
-    /// Nodes that may lack items which another node's tables turn should have pushed: their
-    /// blocks turn waits until nobody is due a recheck.
+    /// Nodes that may have missed items from another node's tables repair. Their blocks repair waits until no node needs a
+    /// recheck.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(extend("maxItems" = 256, "x-kubernetes-list-type" = "set"))]
     pub missed_node_ids: BTreeSet<NodeId>,
-    /// Blocks launches that an interrupted blocks turn has already used.
+    /// For each node whose blocks repair was interrupted, the number of launches already used.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::counters", extend("maxProperties" = 256))]
     pub blocks_launches: BTreeMap<NodeId, i32>,
-    /// Passes after a blocks launch in which the node reported without a new worker (0..3).
+    /// The number of polls after a blocks launch in which the node reported no new worker (0 to 3).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub passes_without_worker: Option<i32>,
-    /// Since when the current node, or outside a turn any, is up but missing from the answers.
+    /// Since when the current node (or, between repairs, any node) has been up but not responding.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub silent_since: Option<Time>,
-    /// A tables stage of this proof ended without its counter of failed sync calls being readable.
+    /// Whether a tables stage of this proof ended while its counter of failed sync calls was unreadable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sync_metrics_unread: Option<bool>,
-    /// Begin of the quiet period.
+    /// When the quiet period started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quiet_since: Option<Time>,
-    /// When, one anti-entropy interval after `quietSince`, the sync workers of all nodes whose own comparison is waited for
-    /// were first seen idle together, so that each has ended a whole pass since: those of other sites, and where a local
-    /// one missed writes all.
+    /// When the awaited sync workers were first observed idle together, at least one anti-entropy interval after `quietSince`.
+    /// Each has then completed a full sync. The proof awaits the nodes of other sites, or all nodes if a local node missed
+    /// writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remote_passes_seen_at: Option<Time>,
-    /// A local node that missed writes which no tables turn brings any more: the quiet period waits for the comparison of
-    /// tables that the nodes make by themselves.
+    /// A local node that missed writes which no remaining tables repair delivers. The quiet period waits for Garage's periodic
+    /// table sync.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missed_writes_node_id: Option<NodeId>,
-    /// Local nodes whose block resync was busy in every pass since the quiet period was over.
+    /// Local nodes whose block resync was busy at every poll since the quiet period ended.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[schemars(extend("maxItems" = 256, "x-kubernetes-list-type" = "set"))]
     pub resync_busy_node_ids: BTreeSet<NodeId>,
-    /// Listed block errors at the begin of the 30-minute window.
+    /// The number of block errors at the start of the 30-minute window.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub block_errors_baseline: Option<i32>,
-    /// When that window began.
+    /// When that window started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub block_errors_baseline_at: Option<Time>,
 }
@@ -441,98 +441,98 @@ pub enum NodeStage {
     Pause,
 }
 
-/// What a node was at the end of its turn.
+/// The state of a node at the end of its repair.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Incarnation {
-    /// UID of its Pod.
+    /// The UID of the node's Pod.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pod_uid: Option<String>,
-    /// Restarts of its `garage` container.
+    /// The restart count of the `garage` container.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart_count: Option<i32>,
     /// Highest worker ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub highest_worker_id: Option<i64>,
-    /// Bytes in all of its data partition.
+    /// The size of the data file system in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_total: Option<i64>,
-    /// Bytes in all of its metadata partition.
+    /// The size of the metadata file system in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata_total: Option<i64>,
-    /// Sum of the five sync workers' errors: they rise only where a node reaches too few others. Absent is unknown.
+    /// The total errors of the five sync workers. It rises only when the node reaches too few peers. Unset if unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sync_errors: Option<i64>,
 }
 
-/// `status.nodeLocalService`: a hold or a refill.
+/// `status.nodeLocalService`: a hold or a replacement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeLocalService {
-    /// The pool.
+    /// The member's pool.
     pub pool: String,
-    /// The Kubernetes Node.
+    /// The member's Kubernetes Node.
     pub kubernetes_node: String,
-    /// What is done.
+    /// The operation: a hold (`OutOfService`) or a replacement (`ReplaceIdentity`).
     pub operation: ServiceOperation,
-    /// Where it stands.
+    /// The current phase of the operation.
     pub phase: ServicePhase,
     /// The member's identity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub garage_node_id: Option<NodeId>,
-    /// The exact Pod.
+    /// The UID of the member's Pod.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pod_uid: Option<String>,
-    /// When it was accepted.
+    /// When the request was accepted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
-    /// When this phase began.
+    /// When this phase started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub phase_started_at: Option<Time>,
-    /// Since when the disk may be touched.
+    /// When the disk became safe to touch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub safe_since: Option<Time>,
     /// When the Pod was first seen gone while its Node was not Ready.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub termination_unconfirmed_since: Option<Time>,
-    /// How often the activation came back by another's hand.
+    /// How often another client restored the activation label.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub activation_returns: Option<i32>,
-    /// Whether its activation was there at some time since the hold was asked for: it is put back then when it goes
-    /// missing before the hold begins.
+    /// Whether the activation label was present at any time since the hold was requested. If so, the operator restores it if it
+    /// disappears before the hold begins.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub activation_seen: Option<bool>,
-    /// Since when every node has seen the returned identity up.
+    /// Since when every node has reported the returned member as up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub returned_at: Option<Time>,
-    /// The other identity that its process came up with, on a disk that is not its own.
+    /// The different identity that the member started with, on a disk that is not its own.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub returned_as: Option<NodeId>,
-    /// Whether the hold began on a proof and the member has not served since: only then may its disk be touched.
+    /// Whether the hold began with a valid proof and the member has not served requests since. The disk is never safe to touch
+    /// otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proven: Option<bool>,
-    /// Whether it was begun on an acknowledgement, without a proof.
+    /// Whether the hold began with an acknowledgement instead of a proof.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unverified: Option<bool>,
-    /// When the exact process was seen to have ended: by its kubelet's report, or since its machine started anew.
+    /// When the process was confirmed to have ended, by its kubelet's report or by a reboot of its machine.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub process_ended_at: Option<Time>,
-    /// The run of the machine on which that process was: the boot ID of its Node.
+    /// The boot ID of the Node while that process ran.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub boot_id: Option<String>,
-    /// Writes that the other members had missed, as they themselves have counted them since each started, when this was
-    /// last looked at.
+    /// The number of writes that the other members had missed at the last poll, as counted by them since each started.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub missed_writes: Option<i64>,
-    /// When another member last showed that it may lack something: the disk may be touched only some time after.
+    /// When another member last showed signs of missing data. The disk is not safe to touch until some time after this.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missed_at: Option<Time>,
-    /// Of a replacement.
+    /// The details of a replacement.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replacement: Option<Replacement>,
-    /// The Kubernetes Node of the same pool whose member takes the role over, where the pair's own Node is gone.
+    /// The Kubernetes Node of the same pool that takes over the role, if the member's own Node is gone.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub successor_node: Option<String>,
 }
@@ -578,23 +578,24 @@ impl NodeLocalService {
     }
 }
 
-/// `status.spentRequests`: requests whose annotation may stay, and does nothing. A manifest in Git keeps them, and whoever
-/// applies it again, or makes the cluster anew from it, must not cause a hold or a replacement.
+/// `status.spentRequests`: requests that have no effect although their annotation may remain. Reapplying a manifest from Git,
+/// or recreating the cluster from it, must not start a hold or a replacement.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SpentRequests {
-    /// The value of `node-local-out-of-service` that the cluster was created with. Forgotten once the annotation has another
-    /// value or is gone.
+    /// The value of `node-local-out-of-service` that the cluster was created with. Cleared when the annotation is changed or
+    /// removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub out_of_service: Option<String>,
-    /// The value of `node-local-replace-identity` that the cluster was created with. Forgotten in the same way.
+    /// The value of `node-local-replace-identity` that the cluster was created with. Cleared when the annotation is changed or
+    /// removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replace_identity: Option<String>,
-    /// `pool/kubernetes-node/old-id` of the replacement that was completed last.
+    /// The last completed replacement, as `pool/kubernetes-node/old-id`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_replacement: Option<String>,
-    /// Identities whose role went to a member on another Node. Their disks have an old state, so they get none again by
-    /// themselves.
+    /// Identities whose role moved to a member on another Node. Their disks are outdated, so they never get a role again
+    /// automatically.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced_identities: Vec<NodeId>,
 }
@@ -623,7 +624,7 @@ impl SpentRequests {
 pub enum ServiceOperation {
     /// A hold.
     OutOfService,
-    /// A refill.
+    /// A replacement.
     ReplaceIdentity,
 }
 
@@ -656,21 +657,21 @@ pub enum ServicePhase {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Replacement {
-    /// The identity that goes.
+    /// The identity that is being replaced.
     pub old_node_id: NodeId,
-    /// The identity that comes.
+    /// The new identity.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub new_node_id: Option<NodeId>,
-    /// The version before.
+    /// The layout version before the replacement.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub base_layout_version: Option<LayoutVersion>,
-    /// The version after.
+    /// The layout version that applies the replacement.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub layout_version: Option<LayoutVersion>,
     /// When the dead identity was skipped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub skipped_at: Option<Time>,
-    /// When it was done.
+    /// When the replacement completed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
 }

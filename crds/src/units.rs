@@ -36,7 +36,7 @@ impl Quantity {
     pub fn bytes(&self) -> Result<u64, InvalidUnit> {
         whole(&self.0).ok_or_else(|| {
             InvalidUnit(format!(
-                "a quantity is a number that is not negative with an optional suffix, for example 2Ti; {:?} is not one that this release can count",
+                "a quantity is a non-negative number with an optional suffix, such as 2Ti; {:?} is invalid or too large",
                 self.0
             ))
         })

@@ -10,39 +10,39 @@ use crate::schema;
 pub use crate::spec::*;
 pub use crate::status::GarageClusterStatus;
 
-/// What a GarageCluster asks for: one flat tier.
+/// The desired state of a GarageCluster with a single tier.
 #[derive(CustomResource, Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(group = "garage.rajsingh.info", version = "v1beta1", kind = "GarageCluster", namespaced)]
 #[kube(status = "GarageClusterStatus", shortname = "gc", derive = "PartialEq")]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [{
     "rule": "(has(self.gateway) && self.gateway) == has(self.connectTo)",
-    "message": "gateway: true and connectTo go together"
+    "message": "gateway: true and connectTo must be set together"
 }]))]
 pub struct GarageClusterSpec {
-    /// Garage's image.
+    /// The Garage container image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
-    /// Its repository, with the default tag.
+    /// The image repository, used with the default tag when `image` is not set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_repository: Option<String>,
-    /// When it is pulled.
+    /// The image pull policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "IfNotPresent"))]
     pub image_pull_policy: Option<String>,
-    /// Secrets to pull it with.
+    /// Secrets for pulling the image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_pull_secrets: Vec<LocalSecretRef>,
-    /// Account of the Pods.
+    /// The ServiceAccount of the Pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_account_name: Option<String>,
-    /// Zone of the roles.
+    /// The zone of the layout roles.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// Zone from a label of the Kubernetes Node.
+    /// Takes the zone from a label of the Kubernetes Node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone_from: Option<ZoneFrom>,
-    /// Nodes of the tier.
+    /// The number of nodes in the tier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3))]
     #[schemars(range(min = 0))]
@@ -56,77 +56,77 @@ pub struct GarageClusterSpec {
     /// Pod fields of the tier.
     #[serde(flatten)]
     pub pod: PodFields,
-    /// Disruption budget of the tier.
+    /// The PodDisruptionBudget of the tier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_disruption_budget: Option<PodDisruptionBudgetSpec>,
-    /// Part of a disk that Garage is not told of, in percent.
+    /// The percentage of each disk that is excluded from the role's capacity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 50))]
     pub capacity_reserve_percent: Option<i32>,
-    /// How objects are replicated.
+    /// Replication settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication: Option<ReplicationSpec>,
-    /// RPC and Service.
+    /// RPC and Service settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<NetworkSpec>,
-    /// The S3 API.
+    /// S3 API settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3_api: Option<S3ApiSpec>,
-    /// The K2V API.
+    /// K2V API settings. The API is served only if this is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub k2v_api: Option<K2vApiSpec>,
-    /// Bucket websites.
+    /// Settings for bucket websites.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web_api: Option<WebApiSpec>,
-    /// The Admin API.
+    /// Admin API settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin: Option<AdminSpec>,
-    /// The metadata engine.
+    /// Metadata database settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<DatabaseSpec>,
-    /// Blocks.
+    /// Block storage settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blocks: Option<BlocksSpec>,
-    /// Where peers are found.
+    /// Peer discovery settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discovery: Option<DiscoverySpec>,
-    /// Security.
+    /// Security settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub security: Option<SecuritySpec>,
-    /// Logs.
+    /// Logging settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logging: Option<LoggingSpec>,
-    /// How other sites reach the nodes.
+    /// The endpoint at which other sites reach the nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub public_endpoint: Option<Value>,
-    /// The other sites.
+    /// The other sites of a federation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remote_clusters: Vec<RemoteCluster>,
-    /// Who decides about the layout.
+    /// Layout management settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_management: Option<LayoutManagement>,
-    /// Whether roles follow the spec.
+    /// Whether layout roles follow the spec (`Auto`) or are assigned manually (`Manual`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Auto"))]
     pub layout_policy: Option<LayoutPolicy>,
-    /// What happens to roles on deletion.
+    /// What happens to the layout roles when the cluster is deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<DeletionPolicy>,
-    /// Tags of every role.
+    /// Tags added to every layout role.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub default_node_tags: Vec<String>,
-    /// A handle on, or a gateway of, another cluster.
+    /// Makes this object a handle for, or a gateway of, another cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connect_to: Option<ConnectTo>,
-    /// Monitoring.
+    /// Monitoring settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub monitoring: Option<Value>,
-    /// Maintenance.
+    /// Maintenance settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<MaintenanceSpec>,
-    /// How a change comes to the pools' members.
+    /// How spec changes are rolled out to pool members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update_strategy: Option<UpdateStrategy>,
     /// Garage's worker variables.
@@ -144,32 +144,32 @@ pub struct StorageSpec {
     /// Data volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<VolumeSpec>,
-    /// Address under which others reach a node.
+    /// The RPC address that a node advertises to its peers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_public_addr: Option<String>,
-    /// Whether roles follow the spec; any word.
+    /// Whether layout roles follow the spec. Accepts any value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_policy: Option<String>,
-    /// Where metadata snapshots go.
+    /// The directory for metadata snapshots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_snapshots_dir: Option<String>,
-    /// How often they are taken.
+    /// The interval between automatic metadata snapshots, in Garage's format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_auto_snapshot_interval: Option<String>,
-    /// Whether metadata is flushed at once.
+    /// Whether Garage calls fsync after metadata writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_fsync: Option<bool>,
-    /// Whether data is flushed at once.
+    /// Whether Garage calls fsync after data writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_fsync: Option<bool>,
-    /// What happens to claims.
+    /// The retention policy for PersistentVolumeClaims.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pvc_retention_policy: Option<PvcRetentionPolicy>,
-    /// Environment of the garage container.
+    /// Environment variables for the garage container.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::core::<Vec<EnvVar>>")]
     pub env: Vec<EnvVar>,
-    /// Environment from elsewhere.
+    /// ConfigMaps and Secrets that provide environment variables.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::core::<Vec<EnvFromSource>>")]
     pub env_from: Vec<EnvFromSource>,

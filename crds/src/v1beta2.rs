@@ -1,10 +1,10 @@
 //! GarageCluster v1beta2: the hub and stored version.
 //!
-//! Reading: an object that these types cannot read must not hide the others of a LIST or watch, so list and watch
-//! `DeserializeGuard<GarageCluster>` (kube's error boundary) and report the one that cannot be read by name; it is then not
-//! acted upon. What the schema cannot guard is lenient by type: quantities and durations are read where they are counted,
-//! evidence becomes a marker ([`Evidence::unrecognized`](crate::status::Evidence)), and another operator's
-//! `storageDrain`, `storageRollout` and `factorMigration` are any JSON, present or not.
+//! One unreadable object must not hide the others in a list or watch. So list and watch `DeserializeGuard<GarageCluster>`
+//! (kube's error boundary), report the unreadable object by name, and do not act on it. The types are lenient where the
+//! schema cannot validate: quantities and durations are parsed when they are used, unknown evidence becomes a marker
+//! ([`Evidence::unrecognized`](crate::status::Evidence)), and another operator's `storageDrain`, `storageRollout` and
+//! `factorMigration` accept any JSON.
 
 use k8s_openapi::api::core::v1::{EnvFromSource, EnvVar};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -22,7 +22,7 @@ pub use crate::status::GarageClusterStatus;
 use crate::status::{NodeLocalService, ServicePhase};
 use crate::units::Quantity;
 
-/// What a GarageCluster asks for.
+/// The desired state of a GarageCluster.
 #[derive(CustomResource, Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[kube(group = "garage.rajsingh.info", version = "v1beta2", kind = "GarageCluster", namespaced)]
 #[kube(status = "GarageClusterStatus", shortname = "gc", derive = "PartialEq")]
@@ -34,102 +34,102 @@ use crate::units::Quantity;
     },
     {
         "rule": "!has(self.gateway) || has(self.storage) || has(self.connectTo)",
-        "message": "a gateway tier needs storage beside it, or connectTo"
+        "message": "a gateway tier requires storage or connectTo"
     }
 ]))]
 pub struct GarageClusterSpec {
-    /// Garage's image.
+    /// The Garage container image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
-    /// Its repository, with the default tag.
+    /// The image repository, used with the default tag when `image` is not set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_repository: Option<String>,
-    /// When it is pulled.
+    /// The image pull policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "IfNotPresent"))]
     pub image_pull_policy: Option<String>,
-    /// Secrets to pull it with.
+    /// Secrets for pulling the image.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub image_pull_secrets: Vec<LocalSecretRef>,
-    /// Account of the Pods.
+    /// The ServiceAccount of the Pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_account_name: Option<String>,
-    /// Zone of the roles; absent means `default`.
+    /// The zone of the layout roles. Defaults to `default`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// Zone from a label of the Kubernetes Node.
+    /// Takes the zone from a label of the Kubernetes Node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone_from: Option<ZoneFrom>,
     /// The storage tier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageTier>,
-    /// The gateway tier.
+    /// The gateway tier. This operator does not run it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway: Option<GatewayTier>,
-    /// How objects are replicated.
+    /// Replication settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication: Option<ReplicationSpec>,
-    /// RPC and Service.
+    /// RPC and Service settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<NetworkSpec>,
-    /// The S3 API.
+    /// S3 API settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3_api: Option<S3ApiSpec>,
-    /// The K2V API.
+    /// K2V API settings. The API is served only if this is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub k2v_api: Option<K2vApiSpec>,
-    /// Bucket websites.
+    /// Settings for bucket websites.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub web_api: Option<WebApiSpec>,
-    /// The Admin API.
+    /// Admin API settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin: Option<AdminSpec>,
-    /// The metadata engine.
+    /// Metadata database settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<DatabaseSpec>,
-    /// Blocks.
+    /// Block storage settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blocks: Option<BlocksSpec>,
-    /// Where peers are found.
+    /// Peer discovery settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discovery: Option<DiscoverySpec>,
-    /// Security.
+    /// Security settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub security: Option<SecuritySpec>,
-    /// Logs.
+    /// Logging settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logging: Option<LoggingSpec>,
-    /// How other sites reach the nodes.
+    /// The endpoint at which other sites reach the nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub public_endpoint: Option<Value>,
-    /// The other sites.
+    /// The other sites of a federation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remote_clusters: Vec<RemoteCluster>,
-    /// Who decides about the layout.
+    /// Layout management settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_management: Option<LayoutManagement>,
-    /// Whether roles follow the spec.
+    /// Whether layout roles follow the spec (`Auto`) or are assigned manually (`Manual`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Auto"))]
     pub layout_policy: Option<LayoutPolicy>,
-    /// What happens to roles on deletion.
+    /// What happens to the layout roles when the cluster is deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<DeletionPolicy>,
-    /// Tags of every role, after the computed ones.
+    /// Tags added to every layout role, after the computed tags.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub default_node_tags: Vec<String>,
-    /// A handle on, or a gateway of, another cluster.
+    /// Makes this object a handle for, or a gateway of, another cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connect_to: Option<ConnectTo>,
-    /// Monitoring.
+    /// Monitoring settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub monitoring: Option<Value>,
-    /// Maintenance.
+    /// Maintenance settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maintenance: Option<MaintenanceSpec>,
-    /// How a change comes to the pools' members.
+    /// How spec changes are rolled out to pool members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update_strategy: Option<UpdateStrategy>,
     /// Garage's worker variables.
@@ -141,7 +141,7 @@ pub struct GarageClusterSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct StorageTier {
-    /// Nodes of the default group. A site of pools alone says 0: absent means 3.
+    /// The number of nodes in the default storage group. Defaults to 3. Set it to 0 if the site has only pools.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3))]
     #[schemars(range(min = 0))]
@@ -152,53 +152,53 @@ pub struct StorageTier {
     /// Data volume of the default group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<VolumeSpec>,
-    /// Address under which others reach a node of the default group.
+    /// The RPC address that a node of the default group advertises to its peers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_public_addr: Option<String>,
-    /// Where metadata snapshots go.
+    /// The directory for metadata snapshots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_snapshots_dir: Option<String>,
-    /// How often they are taken, in Garage's words.
+    /// The interval between automatic metadata snapshots, in Garage's format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_auto_snapshot_interval: Option<String>,
-    /// Whether metadata is flushed at once.
+    /// Whether Garage calls fsync after metadata writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_fsync: Option<bool>,
-    /// Whether data is flushed at once.
+    /// Whether Garage calls fsync after data writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_fsync: Option<bool>,
-    /// What happens to claims.
+    /// The retention policy for PersistentVolumeClaims.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pvc_retention_policy: Option<PvcRetentionPolicy>,
-    /// Part of a disk that Garage is not told of, in percent.
+    /// The percentage of each disk that is excluded from the role's capacity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 50))]
     pub capacity_reserve_percent: Option<i32>,
-    /// Its disruption budget.
+    /// The PodDisruptionBudget of this tier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_disruption_budget: Option<PodDisruptionBudgetSpec>,
-    /// Whether roles follow the spec. Any word when read: v1beta1 takes any, and conversion keeps it.
+    /// Whether layout roles follow the spec. Conversion keeps any value that was set through v1beta1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<LayoutPolicy>")]
     pub layout_policy: Option<String>,
-    /// Pools of members that are bound to a Kubernetes Node and its disks.
+    /// Pools of members, each bound to one Kubernetes Node and its disks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub node_local_pools: Vec<NodeLocalPool>,
     /// Pod fields of the default group.
     #[serde(flatten)]
     pub pod: PodFields,
-    /// Environment of the default group.
+    /// Environment variables for the default group.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::core::<Vec<EnvVar>>")]
     pub env: Vec<EnvVar>,
-    /// Environment from elsewhere.
+    /// ConfigMaps and Secrets that provide environment variables.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::core::<Vec<EnvFromSource>>")]
     pub env_from: Vec<EnvFromSource>,
 }
 
-/// `spec.storage.nodeLocalPools[]`.
+/// A node-local pool.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [{
@@ -206,27 +206,27 @@ pub struct StorageTier {
     "message": "exactly one of data and a non-empty dataPaths is required"
 }]))]
 pub struct NodeLocalPool {
-    /// Its name: a DNS label, unique in the cluster.
+    /// The pool's name: a DNS label that is unique in the GarageCluster.
     #[schemars(length(min = 1, max = 63), regex(pattern = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"))]
     pub name: PoolName,
-    /// Which Kubernetes Nodes are members.
+    /// Selects the Kubernetes Nodes that run a member.
     #[schemars(schema_with = "schema::label_selector")]
     pub selector: LabelSelector,
-    /// Capacity of each member's role; at least 1Ki.
+    /// The capacity of each member's role. Must be at least 1Ki.
     pub capacity: Quantity,
-    /// Directory of the metadata.
+    /// The metadata directory on the Node.
     pub metadata: HostPathSpec,
-    /// Directory of the data.
+    /// The data directory on the Node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<HostPathSpec>,
-    /// Several directories instead of one.
+    /// Multiple data directories, instead of a single one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["path"]))]
     pub data_paths: Vec<PoolDataPath>,
-    /// How others reach a member.
+    /// Network settings of the members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<PoolNetwork>,
-    /// Pod fields of the members.
+    /// Pod settings of the members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<PoolPodTemplate>,
 }
@@ -235,47 +235,47 @@ pub struct NodeLocalPool {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HostPathSpec {
-    /// Where it is.
+    /// The path on the Node.
     pub host_path: String,
-    /// What must be there.
+    /// `Directory` requires the directory and its marker file. `DirectoryOrCreate` creates it and cannot detect an unmounted disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Directory"))]
     pub host_path_type: Option<HostPathType>,
 }
 
 impl HostPathSpec {
-    /// What must be there; absent means `Directory`.
+    /// What must be there. Defaults to `Directory`.
     pub fn effective_type(&self) -> HostPathType {
         self.host_path_type.unwrap_or_default()
     }
 }
 
-/// `dataPaths[]` of a pool.
+/// One data directory of a pool.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [{
     "rule": "(has(self.readOnly) && self.readOnly) != has(self.capacity)",
-    "message": "capacity is required unless readOnly, and not allowed with it"
+    "message": "capacity is required unless readOnly is true, and is not allowed with readOnly"
 }]))]
 pub struct PoolDataPath {
-    /// Where the Pod sees it.
+    /// The mount path in the Pod.
     pub path: String,
-    /// Where it is on the Node.
+    /// The path on the Node.
     pub host_path: String,
-    /// What must be there.
+    /// `Directory` requires the directory and its marker file. `DirectoryOrCreate` creates it and cannot detect an unmounted disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Directory"))]
     pub host_path_type: Option<HostPathType>,
-    /// Its capacity.
+    /// The capacity of this directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<Quantity>,
-    /// Garage writes nothing new there.
+    /// If true, Garage writes no new blocks to this directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_only: Option<bool>,
 }
 
 impl PoolDataPath {
-    /// What must be there; absent means `Directory`.
+    /// What must be there. Defaults to `Directory`.
     pub fn effective_type(&self) -> HostPathType {
         self.host_path_type.unwrap_or_default()
     }
@@ -285,7 +285,7 @@ impl PoolDataPath {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PoolNetwork {
-    /// Address of each member with `{nodeName}` in it; it makes the tag `rpc-address:` stable.
+    /// The RPC address of each member, which must contain `{nodeName}`. It keeps the `rpc-address:` tag stable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(regex(pattern = r"\{nodeName\}"))]
     pub rpc_public_addr_template: Option<String>,
@@ -302,49 +302,49 @@ pub struct PoolPodTemplate {
     /// Pod fields.
     #[serde(flatten)]
     pub pod: PodFields,
-    /// Environment of the garage container.
+    /// Environment variables for the garage container.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::core::<Vec<EnvVar>>", extend("maxItems" = 256))]
     pub env: Vec<EnvVar>,
-    /// Environment from elsewhere.
+    /// ConfigMaps and Secrets that provide environment variables.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::core::<Vec<EnvFromSource>>")]
     pub env_from: Vec<EnvFromSource>,
 }
 
-/// `spec.gateway`: not run here; reported.
+/// `spec.gateway`. The operator reports this tier but does not run it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GatewayTier {
-    /// Its nodes.
+    /// The number of gateway nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 2))]
     #[schemars(range(min = 0))]
     pub replicas: Option<i32>,
-    /// Address under which others reach a gateway.
+    /// The RPC address that a gateway advertises to its peers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_public_addr: Option<String>,
-    /// Its metadata volume.
+    /// The metadata volume of the gateways.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: Option<VolumeSpec>,
-    /// What happens to claims.
+    /// The retention policy for PersistentVolumeClaims.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pvc_retention_policy: Option<PvcRetentionPolicy>,
-    /// Its disruption budget.
+    /// The PodDisruptionBudget of this tier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_disruption_budget: Option<PodDisruptionBudgetSpec>,
-    /// Its readiness probe.
+    /// The readiness probe of the gateways.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub readiness_probe: Option<Value>,
     /// Pod fields.
     #[serde(flatten)]
     pub pod: PodFields,
-    /// Environment of the garage container.
+    /// Environment variables for the garage container.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::core::<Vec<EnvVar>>")]
     pub env: Vec<EnvVar>,
-    /// Environment from elsewhere.
+    /// ConfigMaps and Secrets that provide environment variables.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::core::<Vec<EnvFromSource>>")]
     pub env_from: Vec<EnvFromSource>,
@@ -354,19 +354,19 @@ impl StorageTier {
     /// Nodes of the default group where nothing is written: not zero.
     pub const DEFAULT_REPLICAS: i32 = 3;
 
-    /// Nodes of the default group; absent means 3.
+    /// Nodes of the default group. Defaults to 3.
     pub fn effective_replicas(&self) -> i32 {
         self.replicas.unwrap_or(Self::DEFAULT_REPLICAS)
     }
 }
 
 impl GarageClusterSpec {
-    /// `replication.factor`; absent means 3.
+    /// `replication.factor`. Defaults to 3.
     pub fn replication_factor(&self) -> i32 {
         self.replication.as_ref().and_then(|r| r.factor).unwrap_or(ReplicationSpec::DEFAULT_FACTOR)
     }
 
-    /// `replication.consistencyMode`; absent means consistent.
+    /// `replication.consistencyMode`. Defaults to consistent.
     pub fn consistency_mode(&self) -> ConsistencyMode {
         self.replication.as_ref().and_then(|r| r.consistency_mode).unwrap_or_default()
     }
@@ -381,7 +381,7 @@ impl GarageClusterSpec {
         self.layout_management.as_ref().and_then(|l| l.site_role)
     }
 
-    /// Whether a topology change starts a proof; absent means no.
+    /// Whether a topology change starts a proof. Defaults to false.
     pub fn verifies_on_topology_change(&self) -> bool {
         self.layout_management
             .as_ref()
@@ -390,7 +390,7 @@ impl GarageClusterSpec {
             .unwrap_or(false)
     }
 
-    /// Who renews the pools' Pods after a change; absent means one after the other.
+    /// Who renews the pools' Pods after a change. Defaults to `RollingUpdate`.
     pub fn update_strategy(&self) -> UpdateStrategyType {
         self.update_strategy.as_ref().and_then(|strategy| strategy.kind).unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! What a status may take in etcd: 256 storage nodes with full lists.
+//! Checks the size of a status in etcd, with 256 storage nodes and full lists.
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,5 @@
-//! The generated CustomResourceDefinitions: what the API server will say of them, as far as that can be known offline, and
-//! that `crds/yaml/` is what the types generate.
+//! Checks the generated CustomResourceDefinitions: that the API server would accept them, as far as that can be tested
+//! offline, and that `crds/yaml/` is up to date.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Reading objects as others wrote them: one that cannot be read never hides the rest.
+//! Reads objects that other clients wrote. One unreadable object must never hide the rest.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::result_large_err, missing_docs)]
 
 use holdfast_crds::node::{Backing, GarageNode};

@@ -1,4 +1,4 @@
-//! The generated page of the documentation is the one that the code makes.
+//! Checks that the generated reference page is up to date.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/src/reference.md");

@@ -1,5 +1,5 @@
-# What `promtool test rules` runs on the chart's alerts, rendered by helm (tests/tests/alerts.rs): for each alert
-# that it fires when it should, with the words that a person reads, and that it does not when it should not.
+# Cases for `promtool test rules` on the chart's alerts, rendered by helm (tests/tests/alerts.rs): each alert
+# must fire when it should, with the expected text, and must not fire otherwise.
 rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
@@ -20,8 +20,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a, type: FullyReplicated, status: "False", reason: Stalled }
             exp_annotations:
-              summary: The proof of objects/site-a makes no progress.
-              description: kubectl holdfast status shows the node; kubectl holdfast explain Stalled says what to do.
+              summary: The proof of objects/site-a is not making progress.
+              description: Run kubectl holdfast status to find the node, and kubectl holdfast explain Stalled for the next step.
       # It goes on.
       - { eval_time: 17m, alertname: GarageProofStalled, exp_alerts: [] }
 
@@ -55,10 +55,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              summary: Nodes of objects/site-a miss 3 blocks.
+              summary: Nodes of objects/site-a are missing 3 blocks.
               description: >-
-                Garage retries up to an hour apart. If they stay, a block may be missing on every replica: see the
-                documentation. An empty error list right after a retry proves nothing.
+                Garage retries at intervals of up to an hour. If the errors persist, see "A block missing on every replica"
+                in the manual. An empty error list right after a retry proves nothing.
 
   - name: a node that is put off for an hour
     interval: 1m
@@ -76,8 +76,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              summary: A storage node of objects/site-a is put off for more than an hour.
-              description: Bring the node back; one whose repair failed three times needs a new verify-redundancy token.
+              summary: A storage node of objects/site-a has been deferred by the proof for more than an hour.
+              description: Bring the node back. If its repair failed three times, set a new verify-redundancy token.
 
   - name: a roll that stands
     interval: 1m
@@ -95,8 +95,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              summary: The rollout of objects/site-a has renewed no member for two hours.
-              description: The condition StorageRolloutReady says what the next member waits for.
+              summary: The rollout of objects/site-a has not finished a member for two hours.
+              description: The StorageRolloutReady condition shows what the rollout is waiting for.
 
   - name: a member that is held for a day
     interval: 1m
@@ -124,8 +124,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              summary: A member of objects/site-a is held out of service for more than a day.
-              description: Finish the service and release the hold. Until then one more failure is an outage.
+              summary: A member of objects/site-a has been out of service for more than a day.
+              description: Finish the maintenance and release the hold. Until then, one more failure causes an outage.
 
   - name: a replacement that does not settle
     interval: 1m
@@ -154,8 +154,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a }
             exp_annotations:
-              summary: A replacement of objects/site-a does not settle.
-              description: "Bring every other storage node up at once: until it settles, one more failure stops reads and writes."
+              summary: The layout of objects/site-a has not settled after a replacement.
+              description: "Bring every other storage node up immediately. Until the layout settles, one more failure stops reads and writes."
 
   - name: a disk without room
     interval: 1m
@@ -173,8 +173,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a, state: without_room }
             exp_annotations:
-              summary: 2 storage nodes of objects/site-a have no room.
-              description: Free or add space. Garage acknowledges writes that such a node misses and reports no error.
+              summary: 2 storage nodes of objects/site-a have no free space.
+              description: Free or add space. A full node misses writes, but Garage acknowledges them and reports no error.
 
   - name: a member that answers with errors
     interval: 1m
@@ -191,8 +191,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a, type: NodeLocalPoolsReady, status: "False", reason: MemberFails }
             exp_annotations:
-              summary: A member of objects/site-a runs and fails its clients.
-              description: The condition NodeLocalPoolsReady names the member and what to do. One more failure is an outage.
+              summary: A member of objects/site-a is running but returns errors to clients.
+              description: The NodeLocalPoolsReady condition names the member and the next step. One more failure causes an outage.
 
   - name: a member that stays away
     interval: 1m
@@ -215,8 +215,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              summary: The pools of objects/site-a are not whole.
-              description: The condition NodeLocalPoolsReady names the member and what to do. One more failure may be an outage.
+              summary: The pools of objects/site-a have not been ready for 30 minutes.
+              description: The NodeLocalPoolsReady condition names the member and the next step. One more failure may cause an outage.
 
   - name: writes that fail
     interval: 1m
@@ -233,7 +233,7 @@ tests:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a, type: QuorumAtRisk, status: "True", reason: PartitionsBelowQuorum }
             exp_annotations:
               summary: Partitions of objects/site-a have lost their write quorum.
-              description: "Client writes fail. Bring storage nodes back at once: kubectl holdfast status shows which are away."
+              description: "Bring the storage nodes back immediately, because client writes are failing. kubectl holdfast status shows which nodes are down."
 
   - name: a proof that fell
     interval: 1m
@@ -255,8 +255,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, type: FullyReplicated, status: Unknown, reason: NotVerified }
             exp_annotations:
-              summary: The proof of objects/site-a does not stand any more.
-              description: "Its redundancy is not known since a change or an outage. When every member is back, ask for a new one: kubectl holdfast verify."
+              summary: The proof of objects/site-a is no longer valid.
+              description: "A change or an outage invalidated it, so redundancy is unknown. When every member is up, request a new proof with kubectl holdfast verify."
 
   - name: an idle site
     interval: 1m
@@ -298,8 +298,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, pod: holdfast-1 }
             exp_annotations:
-              summary: The certificate of the webhooks ends within a day.
-              description: Look at the log of garage-holdfast for certificates; with cert-manager at the Certificate.
+              summary: The webhook certificate expires within a day.
+              description: Check the operator's log for certificate errors. With cert-manager, check the Certificate.
 
   - name: webhooks that cannot answer
     interval: 1m
@@ -323,8 +323,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, pod: holdfast-1 }
             exp_annotations: &failing
-              summary: A replica of garage-holdfast cannot answer requests of the API server.
-              description: Look at its log. With failurePolicy Fail, edits that touch our annotations are refused meanwhile.
+              summary: A replica of garage-holdfast is failing webhook requests from the API server.
+              description: Check its log. With failurePolicy Fail, the API server rejects changes to the operator's annotations until this is fixed.
           - exp_labels: { severity: critical, pod: holdfast-2 }
             exp_annotations: *failing
 
@@ -344,8 +344,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations: &leaderless
-              summary: "No replica of garage-holdfast leads: nothing is observed, proven, held or refilled."
-              description: Look at the Pods and at the Lease. Refusals at apply time need any ready replica, not the leader.
+              summary: "garage-holdfast has no leader, so no proof, hold or replacement makes progress and no status is updated."
+              description: Check the operator's Pods and its Lease. The admission webhook keeps working as long as any replica is ready.
 
   - name: nobody is there
     interval: 1m
@@ -381,12 +381,12 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a, type: AnotherController, status: "True", reason: StatusContested }
             exp_annotations:
-              summary: "garage-holdfast does not act on objects/site-a: StatusContested."
-              description: kubectl holdfast explain StatusContested says what to do.
+              summary: "garage-holdfast has stopped acting on objects/site-a: StatusContested."
+              description: Run kubectl holdfast explain StatusContested for the next step.
           - exp_labels: { severity: critical, namespace: objects, cluster: site-b, type: StatusPruned, status: "True", reason: FieldNotStored }
             exp_annotations:
-              summary: "garage-holdfast does not act on objects/site-b: FieldNotStored."
-              description: kubectl holdfast explain FieldNotStored says what to do.
+              summary: "garage-holdfast has stopped acting on objects/site-b: FieldNotStored."
+              description: Run kubectl holdfast explain FieldNotStored for the next step.
 
   - name: redundancy that was not proven for 30 days, or never
     interval: 1m
@@ -410,16 +410,16 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              summary: The redundancy of objects/site-a was not proven for long.
-              description: "Request a proof in a quiet hour: kubectl holdfast verify."
+              summary: The redundancy of objects/site-a has not been verified recently.
+              description: "Request a proof with kubectl holdfast verify when traffic is low."
       - eval_time: 81m
         alertname: GarageNotVerified
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              summary: The redundancy of objects/site-a was not proven for long.
-              description: "Request a proof in a quiet hour: kubectl holdfast verify."
+              summary: The redundancy of objects/site-a has not been verified recently.
+              description: "Request a proof with kubectl holdfast verify when traffic is low."
           - exp_labels: { severity: warning, namespace: objects, cluster: site-d }
             exp_annotations:
-              summary: The redundancy of objects/site-d was not proven for long.
-              description: "Request a proof in a quiet hour: kubectl holdfast verify."
+              summary: The redundancy of objects/site-d has not been verified recently.
+              description: "Request a proof with kubectl holdfast verify when traffic is low."

@@ -174,7 +174,7 @@ fn a_copy_of_the_chart_without_its_links_is_whole_and_one_without_definitions_is
     assert_eq!(of_kind(&documents, "CustomResourceDefinition").len(), 2);
     std::fs::remove_dir_all(folder.path().join("files/crds")).unwrap();
     let refused = template_of(folder.path(), &[]).unwrap_err().to_string();
-    assert!(refused.contains("has lost files/crds"), "{refused}");
+    assert!(refused.contains("has no files/crds"), "{refused}");
     template_of(folder.path(), &["crds.install=false"]).unwrap();
 }
 
@@ -417,13 +417,13 @@ fn values_that_do_not_go_together_are_refused_with_what_to_write() {
         (vec!["podDisruptionBudget.minAvailable=\"51%\"".to_owned()], "minAvailable is 51%"),
         (
             vec!["podDisruptionBudget.minAvailable=\"100%\"".to_owned(), "replicas=3".to_owned()],
-            "set at most 2",
+            "set it to at most 2",
         ),
         (vec![issuer("{\"name\": \"ours\"}")], "set certs.source to cert-manager"),
-        (vec![manager.clone(), issuer("{\"kind\": \"ClusterIssuer\"}")], "name the issuer"),
+        (vec![manager.clone(), issuer("{\"kind\": \"ClusterIssuer\"}")], "set the name of the issuer"),
         (
             vec![manager.clone(), issuer("{\"name\": \"a\", \"kind\": \"Issuers\"}")],
-            "write Issuer or ClusterIssuer",
+            "use Issuer or ClusterIssuer",
         ),
     ] {
         let set: Vec<&str> = set.iter().map(String::as_str).collect();

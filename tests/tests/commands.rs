@@ -218,7 +218,7 @@ fn lint_with_a_context_looks_for_what_names_no_namespace_where_kubectl_would_app
         let output = run_with(&["lint", "-", "--context", context], manifest, Some(&kubeconfig));
         let said = format!("{context}: {}{}", text(&output.stdout), text(&output.stderr));
         assert_eq!(output.status.code(), Some(0), "{said}");
-        assert_eq!(said.contains("came with the manifest that creates"), is_new, "{said}");
+        assert_eq!(said.contains("is in the manifest that creates"), is_new, "{said}");
         let asked = asked.lock().unwrap();
         let of = format!("/namespaces/{namespace}/");
         assert!(!asked.is_empty() && asked.iter().all(|path| path.contains(&of)), "{asked:?}\n{said}");

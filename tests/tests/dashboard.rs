@@ -24,10 +24,8 @@ const LATER: &[(&str, &str)] = &[
 ];
 
 /// Panels that find nothing here although their metrics are there, and why.
-const EMPTY: &[(&str, &str)] = &[(
-    "Seconds since the last proof",
-    "the time of the last proof is 0 before the first, and then left out",
-)];
+const EMPTY: &[(&str, &str)] =
+    &[("Time since the last proof", "the time of the last proof is 0 before the first, and then left out")];
 
 /// A request of each route, so that what counts them has something to show.
 async fn knock(product: &StandIn) {

@@ -1,7 +1,7 @@
-//! The AdmissionReview envelope (`admission.k8s.io/v1`): read from bytes, judged, answered in bytes.
+//! Parses an AdmissionReview (`admission.k8s.io/v1`), validates its request and serializes the response.
 //!
-//! One scan reads the envelope and what rules want of the objects inside. The `uid` is echoed also when the rest cannot
-//! be read. A validating route never answers with a patch.
+//! One scan reads the envelope and the fields that the rules need. The `uid` is echoed even if the rest cannot be read. A
+//! validating route never responds with a patch.
 
 use std::borrow::Cow;
 
@@ -68,15 +68,15 @@ struct GroupVersionKind<'a> {
 enum BadReview {
     #[error(transparent)]
     Unreadable(#[from] Unreadable),
-    #[error("the review is not admission.k8s.io/v1 AdmissionReview; only that version is understood")]
+    #[error("the review is not an admission.k8s.io/v1 AdmissionReview; only that version is supported")]
     Version,
     #[error("the review has no {0}")]
     Lacks(&'static str),
-    #[error("{} is no operation; CREATE, UPDATE, DELETE and CONNECT are", Quoted(.0))]
+    #[error("{} is not an operation; expected CREATE, UPDATE, DELETE or CONNECT", Quoted(.0))]
     Operation(String),
-    #[error("this route judges {expected} of garage.rajsingh.info, not {}; correct the webhook configuration", Quoted(.found))]
+    #[error("this route validates {expected} of garage.rajsingh.info, not {}; fix the webhook configuration", Quoted(.found))]
     Kind { expected: &'static str, found: String },
-    #[error("version {} of {kind} is not known here; {known}", Quoted(.found))]
+    #[error("version {} of {kind} is unknown; {known}", Quoted(.found))]
     KindVersion { kind: &'static str, found: String, known: &'static str },
 }
 
@@ -85,10 +85,10 @@ impl BadReview {
     fn label(&self) -> String {
         match self {
             Self::Unreadable(error) => error.to_string(),
-            Self::Version => "another review version".to_owned(),
+            Self::Version => "an unsupported review version".to_owned(),
             Self::Lacks(what) => format!("the review has no {what}"),
             Self::Operation(_) => "an unknown operation".to_owned(),
-            Self::Kind { expected, .. } => format!("another kind than {expected}"),
+            Self::Kind { expected, .. } => format!("a kind other than {expected}"),
             Self::KindVersion { kind, .. } => format!("an unknown version of {kind}"),
         }
     }
@@ -212,7 +212,7 @@ fn refuse_unread(kind: Kind, uid: &str, error: &BadReview, out: &mut Vec<u8>, li
             uid = shown(uid),
             reason = error.label(),
             times,
-            "an admission review cannot be judged"
+            "an admission review cannot be validated"
         );
     }
     write_denied(uid, 400, "BadRequest", &error.to_string(), None, out);

@@ -1,4 +1,4 @@
-//! Reading a request's body within limits, and an answer's body that keeps hold of what it stands for.
+//! Reads a request body within limits. A response body holds its share of the memory budget until it is sent.
 
 use bytes::{Buf, Bytes};
 use http_body_util::{BodyExt, Full};

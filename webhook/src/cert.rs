@@ -1,4 +1,4 @@
-//! Where the serving certificate comes from: a slot that another part of the process fills and swaps.
+//! The slot that holds the serving certificate. Another part of the process fills it and replaces its content.
 
 use std::fmt;
 use std::sync::Arc;

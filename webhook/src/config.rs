@@ -1,4 +1,4 @@
-//! Limits and times of the server.
+//! The server's limits and timeouts.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! One connection: TLS handshake, HTTP/1.1 or HTTP/2, and a watchdog that ends it when it says nothing.
+//! Serves one connection: the TLS handshake, HTTP/1.1 or HTTP/2, and a watchdog that closes it when it stalls.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -220,14 +220,14 @@ async fn drive<C>(
         tokio::select! {
             result = connection.as_mut() => {
                 if let Err(error) = result {
-                    tracing::debug!(%peer, %error, "a connection broke");
+                    tracing::debug!(%peer, %error, "a connection failed");
                 }
                 return;
             }
             () = activity.only_cancels.notified() => {
                 shared.metrics.connection("only_cancels");
                 if let Some(connections) = shared.lines.cancelling_connections.due(Instant::now()) {
-                    tracing::info!(%peer, connections, "a connection that only cancels its requests is dropped");
+                    tracing::info!(%peer, connections, "dropping a connection that only cancels its requests");
                 }
                 return;
             }
@@ -243,7 +243,7 @@ async fn drive<C>(
                 } else if leaving || activity.is_busy() {
                     // It was asked to leave, or an answer is not being taken: no more waiting.
                     if let Some(connections) = shared.lines.stalled_connections.due(now) {
-                        tracing::info!(%peer, connections, "a connection stood still and is dropped");
+                        tracing::info!(%peer, connections, "dropping a stalled connection");
                     }
                     return;
                 } else {

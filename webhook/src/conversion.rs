@@ -1,4 +1,4 @@
-//! The conversion route: `holdfast_crds::convert` on bytes, long lists away from the threads that serve.
+//! The conversion route. It runs `holdfast_crds::convert` on bytes, and converts long lists outside the serving threads.
 
 use bytes::Bytes;
 use holdfast_crds::convert::review::{self, Answered};

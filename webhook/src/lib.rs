@@ -6,7 +6,7 @@
 //! # use std::sync::Arc;
 //! # use holdfast_webhook::{CertSlot, Config, KubeLookups, Server};
 //! # async fn wire(client: kube::Client, nodes: kube::runtime::reflector::Store<kube::core::DeserializeGuard<holdfast_crds::node::GarageNode>>) -> Result<(), holdfast_webhook::Error> {
-//! // Somebody else fills and swaps this slot; the server only reads it.
+//! // The certificate manager fills and swaps this slot; the server only reads it.
 //! let slot = Arc::new(arc_swap::ArcSwapOption::<rustls::sign::CertifiedKey>::empty());
 //! let mut registry = prometheus_client::registry::Registry::with_prefix("garage_holdfast");
 //! let lookups = Arc::new(KubeLookups::new(client, vec![nodes], std::time::Duration::from_secs(2)));
@@ -24,14 +24,14 @@
 //!
 //! # What the webhook configuration must say
 //!
-//! - [`CLUSTER_PATH`]: `garageclusters`, `CREATE` and `UPDATE`, `apiVersions: [v1beta1, v1beta2]`. With both listed
-//!   each request comes in the version that the client wrote, so that V12 compares the carriers byte for byte;
-//!   with v1beta2 alone it still works, on the tiers that the carriers became. Which changes are sent, and why, says
-//!   `matchConditions` in `charts/garage-holdfast/templates/webhooks.yaml`.
+//! - [`CLUSTER_PATH`]: `garageclusters`, `CREATE` and `UPDATE`, `apiVersions: [v1beta1, v1beta2]`. With both listed,
+//!   each request arrives in the version that the client wrote, so V12 compares the conversion annotations byte for
+//!   byte. With only v1beta2, it compares the converted tiers. `matchConditions` in
+//!   `charts/garage-holdfast/templates/webhooks.yaml` selects the changes that are sent.
 //! - [`NODE_PATH`]: `garagenodes` and `garagenodes/status`, `CREATE` and `UPDATE`, `apiVersions: [v1beta1]`; its
-//!   condition stands there too.
+//!   match condition is in the same file.
 //! - [`CONVERT_PATH`]: the conversion stanza of the GarageCluster CRD, review version `v1`.
-//! - Where not all namespaces are watched ([`KubeLookups::only_in`]): a `namespaceSelector` with these.
+//! - If only some namespaces are watched ([`KubeLookups::only_in`]): a `namespaceSelector` for them.
 //! - `failurePolicy: Fail`, `timeoutSeconds: 5`, `sideEffects: None`, `admissionReviewVersions: [v1]`.
 //!
 //! `/convert` needs neither leadership, nor Garage, nor a cache, nor the API server.

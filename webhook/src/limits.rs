@@ -1,5 +1,5 @@
-//! A budget of bytes that all requests of a route share, so that memory stays flat however many there are; and places, of
-//! which nobody gets all.
+//! A memory budget that all requests of a route share, so that memory use is bounded under any load. Also slots, of which
+//! no client can take all.
 
 use std::collections::HashMap;
 use std::net::IpAddr;

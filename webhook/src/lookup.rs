@@ -1,4 +1,5 @@
-//! The facts that rules need from outside the request: members from a cache, a pin's parent live.
+//! Provides the facts that rules need beyond the request: members from a cache, and a GarageNode's GarageCluster from a
+//! live read.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -70,7 +71,8 @@ impl KubeLookups {
         let watched = self.namespaces.is_empty() || self.namespaces.iter().any(|one| one == namespace);
         (!watched).then(|| {
             Cow::Owned(format!(
-                "namespace {} is not one of watch.namespaces, so nothing of it is known here; add it to them, or keep these webhooks out of it by their namespaceSelector",
+                "namespace {} is not one of watch.namespaces, so the operator cannot read its objects; add it there, or \
+                 exclude it with the webhooks' namespaceSelector",
                 Quoted(namespace)
             ))
         })
@@ -90,17 +92,17 @@ impl KubeLookups {
         // A read that nobody waits for any more is not gone on with.
         let read = tokio_util::task::AbortOnDropHandle::new(read);
         let Ok(answer) = read.await else {
-            return Fact::Unknown(Cow::Borrowed("the process is ending"));
+            return Fact::Unknown(Cow::Borrowed("the operator is shutting down"));
         };
         let text = match answer {
             Ok(text) => text,
             Err(kube::Error::Api(status)) if status.code == 404 => return Fact::Known(None),
             Err(kube::Error::Api(status)) => {
                 self.tell(&format!("refused with {}", status.code));
-                return Fact::Unknown(Cow::Borrowed("the API server refused to show the GarageCluster"));
+                return Fact::Unknown(Cow::Borrowed("the API server refused to return the GarageCluster"));
             }
             Err(_) => {
-                self.tell(&"no answer");
+                self.tell(&"no response");
                 return Fact::Unknown(Cow::Borrowed(
                     "the GarageCluster could not be read from the API server",
                 ));
@@ -125,7 +127,7 @@ impl Lookups for KubeLookups {
             matches!(store.wait_until_ready().now_or_never(), Some(Ok(())))
         };
         if !self.nodes.iter().all(ready) {
-            return Fact::Unknown(Cow::Borrowed("the list of GarageNodes is not read yet"));
+            return Fact::Unknown(Cow::Borrowed("the list of GarageNodes is not loaded yet"));
         }
         let mut members = Vec::new();
         for node in self.nodes.iter().flat_map(Store::state) {
@@ -133,7 +135,7 @@ impl Lookups for KubeLookups {
                 Ok(node) => members.extend(member(node, namespace, cluster)),
                 // Nobody knows whose it is.
                 Err(_) if node.namespace().as_deref() == Some(namespace) => {
-                    return Fact::Unknown(Cow::Borrowed("a GarageNode of this namespace does not parse"));
+                    return Fact::Unknown(Cow::Borrowed("a GarageNode of this namespace cannot be parsed"));
                 }
                 Err(_) => {}
             }
@@ -148,8 +150,8 @@ impl Lookups for KubeLookups {
             }
             tokio::time::timeout(self.deadline, self.read_parent(namespace, name)).await.unwrap_or_else(
                 |_| {
-                    self.tell(&"it took too long");
-                    Fact::Unknown(Cow::Borrowed("the API server did not show the GarageCluster in time"))
+                    self.tell(&"timed out");
+                    Fact::Unknown(Cow::Borrowed("the API server did not return the GarageCluster in time"))
                 },
             )
         }

@@ -1,4 +1,4 @@
-//! What the server counts. The caller's registry gives the prefix.
+//! The server's metrics. The caller's registry provides the prefix.
 
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -79,12 +79,12 @@ impl Metrics {
         registry.register("webhook_requests", "Requests by route and result", metrics.requests.clone());
         registry.register(
             "webhook_verdicts",
-            "Admission verdicts by kind and by the rule that refused",
+            "Admission verdicts by kind and by the rule that refused the request",
             metrics.verdicts.clone(),
         );
         registry.register(
             "webhook_request_duration_seconds",
-            "From the headers of a request to its answer, the body's arrival included",
+            "Time from a request's headers to its response, including receiving the body",
             metrics.duration.clone(),
         );
         registry.register(
@@ -92,13 +92,17 @@ impl Metrics {
             "Objects in one conversion request",
             metrics.converted.clone(),
         );
-        registry.register("webhook_open_connections", "Connections now", metrics.open_connections.clone());
+        registry.register("webhook_open_connections", "Open connections", metrics.open_connections.clone());
         registry.register(
             "webhook_connections",
-            "Connections by how they began",
+            "Connections by the result of their setup",
             metrics.connections.clone(),
         );
-        registry.register("webhook_overload_refusals", "Refusals for a limit", metrics.overload.clone());
+        registry.register(
+            "webhook_overload_refusals",
+            "Requests and connections refused because a limit was reached",
+            metrics.overload.clone(),
+        );
         metrics
     }
 

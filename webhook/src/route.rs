@@ -1,4 +1,4 @@
-//! One request: which route, whether there is room, the body, the answer.
+//! Handles one request: selects the route, reserves memory, reads the body and responds.
 
 use std::net::IpAddr;
 use std::pin::pin;
@@ -101,14 +101,14 @@ impl Refused {
     const fn text(self) -> &'static str {
         match self {
             Self::NotFound => "no such route\n",
-            Self::Method => "this route takes POST\n",
-            Self::ContentType => "this route takes application/json\n",
+            Self::Method => "this route requires POST\n",
+            Self::ContentType => "this route requires application/json\n",
             Self::NoBody => "the request has no body\n",
-            Self::Broken => "the body did not arrive whole\n",
+            Self::Broken => "the body is incomplete\n",
             Self::TooLarge => "the body is too large\n",
             Self::Deadline => "the request took too long\n",
-            Self::Overload(_) => "too much at once, try again\n",
-            Self::NoUid => "the body is no review: it has no request.uid to answer to\n",
+            Self::Overload(_) => "the server is overloaded, try again\n",
+            Self::NoUid => "the body is not a review: it has no request.uid\n",
         }
     }
 }
@@ -155,7 +155,7 @@ pub(crate) async fn handle(
             }
             let result = refused.result();
             if let Some(times) = shared.lines.refused_requests.due(begun) {
-                tracing::info!(route = name, result, times, "a request was not taken");
+                tracing::info!(route = name, result, times, "a request was rejected");
             }
             (refusal(refused, version, in_flight), result)
         }

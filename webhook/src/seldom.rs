@@ -1,5 +1,5 @@
-//! Log lines that strangers can cause: the first of a minute are told one by one, the others with the next minute's first
-//! as a number, so that a flood of connections or requests is no flood of lines.
+//! Rate-limits log lines that any client can cause. The first few of each minute are logged. The rest are counted, and the
+//! count is logged with the first line of the next minute.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

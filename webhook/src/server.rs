@@ -1,4 +1,4 @@
-//! The listener, and how the server begins and ends.
+//! The listener, and the server's startup and shutdown.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -167,7 +167,7 @@ impl Server {
     pub async fn run(self, shutdown: CancellationToken) -> Result<(), Error> {
         let Self { listener, address, tls, shared, readiness } = self;
         let listener = TcpListener::from_std(listener).map_err(|source| Error::Listen { address, source })?;
-        tracing::info!(%address, "the webhook server listens");
+        tracing::info!(%address, "the webhook server is listening");
         let connections = TaskTracker::new();
         let closing = CancellationToken::new();
         let room = Places::halves(shared.config.max_connections);
@@ -225,7 +225,7 @@ impl Server {
         if tokio::time::timeout(grace, connections.wait()).await.is_err() {
             tracing::warn!(left = connections.len(), "connections were still open at the end of the drain");
         }
-        tracing::info!("the webhook server has ended");
+        tracing::info!("the webhook server has stopped");
         Ok(())
     }
 

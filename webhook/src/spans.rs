@@ -1,4 +1,4 @@
-//! The span of a request, for a collector of traces. Without one its callsite is off, and none is made.
+//! The tracing span of a request. Without a trace collector, its callsite is disabled and no span is created.
 
 use tracing::Span;
 use tracing::field::Empty;

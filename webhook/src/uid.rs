@@ -1,4 +1,4 @@
-//! Finds `request.uid` in a body whose rest cannot be read, so that the answer reaches the one who asked.
+//! Finds `request.uid` in an otherwise unreadable body, so that the caller can match the response to its request.
 
 use std::borrow::Cow;
 use std::fmt;

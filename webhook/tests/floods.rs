@@ -1,5 +1,5 @@
-//! Floods of connections, handshakes and HTTP/2 frames: whoever has a connection is answered meanwhile, memory stays
-//! within a bound, and afterwards new connections are served.
+//! Floods of connections, handshakes and HTTP/2 frames. Existing connections are still served, memory stays bounded, and
+//! new connections are served afterwards.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod common;

@@ -1,4 +1,4 @@
-//! What a client of the webhook server sees when all goes well, and when the process comes and goes.
+//! What a client of the webhook server sees in normal operation, and during startup and shutdown.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod common;
@@ -58,7 +58,7 @@ async fn an_unfilled_cache_refuses_as_unavailable_and_warnings_reach_the_client(
     *bed.facts.members.lock().unwrap() = members();
     let (_, answer) = bed.post(CLUSTER, to_bytes(&body)).await;
     assert_eq!(answer["response"]["allowed"], true);
-    assert!(answer["response"]["warnings"][0].as_str().unwrap().contains("no other Node"), "{answer}");
+    assert!(answer["response"]["warnings"][0].as_str().unwrap().contains("do not drain"), "{answer}");
 }
 
 #[tokio::test]

@@ -1,4 +1,5 @@
-//! Clients that are slow, or many: each ends at its limit, gives back what it held, and good requests pass meanwhile.
+//! Slow or numerous clients. Each is disconnected at its limit and releases its resources, while valid requests still
+//! succeed.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod common;

@@ -18,8 +18,8 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{ .Values.image.repository }}:{{ default .Chart.AppVersion .Values.image.tag }}
 {{- end -}}
 
-{{- /* Whose requests the webhooks judge. Elsewhere nothing is watched or permitted, so that nothing could be judged, and
-another release may be at home there. */}}
+{{- /* The namespaces whose requests the webhooks validate. The operator has no watches or permissions in the others, and
+another release may manage them. */}}
 {{- define "holdfast.judged" -}}
 matchExpressions:
   - key: kubernetes.io/metadata.name

@@ -1,7 +1,7 @@
 {{- if .Values.crds.install }}
 {{- $root := . }}
 {{- if not (.Files.Glob "files/crds/*.yaml") }}
-{{- fail "this copy of the chart has lost files/crds, so it would install no CustomResourceDefinitions and nothing would work: take the whole folder charts/garage-holdfast again, or set crds.install=false and apply what `garage-holdfast crds` prints" }}
+{{- fail "this copy of the chart has no files/crds, so it cannot install the CustomResourceDefinitions: copy the whole charts/garage-holdfast directory again, or set crds.install=false and apply the output of `garage-holdfast crds`" }}
 {{- end }}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 {{- $crd := $root.Files.Get $path | fromYaml }}
@@ -9,7 +9,7 @@
 {{- $annotations := default dict $crd.metadata.annotations }}
 {{- $_ := set $annotations "helm.sh/resource-policy" "keep" }}
 {{- if eq $crd.spec.names.kind "GarageCluster" }}
-{{- /* The bundle is injected later: by the leader, or by cert-manager. */}}
+{{- /* The leader or cert-manager injects the CA bundle later. */}}
 {{- if eq $root.Values.certs.source "cert-manager" }}
 {{- $_ := set $annotations "cert-manager.io/inject-ca-from" (printf "%s/%s-webhook" $root.Release.Namespace (include "holdfast.name" $root)) }}
 {{- end }}

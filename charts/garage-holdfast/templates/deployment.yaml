@@ -31,7 +31,7 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      # Longer than the drain (10 s) and the requests that are in flight then.
+      # Covers the drain (10 s) and the requests that are still in flight after it.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true

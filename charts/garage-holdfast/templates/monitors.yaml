@@ -16,7 +16,7 @@ spec:
   podMetricsEndpoints:
     - port: metrics
       interval: {{ .interval }}
-      # The labels namespace and cluster of our figures are those of the site.
+      # Keep the metrics' namespace and cluster labels, which identify the site.
       honorLabels: true
 {{- end }}
 {{- end }}

@@ -7,7 +7,7 @@ metadata:
   labels: {{- include "holdfast.labels" . | nindent 4 }}
 spec:
   minAvailable: {{ .Values.podDisruptionBudget.minAvailable }}
-  # A replica that is not ready serves nothing: it must not keep a Node from being drained.
+  # An unready replica serves no requests, so it must not block a Node drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels: {{- include "holdfast.selector" . | nindent 6 }}

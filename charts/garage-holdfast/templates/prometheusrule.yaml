@@ -25,9 +25,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              The proof of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} makes no progress.
+              The proof of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is not making progress.
             description: >-
-              kubectl holdfast status shows the node; kubectl holdfast explain Stalled says what to do.
+              Run kubectl holdfast status to find the node, and kubectl holdfast explain Stalled for the next step.
         - alert: GarageMetadataMayBeLost
           expr: >-
             garage_holdfast_condition{type="FullyReplicated",reason="MetadataMayBeLost"} == 1
@@ -53,9 +53,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              Nodes of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} miss {{ `{{ $value }}` }} blocks.
+              Nodes of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} are missing {{ `{{ $value }}` }} blocks.
             description: >-
-              Garage retries up to an hour apart. If they stay, a block may be missing on every replica: see the documentation. An empty error list right after a retry proves nothing.
+              Garage retries at intervals of up to an hour. If the errors persist, see "A block missing on every replica" in the manual. An empty error list right after a retry proves nothing.
         - alert: GarageNodeDeferredLong
           expr: >-
             time() - garage_holdfast_deferred_since_timestamp_seconds > 3600
@@ -67,9 +67,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              A storage node of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is put off for more than an hour.
+              A storage node of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has been deferred by the proof for more than an hour.
             description: >-
-              Bring the node back; one whose repair failed three times needs a new verify-redundancy token.
+              Bring the node back. If its repair failed three times, set a new verify-redundancy token.
         - alert: GarageHoldLong
           expr: >-
             (time() - garage_holdfast_service_start_timestamp_seconds > 86400) and on (namespace, cluster) (garage_holdfast_service_phase{operation="OutOfService",phase!="InService"} == 1)
@@ -81,9 +81,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              A member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is held out of service for more than a day.
+              A member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has been out of service for more than a day.
             description: >-
-              Finish the service and release the hold. Until then one more failure is an outage.
+              Finish the maintenance and release the hold. Until then, one more failure causes an outage.
         - alert: GarageReplacementNotSettling
           expr: >-
             (time() - garage_holdfast_service_phase_start_timestamp_seconds > 900) and on (namespace, cluster) (garage_holdfast_service_phase{operation="ReplaceIdentity",phase=~"Applying|Settling|RepairingPins"} == 1)
@@ -95,9 +95,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              A replacement of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} does not settle.
+              The layout of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not settled after a replacement.
             description: >-
-              Bring every other storage node up at once: until it settles, one more failure stops reads and writes.
+              Bring every other storage node up immediately. Until the layout settles, one more failure stops reads and writes.
         - alert: GarageRolloutStands
           expr: >-
             time() - garage_holdfast_member_rollout_since_timestamp_seconds > 7200
@@ -109,9 +109,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              The rollout of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has renewed no member for two hours.
+              The rollout of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not finished a member for two hours.
             description: >-
-              The condition StorageRolloutReady says what the next member waits for.
+              The StorageRolloutReady condition shows what the rollout is waiting for.
         - alert: GarageNodeWithoutRoom
           expr: >-
             garage_holdfast_storage_nodes{state="without_room"} > 0
@@ -123,9 +123,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              {{ `{{ $value }}` }} storage nodes of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have no room.
+              {{ `{{ $value }}` }} storage nodes of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have no free space.
             description: >-
-              Free or add space. Garage acknowledges writes that such a node misses and reports no error.
+              Free or add space. A full node misses writes, but Garage acknowledges them and reports no error.
         - alert: GarageMemberFails
           expr: >-
             garage_holdfast_condition{type="NodeLocalPoolsReady",reason="MemberFails"} == 1
@@ -137,9 +137,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              A member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} runs and fails its clients.
+              A member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is running but returns errors to clients.
             description: >-
-              The condition NodeLocalPoolsReady names the member and what to do. One more failure is an outage.
+              The NodeLocalPoolsReady condition names the member and the next step. One more failure causes an outage.
         - alert: GarageMemberAway
           expr: >-
             sum by (namespace, cluster) (garage_holdfast_condition{type="NodeLocalPoolsReady",status!="True",reason!~"MemberFails|NotManaged|OutOfService|RemovalNotManaged|Stopping|Suspended"}) > 0
@@ -151,9 +151,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              The pools of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} are not whole.
+              The pools of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have not been ready for 30 minutes.
             description: >-
-              The condition NodeLocalPoolsReady names the member and what to do. One more failure may be an outage.
+              The NodeLocalPoolsReady condition names the member and the next step. One more failure may cause an outage.
         - alert: GarageQuorumAtRisk
           expr: >-
             garage_holdfast_condition{type="QuorumAtRisk",status="True"} == 1
@@ -167,7 +167,7 @@ spec:
             summary: >-
               Partitions of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have lost their write quorum.
             description: >-
-              Client writes fail. Bring storage nodes back at once: kubectl holdfast status shows which are away.
+              Bring the storage nodes back immediately, because client writes are failing. kubectl holdfast status shows which nodes are down.
         - alert: GarageProofFell
           expr: >-
             (garage_holdfast_condition{type="FullyReplicated",reason="NotVerified"} == 1) and on (namespace, cluster) (garage_holdfast_verified_timestamp_seconds > 0)
@@ -179,9 +179,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              The proof of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} does not stand any more.
+              The proof of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is no longer valid.
             description: >-
-              Its redundancy is not known since a change or an outage. When every member is back, ask for a new one: kubectl holdfast verify.
+              A change or an outage invalidated it, so redundancy is unknown. When every member is up, request a new proof with kubectl holdfast verify.
         - alert: GarageCertificateExpires
           expr: >-
             (garage_holdfast_certificate_not_after_timestamp_seconds > 0) - time() < 86400
@@ -193,9 +193,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              The certificate of the webhooks ends within a day.
+              The webhook certificate expires within a day.
             description: >-
-              Look at the log of garage-holdfast for certificates; with cert-manager at the Certificate.
+              Check the operator's log for certificate errors. With cert-manager, check the Certificate.
         - alert: GarageWebhookFailing
           expr: >-
             sum by (pod, instance) (rate(garage_holdfast_webhook_requests_total{result=~"broken|deadline|overload"}[5m])) > 0 or sum by (pod, instance) (rate(garage_holdfast_webhook_verdicts_total{verdict=~"undecided|unreadable"}[5m])) > 0
@@ -207,9 +207,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              A replica of garage-holdfast cannot answer requests of the API server.
+              A replica of garage-holdfast is failing webhook requests from the API server.
             description: >-
-              Look at its log. With failurePolicy Fail, edits that touch our annotations are refused meanwhile.
+              Check its log. With failurePolicy Fail, the API server rejects changes to the operator's annotations until this is fixed.
         - alert: GarageHoldfastNoLeader
           expr: >-
             sum(garage_holdfast_leader) == 0 or absent(garage_holdfast_leader)
@@ -221,9 +221,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              No replica of garage-holdfast leads: nothing is observed, proven, held or refilled.
+              garage-holdfast has no leader, so no proof, hold or replacement makes progress and no status is updated.
             description: >-
-              Look at the Pods and at the Lease. Refusals at apply time need any ready replica, not the leader.
+              Check the operator's Pods and its Lease. The admission webhook keeps working as long as any replica is ready.
         - alert: GarageAnotherController
           expr: >-
             garage_holdfast_condition{type=~"AnotherController|StatusPruned",status="True"} == 1
@@ -235,9 +235,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              garage-holdfast does not act on {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }}: {{ `{{ $labels.reason }}` }}.
+              garage-holdfast has stopped acting on {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }}: {{ `{{ $labels.reason }}` }}.
             description: >-
-              kubectl holdfast explain {{ `{{ $labels.reason }}` }} says what to do.
+              Run kubectl holdfast explain {{ `{{ $labels.reason }}` }} for the next step.
         {{- if gt (int .notVerifiedDays) 0 }}
         - alert: GarageNotVerified
           expr: >-
@@ -250,9 +250,9 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              The redundancy of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} was not proven for long.
+              The redundancy of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not been verified recently.
             description: >-
-              Request a proof in a quiet hour: kubectl holdfast verify.
+              Request a proof with kubectl holdfast verify when traffic is low.
         {{- end }}
 {{- end }}
 {{- end }}

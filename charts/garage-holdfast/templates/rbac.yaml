@@ -1,6 +1,6 @@
 {{- $name := include "holdfast.name" . }}
 {{- $labels := include "holdfast.labels" . }}
-{{- /* In the release's own namespace: the lease, the authority's Secret, Events about the process. */}}
+{{- /* In the release's own namespace: the Lease and the Secret of the certificate authority. */}}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -40,14 +40,14 @@ subjects:
     name: {{ $name }}
     namespace: {{ .Release.Namespace }}
 ---
-# What has no namespace: Nodes, and the two places that carry the CA bundle.
+# Cluster-scoped resources: Nodes, and the two objects that hold the CA bundle.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ $name }}-{{ .Release.Namespace }}-cluster
   labels: {{- $labels | nindent 4 }}
 rules:
-  # Patched: the activation label (pools, hold) and the records of a member's identity (pools, refill).
+  # patch: the activation label (pools, holds) and the records of a member's identity (pools, replacements).
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch, patch]
@@ -56,7 +56,7 @@ rules:
     resources: [validatingwebhookconfigurations]
     resourceNames: [{{ $name }}-{{ .Release.Namespace }}]
     verbs: [get, patch]
-  # Also of one that this release does not install: as long as it converts here, it has to trust the next CA.
+  # Needed even with crds.install=false: a CRD that uses this conversion webhook must trust the next CA.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     resourceNames: [garageclusters.garage.rajsingh.info]
@@ -84,23 +84,23 @@ metadata:
   name: {{ $name }}-{{ .Release.Namespace }}-site
   labels: {{- $labels | nindent 4 }}
 rules:
-  # Patched: annotations of the pools, and who owns a request that Flux would take back.
+  # patch: the pools' annotations, and the field ownership of a request that Flux would remove.
   - apiGroups: [garage.rajsingh.info]
     resources: [garageclusters]
     verbs: [get, list, watch, patch]
   - apiGroups: [garage.rajsingh.info]
     resources: [garageclusters/status]
     verbs: [patch]
-  # Deleted: that of a machine that is gone, when another one has taken over its role.
+  # delete: the GarageNode of a removed machine, after another member has taken over its role.
   - apiGroups: [garage.rajsingh.info]
     resources: [garagenodes]
     verbs: [list, watch, patch{{ if .Values.pools.manage }}, create, delete{{ end }}]
-  # A refill moves the identity, with or without the pools.
+  # A replacement updates the identity, even with pools.manage=false.
   - apiGroups: [garage.rajsingh.info]
     resources: [garagenodes/status]
     verbs: [patch]
   {{- if .Values.pools.manage }}
-  # For the owner references of what the pools create, where the API server enforces it.
+  # Needed to set owner references on the pools' objects, if the API server enforces this permission.
   - apiGroups: [garage.rajsingh.info]
     resources: [garageclusters/finalizers]
     verbs: [update]
@@ -115,12 +115,12 @@ rules:
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get{{ if .Values.pools.manage }}, create{{ end }}]
-  # The garage.toml that a Pod mounts says which quorum it needs. Without pools it is read by name only.
+  # The garage.toml that a Pod mounts determines its quorum. With pools.manage=false it is read by name only.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get{{ if .Values.pools.manage }}, list, watch, create, delete{{ end }}]
   {{- if .Values.pools.manage }}
-  # What the pools made: watched for them alone.
+  # Objects that the operator creates, and watches, only for the pools.
   - apiGroups: [""]
     resources: [services]
     verbs: [list, watch, create, update]
@@ -128,7 +128,7 @@ rules:
     resources: [poddisruptionbudgets]
     verbs: [list, watch, create, update, delete]
   {{- end }}
-  # Read where a pool lacks a Pod: nothing else says why the API server takes none.
+  # list: when a pool's Pod is missing, only an Event says why the API server rejected it.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create{{ if .Values.pools.manage }}, list{{ end }}]

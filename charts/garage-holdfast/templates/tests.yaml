@@ -1,4 +1,4 @@
-{{- /* `helm test`: the CRDs are there, and the API server gets a verdict from the webhooks. Nothing is stored. */}}
+{{- /* `helm test`: checks that the CRDs exist and that the webhooks respond to the API server. It stores nothing. */}}
 {{- $name := printf "%s-test" (include "holdfast.name" .) }}
 {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 apiVersion: v1
@@ -16,7 +16,7 @@ metadata:
   labels: {{- include "holdfast.labels" . | nindent 4 }}
   annotations: {{- merge (dict "helm.sh/hook-weight" "-2") $hook | toYaml | nindent 4 }}
 rules:
-  # For a create that is only a dry run.
+  # Used only for a dry run.
   - apiGroups: [garage.rajsingh.info]
     resources: [garageclusters]
     verbs: [create]
@@ -60,7 +60,7 @@ spec:
       command: [sh, -ec]
       args:
         - |
-          # Without the Node it names nobody: V1 must refuse it, and say so.
+          # The hold names no Node, so rule V1 must refuse it.
           said=$(kubectl create --dry-run=server --validate=false -f - 2>&1 <<'MANIFEST' || true
           apiVersion: garage.rajsingh.info/v1beta2
           kind: GarageCluster

@@ -1,5 +1,5 @@
 {{- $name := include "holdfast.name" . }}
-{{- /* Which requests concern us. Everything else never reaches a replica, so that it cannot be held up by one. */}}
+{{- /* The changes that the webhooks validate. Other requests never reach the operator, so its outage cannot block them. */}}
 {{- $keys := list "verify-redundancy" "node-local-out-of-service" "node-local-out-of-service-acknowledge-unverified" "node-local-replace-identity" "v1beta2-node-local-pools" "v1beta2-gateway-tier" "v1beta2-only" "holdfast-carried" }}
 {{- $list := list }}
 {{- range $keys }}{{- $list = append $list (printf "'garage.rajsingh.info/%s'" .) }}{{- end }}
@@ -31,7 +31,7 @@ webhooks:
     namespaceSelector: {{- include "holdfast.judged" . | nindent 6 }}
     rules:
       - apiGroups: [garage.rajsingh.info]
-        # Both, so that a request comes in the version that its client wrote (V12).
+        # Both versions, so that a request arrives in the version that its client wrote (V12).
         apiVersions: [v1beta1, v1beta2]
         operations: [CREATE, UPDATE]
         resources: [garageclusters]
@@ -82,8 +82,8 @@ webhooks:
           || object.?status.?nodeId != oldObject.?status.?nodeId)
 {{- if eq .Values.certs.source "cert-manager" }}
 {{- if not .Values.certs.certManager.issuerRef.name }}
-{{- /* A CA that outlives the serving certificate. One that signed itself would be a new CA at each renewal, trusted at once
-and served only when the kubelet has refreshed the volume: until then every call would fail. */}}
+{{- /* A CA that outlives the serving certificate. A self-signed serving certificate would be a new CA at each renewal. The API
+server would trust it immediately, and every call would fail until the kubelet refreshed the volume. */}}
 ---
 apiVersion: cert-manager.io/v1
 kind: Issuer
@@ -104,7 +104,7 @@ spec:
   secretName: {{ $name }}-webhook-ca
   isCA: true
   commonName: {{ $name }}-webhook-ca
-  # Ten years. With the same key its successor verifies what it has issued, and the other way round.
+  # Ten years. A renewal keeps the key, so the old and the new CA verify each other's certificates.
   duration: 87600h
   privateKey:
     algorithm: ECDSA

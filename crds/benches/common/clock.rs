@@ -1,4 +1,4 @@
-//! Processor time in place of the clock: what else the machine does hardly moves it.
+//! Measures CPU time instead of wall-clock time, so that other load on the machine has little effect.
 #![allow(dead_code, missing_docs, reason = "each benchmark takes what it needs")]
 
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What the benchmarks of several crates are about.
+//! Inputs that the benchmarks of several crates share.
 #![allow(missing_docs)]
 
 use serde_json::{Value, json};

@@ -1,4 +1,5 @@
-//! How busy the machine is, and how much of that its host takes: a virtual machine that runs nothing else need not be idle.
+//! Measures the machine's CPU load and steal time. A virtual machine can be slowed by its host even when it runs nothing
+//! else.
 
 /// What the kernel has counted of all processors since it started.
 #[derive(Clone, Copy)]

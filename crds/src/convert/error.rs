@@ -43,7 +43,7 @@ impl std::fmt::Display for Problem {
             Self::NotJson(why) => write!(f, "not JSON: {why}"),
             Self::NotAnObject(found) => write!(f, "expected a JSON object, found {found}"),
             Self::UnknownKind(kind) => match meant_kind(kind) {
-                Some(meant) => write!(f, "kind {} is not known; {meant} may be meant", Quoted(kind)),
+                Some(meant) => write!(f, "kind {} is unknown; did you mean {meant}?", Quoted(kind)),
                 None => {
                     write!(f, "kind {} is not converted; only GarageCluster has two versions", Quoted(kind))
                 }
@@ -62,7 +62,8 @@ impl std::fmt::Display for Problem {
             ),
             Self::PoolsWithoutStorage => write!(
                 f,
-                "annotation {POOLS_ANNOTATION} holds node-local pools, but the object has no storage tier to hold them; keep the storage tier (no gateway: true, not a bare connectTo) or remove the pools through v1beta2"
+                "annotation {POOLS_ANNOTATION} holds node-local pools, but the object has no storage tier; keep the storage \
+                 tier (do not set gateway: true or only connectTo), or remove the pools through v1beta2"
             ),
             Self::GatewayWithoutTier => write!(
                 f,
@@ -71,7 +72,8 @@ impl std::fmt::Display for Problem {
             Self::TooDeep(limit) => write!(f, "nested deeper than {limit} levels"),
             Self::TooLarge(bytes) => write!(
                 f,
-                "it has {bytes} bytes and none of more than {MAX_OBJECT} is converted, which is more than the API server takes; shorten it"
+                "it has {bytes} bytes, but the limit for conversion is {MAX_OBJECT}, which is already more than the API \
+                 server accepts; shorten it"
             ),
         }
     }

@@ -1,5 +1,5 @@
-//! Where the members of one object lie in its text: top level, metadata, annotations, spec and the two tiers.
-//! Everything below stays text.
+//! Indexes the positions of an object's members in its text: the top level, metadata, annotations, spec and the two tiers.
+//! Deeper values stay unparsed.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! What becomes of `metadata.annotations`: a small state over the indexed text, written only if it changed.
+//! Tracks changes to `metadata.annotations` over the indexed text, and rewrites them only if they changed.
 
 use std::borrow::Cow;
 

@@ -1,12 +1,11 @@
 //! Conversion of GarageCluster between `v1beta1` and `v1beta2`.
 //!
-//! v1beta1 has one flat tier, v1beta2 has two tiers that own their fields. What the other version has no place for
-//! travels in reserved annotations: a gateway tier beside storage (or one that holds what v1beta1 cannot say) and
-//! node-local pools in the two carriers that the full operator uses too, everything else in
-//! [`CARRIED_ANNOTATION`], a JSON object of JSON pointers to values. So `v1beta2 -> v1beta1 -> v1beta2` is the
-//! identity on every object, nothing is defaulted and nothing is added but an empty `metadata` where there is
-//! none, which the API server wants. An object without a spec, as it sends while it applies another one, only changes its
-//! `apiVersion`: there is nothing to move, and the carriers are not read.
+//! v1beta1 has one flat tier. v1beta2 has two tiers, each with its own fields. Reserved annotations carry what the other
+//! version cannot express. Node-local pools and a gateway tier (beside storage, or with fields that v1beta1 lacks) use the
+//! same two annotations as garage-operator. Everything else goes into [`CARRIED_ANNOTATION`], a JSON object that maps JSON
+//! pointers to values. So `v1beta2 -> v1beta1 -> v1beta2` returns every object unchanged. Conversion applies no defaults.
+//! It adds only an empty `metadata` if there is none, because the API server requires it. During an apply the API server
+//! also sends objects without a spec: only their `apiVersion` changes, and their annotations are not read.
 //!
 //! * In a **v1beta1** object the carriers hold v1beta2 content; going up consumes them. Carried values are put
 //!   back only where the live object says nothing, so an edit made through v1beta1 wins.

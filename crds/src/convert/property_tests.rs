@@ -1,5 +1,5 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
-//! Nothing is lost and every object is converted, over generated objects; and the byte-level conversion against the plain one.
+//! Property tests: every generated object converts without loss, and the byte-level conversion matches the reference one.
 
 use proptest::collection::vec;
 use proptest::prelude::*;

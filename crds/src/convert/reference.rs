@@ -1,5 +1,4 @@
-//! Conversion over `serde_json::Value`, written to be read: the rules in their plainest form. The property tests
-//! hold the byte-level conversion against it.
+//! A simple, readable conversion over `serde_json::Value`. The property tests compare the byte-level conversion with it.
 #![allow(clippy::unreachable)]
 
 use serde_json::{Map, Value};

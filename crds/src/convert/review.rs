@@ -1,7 +1,7 @@
 //! The ConversionReview envelope (`apiextensions.k8s.io/v1`), read and answered on bytes.
 //!
-//! [`answer`] is what a server needs: one request body in, one response body out, order and count of the objects
-//! kept, `Failed` with the message of the first object that cannot be converted. The body is read once.
+//! [`answer`] turns one request body into one response body, and keeps the order and number of the objects. If an object
+//! cannot be converted, the response is `Failed` with that object's message. The body is read once.
 
 use super::alias::{self, Desired};
 use super::raw::{Converter, Failed, check_text, string, write_string};
@@ -187,7 +187,7 @@ impl Review<'_> {
             }
             match alias::convert_next(&mut converter, s, to, out) {
                 Ok(()) if self.room.as_mut().is_some_and(|room| !room(out.len())) => {
-                    Err(ReviewError("there is no room for its answer".to_owned()))
+                    Err(ReviewError("its response exceeds the memory budget".to_owned()))
                 }
                 Ok(()) => Ok(()),
                 Err(Failed::Object(error)) => {

@@ -1,5 +1,5 @@
-//! A converted YAML document in the words of the one that it came from: a field that only moved keeps its lines, with the
-//! comments that stand at it, its quotes and its placeholders.
+//! Writes a converted YAML document in the style of its source. A field that only moved keeps its lines, comments, quotes
+//! and placeholders.
 
 use std::ops::Range;
 
@@ -294,7 +294,7 @@ spec:
         let pools = "apiVersion: garage.rajsingh.info/v1beta2\nkind: GarageCluster\nmetadata: {name: a} # short\nspec:\n  storage:\n    replicas: 0 # none\n    nodeLocalPools:\n    # The fast ones.\n    - name: fast # so far\n";
         let down = convert_stream(pools, Version::V1beta1).unwrap();
         let said: Vec<String> = down.left_out.iter().map(|(at, what)| format!("{at}: {what}")).collect();
-        assert_eq!(said, ["1:1: 3 comments left out: what was there is written in another way in v1beta1"]);
+        assert_eq!(said, ["1:1: 3 comments left out: v1beta1 expresses the commented fields differently"]);
         assert!(down.text.contains("replicas: 0 # none"), "{}", down.text);
     }
 

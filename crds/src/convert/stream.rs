@@ -59,7 +59,7 @@ pub fn convert_stream(text: &str, to: Version) -> Result<Converted, StreamError>
                     out.push_str(&text);
                     if lost > 0 {
                         let what = format!(
-                            "{} left out: what was there is written in another way in {to}",
+                            "{} left out: {to} expresses the commented fields differently",
                             count(lost, "comment")
                         );
                         left_out.push((node.at, what));
@@ -167,8 +167,9 @@ fn leave_out_carried(object: &mut Value, left_out: &mut Vec<String>) {
         if !says_nothing {
             let field =
                 pointer.trim_start_matches('/').replace('/', ".").replace("~1", "/").replace("~0", "~");
-            left_out
-                .push(format!("GarageCluster {name}: {field} is left out: v1beta2 has no place for it here"));
+            left_out.push(format!(
+                "GarageCluster {name}: {field} is left out: v1beta2 cannot express it in this object"
+            ));
         }
     }
 }
@@ -219,8 +220,8 @@ mod tests {
         assert_eq!(
             named,
             [
-                "GarageCluster edge: spec.capacityReservePercent is left out: v1beta2 has no place for it here",
-                "GarageCluster edge: spec.storage.data is left out: v1beta2 has no place for it here",
+                "GarageCluster edge: spec.capacityReservePercent is left out: v1beta2 cannot express it in this object",
+                "GarageCluster edge: spec.storage.data is left out: v1beta2 cannot express it in this object",
             ]
         );
         assert!(!out.text.contains("annotations"), "{}", out.text);
@@ -246,7 +247,7 @@ mod tests {
         let error = convert_stream(text, Version::V1beta2).unwrap_err().to_string();
         assert_eq!(
             error,
-            "1:1: GarageClustr a: kind \"GarageClustr\" is not known; GarageCluster may be meant"
+            "1:1: GarageClustr a: kind \"GarageClustr\" is unknown; did you mean GarageCluster?"
         );
         let other = "apiVersion: garage.rajsingh.info/v1beta1\nkind: GarageBucket\n";
         assert_eq!(convert_stream(other, Version::V1beta2).unwrap().text, other);

@@ -1,5 +1,5 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::needless_pass_by_value)]
-//! What the full operator's conversion does too, case by case.
+//! Cases in which the conversion must match that of garage-operator.
 
 use serde_json::{Value, json};
 

@@ -1,5 +1,5 @@
-//! The rules that the CRDs state in CEL. They are few and look at nothing but which fields are there, so each is written here
-//! once more; a test finds one that is not.
+//! The CEL rules of the CRDs, repeated in Rust. They are few and only check which fields are present. A test fails if one
+//! is missing here.
 
 use serde_json::Value;
 

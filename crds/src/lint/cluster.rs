@@ -1,4 +1,4 @@
-//! GarageCluster: requests and reserved transport.
+//! Lints a GarageCluster: its requests, its pools and the conversion annotations.
 
 use std::borrow::Cow;
 
@@ -14,12 +14,11 @@ use crate::names::overlap;
 use crate::requests::{Acknowledgement, HoldRequest, ReplaceRequest};
 use crate::spec::PodFields;
 use crate::validate::{
-    Change, ClusterView, Fact, Kind, Lookup, Member, Operation, Request, Rule, Subject as Judged, Verdict,
-    standing, validate,
+    About, Change, ClusterView, Fact, Findings, Kind, Lookup, Member, Operation, Refused, Request, Rule,
+    Subject as Judged, findings, standing,
 };
 
-/// The annotations that a person sets.
-/// The longer name first: the other one begins it.
+/// The annotations that an administrator sets.
 pub(super) const REQUESTS: [&str; 4] =
     [key::VERIFY_REDUNDANCY, key::ACKNOWLEDGE_UNVERIFIED, key::OUT_OF_SERVICE, key::REPLACE_IDENTITY];
 const RESERVED: [&str; 4] =
@@ -56,28 +55,28 @@ fn converts(subject: &mut Subject<'_>, value: &Value, version: Version) -> bool 
         Problem::GatewayWithoutTier => subject.annotation_at(key::V1BETA2_GATEWAY_TIER),
         _ => subject.object.at,
     };
-    subject.error(at, "conversion", format!("no {other} view: {}", error.problem));
+    subject.error(at, "conversion", format!("cannot be converted to {other}: {}", error.problem));
     false
 }
 
-fn report(subject: &mut Subject<'_>, verdict: Verdict, fallback: &'static str) {
-    if let Some(refusal) = verdict.refusal {
-        let named = REQUESTS.into_iter().chain(RESERVED).find(|k| refusal.message.contains(k));
-        let at = match refusal.rule {
-            Rule::V14 | Rule::V24 => pools_at(subject),
-            _ => subject.annotation_at(named.unwrap_or(fallback)),
-        };
-        subject.refuse(at, refusal);
-    }
-    for warning in verdict.warnings {
-        let named = REQUESTS.into_iter().find(|k| warning.contains(k));
-        let at = named.map_or_else(|| pools_at(subject), |named| subject.annotation_at(named));
-        subject.add(at, Severity::Warning, "V13", warning);
+fn report(subject: &mut Subject<'_>, findings: Findings) {
+    match findings {
+        Ok(warnings) => {
+            for warning in warnings {
+                subject.add(position(subject, warning.about), Severity::Warning, "V13", warning.text);
+            }
+        }
+        Err(Refused { about, refusal }) => subject.refuse(position(subject, about), refusal),
     }
 }
 
-fn pools_at(subject: &Subject<'_>) -> Position {
-    subject.object.get(&["spec", "storage", "nodeLocalPools"]).map_or(subject.object.at, |pools| pools.at)
+/// The position of a finding's subject, or of the object if the manifest does not contain the subject.
+fn position(subject: &Subject<'_>, about: About) -> Position {
+    match about {
+        About::Annotation(key) => subject.annotation_at(key),
+        About::Field(path) => subject.object.get(path).map_or(subject.object.at, |field| field.at),
+        About::Object => subject.object.at,
+    }
 }
 
 /// What the reconciler would report of pools, whatever the cluster: directories of one that overlap, and two that select
@@ -95,7 +94,7 @@ fn pools(subject: &mut Subject<'_>) {
             let Some(path) = node.as_str() else { continue };
             if let Some(other) = before.iter().find(|other| overlap(path, other)) {
                 let message = format!(
-                    "{} and {} of pool {} overlap; choose directories of which none lies in another",
+                    "{} and {} of pool {} overlap; choose directories that do not contain each other",
                     Quoted(path),
                     Quoted(other),
                     name(pool)
@@ -115,7 +114,8 @@ fn pools(subject: &mut Subject<'_>) {
             let Some(others) = selector_of(other) else { continue };
             if selects_all_of(selector, others) || selects_all_of(others, selector) {
                 let message = format!(
-                    "each Node of one of the pools {} and {} is selected by the other too, and a Node belongs to one; change a selector",
+                    "one of the pools {} and {} selects every Node of the other, but a Node can belong to only one pool; \
+                     change a selector",
                     name(other),
                     name(pool)
                 );
@@ -158,7 +158,7 @@ fn live(subject: &mut Subject<'_>, mut new: Value, old: Option<&str>, version: V
             subject.error(
                 subject.object.at,
                 "conversion",
-                format!("what is stored has no {version} view: {why}"),
+                format!("the stored object cannot be converted to {version}: {why}"),
             );
             return;
         }
@@ -181,11 +181,7 @@ fn live(subject: &mut Subject<'_>, mut new: Value, old: Option<&str>, version: V
     match Request::from_json(Kind::GarageCluster, operation, version, "", old.as_deref(), Some(&new)) {
         Ok(request) => {
             let members = subject.live().members(subject.namespace(), subject.name());
-            report(
-                subject,
-                validate(&request, &Lookup { members, ..Lookup::default() }),
-                key::OUT_OF_SERVICE,
-            );
+            report(subject, findings(&request, &Lookup { members, ..Lookup::default() }));
         }
         Err(error) => subject.misshapen(&error),
     }
@@ -207,12 +203,12 @@ fn offline(subject: &mut Subject<'_>, view: &ClusterView<'_>, convertible: bool)
         addressed: view.version,
         subject: Judged::Cluster(Box::new(Change { old: None, new: Some(plain) })),
     };
-    report(subject, validate(&create, &Lookup::default()), key::VERIFY_REDUNDANCY);
+    report(subject, findings(&create, &Lookup::default()));
     if let (Some(hold), Some(replace)) = (&view.annotations.hold, &view.annotations.replace)
         && hold.parse::<HoldRequest>().is_ok()
         && replace.parse::<ReplaceRequest>().is_ok()
     {
-        report(subject, as_if_known(view), key::REPLACE_IDENTITY);
+        report(subject, as_if_known(view));
     }
     for annotation in [key::OUT_OF_SERVICE, key::REPLACE_IDENTITY] {
         let mut one = view.clone();
@@ -225,19 +221,20 @@ fn offline(subject: &mut Subject<'_>, view: &ClusterView<'_>, convertible: bool)
         if !subject.has_annotation(annotation) {
             continue;
         }
-        let verdict = as_if_known(&one);
-        let malformed = verdict.rule() == Some(Rule::V1);
-        report(subject, verdict, annotation);
+        let found = as_if_known(&one);
+        let malformed = found.as_ref().is_err_and(|refused| refused.refusal.rule == Rule::V1);
+        report(subject, found);
         if !malformed {
             let (rules, what) = if annotation == key::OUT_OF_SERVICE {
                 (
                     "V4, V6, V7",
-                    "whether the pair has a GarageNode, and whether another hold or a replacement is under way",
+                    "whether the member has a GarageNode, and whether another hold or a replacement is in progress",
                 )
             } else {
                 (
                     "V4, V5, V6, V7",
-                    "whether the pair has a GarageNode with this identity, and whether another hold or replacement is under way",
+                    "whether the member has a GarageNode with this identity, and whether a hold or another replacement is in \
+                     progress",
                 )
             };
             subject.unchecked(subject.annotation_at(annotation), rules, what);
@@ -245,8 +242,8 @@ fn offline(subject: &mut Subject<'_>, view: &ClusterView<'_>, convertible: bool)
     }
 }
 
-/// Judges the standing requests as if their member were there with the identity that they name.
-fn as_if_known(view: &ClusterView<'_>) -> Verdict {
+/// Validates the requests as if their member existed, with the identity that they name.
+fn as_if_known(view: &ClusterView<'_>) -> Findings {
     let request = view.annotations.replace.as_deref().and_then(|v| v.parse::<ReplaceRequest>().ok());
     let hold = view.annotations.hold.as_deref().and_then(|v| v.parse::<HoldRequest>().ok());
     let acknowledged =
@@ -273,5 +270,5 @@ fn as_if_known(view: &ClusterView<'_>) -> Verdict {
             old.annotations.verify = verify;
         }
     }
-    validate(&standing, &Lookup { members: Fact::Known(members), ..Lookup::default() })
+    findings(&standing, &Lookup { members: Fact::Known(members), ..Lookup::default() })
 }

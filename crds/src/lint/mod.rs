@@ -1,7 +1,7 @@
-//! The admission rules on files, before anything is applied: `garage-holdfast lint`.
+//! `garage-holdfast lint`: runs the admission rules on files before they are applied.
 //!
-//! What a file alone can decide is decided by [`crate::validate`], the very rules of the webhook. What needs the
-//! cluster's state is asked of a [`Live`]; [`Offline`] knows nothing, and then the report says what stayed unchecked.
+//! [`crate::validate`] decides, with the same rules as the webhook. A [`Live`] provides the cluster's state. [`Offline`]
+//! provides none, and the report then lists what was not checked.
 
 mod cel;
 mod cluster;
@@ -186,7 +186,7 @@ impl<'s> Subject<'s> {
         if value.is_some_and(has_placeholder)
             || (!is_of_itself && self.unfilled.iter().any(|(_, path)| is_about(path)))
         {
-            let message = format!("{} is judged when all values are filled in", refusal.rule.id());
+            let message = format!("{} can be checked only when all values are filled in", refusal.rule.id());
             self.unchecked(at, report::PLACEHOLDER, message);
         } else if refusal.undecided {
             self.unchecked(at, refusal.rule.id(), refusal.message);
@@ -245,7 +245,7 @@ impl<'s> Subject<'s> {
             // Another operator of this group may have kinds of its own.
             kind => {
                 if let Some(meant) = meant_kind(kind) {
-                    let message = format!("{} is not known; {meant} may be meant", Quoted(kind));
+                    let message = format!("{} is unknown; did you mean {meant}?", Quoted(kind));
                     self.add(at, Severity::Warning, "unknown kind", message);
                 }
                 return;
@@ -255,7 +255,7 @@ impl<'s> Subject<'s> {
             let way = match (known, version) {
                 // Its form is the flat one.
                 ([_, _], "v1alpha1") => {
-                    "v1beta1, and `garage-holdfast convert --to v1beta2` makes the newer form of it"
+                    "v1beta1, then upgrade the manifest with `garage-holdfast convert --to v1beta2`"
                         .to_owned()
                 }
                 _ => known.join(" or "),
@@ -285,7 +285,7 @@ impl<'s> Subject<'s> {
         let group = api_version.split('/').next().unwrap_or_default();
         let is_near = group.eq_ignore_ascii_case(GROUP) || strsim::levenshtein(group, GROUP) <= 2;
         if is_near && (matches!(kind, "GarageCluster" | "GarageNode") || meant_kind(kind).is_some()) {
-            let message = format!("{} is not known; {GROUP} may be meant", Quoted(group));
+            let message = format!("{} is unknown; did you mean {GROUP}?", Quoted(group));
             self.add(at, Severity::Warning, "unknown group", message);
         }
     }
@@ -301,7 +301,7 @@ impl<'s> Subject<'s> {
             if node.as_str().is_none() && node.type_name() != "null" {
                 all = false;
                 let message =
-                    format!("{what} is {}, and must be a string; put it in quotes", node.type_name());
+                    format!("{what} is {}, but must be a string; put it in quotes", node.type_name());
                 self.error(node.at, "schema", message);
             }
         }
@@ -315,12 +315,11 @@ impl<'s> Subject<'s> {
         for (name, value) in annotations.members() {
             if value.as_str().is_none() && value.type_name() != "null" {
                 all = false;
-                let message = format!(
-                    "{} is {}, and an annotation is a string; put its value in quotes",
-                    name.text,
-                    value.type_name()
+                let (key, found) = (&name.text, value.type_name());
+                let what = format_args!(
+                    "{key} is {found}, but an annotation must be a string; put its value in quotes"
                 );
-                self.error(value.at, "V1", message);
+                self.error(value.at, Rule::V1.id(), Refusal::new(Rule::V1, what).message);
             }
         }
         all
@@ -337,7 +336,7 @@ impl<'s> Subject<'s> {
                 continue;
             }
             if let Some(meant) = ours.iter().find(|key| strsim::levenshtein(suffix(key), written) <= 2) {
-                let message = format!("{} is not known; {meant} may be meant", Quoted(&name.text));
+                let message = format!("{} is unknown; did you mean {meant}?", Quoted(&name.text));
                 self.add(name.at, Severity::Warning, "unknown annotation", message);
             }
         }

@@ -1,4 +1,4 @@
-//! What a lint found, for people and for machines.
+//! The findings of a lint, as text and as JSON.
 
 use std::fmt::Write as _;
 
@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use crate::manifest::Position;
 use crate::units::count;
+use crate::validate::Rule;
 
 /// In the place of rules: a value that is filled in later.
 pub(super) const PLACEHOLDER: &str = "placeholder";
@@ -94,8 +95,9 @@ impl Report {
                 Severity::Warning => "warning",
             };
             let object = if f.object.is_empty() { String::new() } else { format!("{}: ", f.object) };
-            // A refusal begins with its rule.
-            let rule = if f.message.starts_with(&f.rule) { String::new() } else { format!("{}: ", f.rule) };
+            // The refusal of an admission rule already begins with the rule's code.
+            let is_refusal = Rule::ALL.iter().any(|rule| rule.id() == f.rule);
+            let rule = if is_refusal { String::new() } else { format!("{}: ", f.rule) };
             let _ = writeln!(out, "{}:{}: {severity}: {object}{rule}{}", f.file, f.at, f.message);
         }
         for u in &self.unchecked {

@@ -1,8 +1,8 @@
-//! What the API server refuses by the CRD's schema, before any webhook is asked.
+//! Finds what the API server would refuse by the CRD's schema, before it calls any webhook.
 //!
-//! Types, enumerations, patterns, bounds and the rules in CEL are judged. The CRDs keep fields that they do not know (another
-//! operator's), so one that is a letter or two off a known one, or that stands where an older version has it, passes there and
-//! does nothing: it is a warning here.
+//! It checks types, enumerations, patterns, bounds and CEL rules. The CRDs preserve unknown fields for other operators, so
+//! the API server accepts a misspelled field, or one at its location in an older version. Such a field has no effect, and
+//! lint warns about it.
 
 use std::sync::LazyLock;
 
@@ -81,21 +81,21 @@ fn walk(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSchemaP
             Some("number") => "a number",
             _ => "a whole number or a string",
         };
-        refuse(subject, format!("is {}, and must be {wanted}", shown(node)));
+        refuse(subject, format!("is {}, but must be {wanted}", shown(node)));
         return;
     }
     if let Some(allowed) = &schema.enum_
         && !allowed.iter().any(|one| one.0 == node.to_value())
     {
         let allowed: Vec<String> = allowed.iter().map(|one| one.0.to_string()).collect();
-        refuse(subject, format!("is {}, and must be one of {}", shown(node), allowed.join(", ")));
+        refuse(subject, format!("is {}, but must be one of {}", shown(node), allowed.join(", ")));
     }
     if let Some(text) = node.as_str() {
         let length = i64::try_from(text.chars().count()).unwrap_or(i64::MAX);
         if let Some(pattern) = &schema.pattern
             && Regex::new(pattern).is_ok_and(|pattern| !pattern.is_match(text))
         {
-            refuse(subject, format!("is {}, and must match {pattern}", shown(node)));
+            refuse(subject, format!("is {}, but must match {pattern}", shown(node)));
         }
         bounds(subject, path, node, length, "characters", (schema.min_length, schema.max_length));
     }
@@ -105,12 +105,12 @@ fn walk(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSchemaP
         if let Some(least) = schema.minimum
             && value < least
         {
-            refuse(subject, format!("is {value}, and must be at least {least}"));
+            refuse(subject, format!("is {value}, but must be at least {least}"));
         }
         if let Some(most) = schema.maximum
             && value > most
         {
-            refuse(subject, format!("is {value}, and must be at most {most}"));
+            refuse(subject, format!("is {value}, but must be at most {most}"));
         }
     }
     match &node.data {
@@ -133,7 +133,7 @@ fn members(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSche
     for wanted in schema.required.iter().flatten() {
         if node.member(wanted).is_none() {
             // An apply merges: another manifest may have it.
-            let message = format!("{path} has no {wanted}, and a new object is refused without it");
+            let message = format!("{path} has no {wanted}, which a new object requires");
             subject.add(node.at, Severity::Warning, "schema", message);
         }
     }
@@ -143,7 +143,8 @@ fn members(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSche
             Some(Holds::No) => subject.error(node.at, "schema", format!("{path}: {what}")),
             // As with a field that is required.
             Some(Holds::NotAlone) => {
-                let message = format!("{path}: {what}, and a new object is refused without it");
+                let message =
+                    format!("{path}: {what}; the API server refuses a new object that breaks this rule");
                 subject.add(node.at, Severity::Warning, "schema", message);
             }
             Some(Holds::Yes) | None => {}
@@ -163,8 +164,7 @@ fn members(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSche
         // Another operator may run it. A pool's own selector says on which Nodes it runs.
         let is_known = properties.contains_key(&name.text) && name.text != "nodeSelector";
         if path.ends_with(".podTemplate") && !is_known {
-            let message =
-                format!("{path}.{} does nothing here: this product runs a pool without it", name.text);
+            let message = format!("{path}.{} has no effect: the operator ignores it in a pool", name.text);
             subject.add(name.at, Severity::Warning, "unknown field", message);
         }
         if let Some(schema) = properties.get(&name.text) {
@@ -174,7 +174,7 @@ fn members(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSche
             continue;
         }
         if let Some(place) = moved(subject, path, &name.text) {
-            let message = format!("{path}.{} does nothing in this version; its place is {place}", name.text);
+            let message = format!("{path}.{} has no effect in this version; move it to {place}", name.text);
             subject.add(name.at, Severity::Warning, "unknown field", message);
             continue;
         }
@@ -183,7 +183,7 @@ fn members(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSche
             .filter(|key| key.len() > 3 && node.member(key).is_none())
             .find(|key| strsim::levenshtein(key, &name.text) <= 2);
         if let Some(meant) = near {
-            let message = format!("{path}.{} is not known and does nothing; {meant} may be meant", name.text);
+            let message = format!("{path}.{} is unknown and has no effect; did you mean {meant}?", name.text);
             subject.add(name.at, Severity::Warning, "unknown field", message);
         }
     }
@@ -204,7 +204,7 @@ fn moved(subject: &Subject<'_>, path: &str, name: &str) -> Option<String> {
             "spec.replication.zoneRedundancyMode, with zoneRedundancyMinZones"
         }
         ("spec.security", "allowWorldReadableSecrets") => "spec.security.allowInsecureSecretPermissions",
-        ("spec.storage.data" | "spec.storage.metadata", "volume") => "the mapping around it",
+        ("spec.storage.data" | "spec.storage.metadata", "volume") => "the parent mapping",
         _ => return None,
     };
     Some(place.to_owned())
@@ -224,12 +224,12 @@ fn bounds(
     if let Some(least) = least
         && count < least
     {
-        subject.error(node.at, "schema", format!("{path} has {count} {of}, and must have at least {least}"));
+        subject.error(node.at, "schema", format!("{path} has {count} {of}, but must have at least {least}"));
     }
     if let Some(most) = most
         && count > most
     {
-        subject.error(node.at, "schema", format!("{path} has {count} {of}, and must have at most {most}"));
+        subject.error(node.at, "schema", format!("{path} has {count} {of}, but must have at most {most}"));
     }
 }
 

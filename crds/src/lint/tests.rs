@@ -119,9 +119,26 @@ fn with_a_cluster_the_verdict_is_the_webhooks() {
     live.cluster = None;
     let report = lint("f", &cluster(hold), &live);
     assert!(!report.failed(), "what creates the cluster holds nobody: {report:?}");
-    assert!(report.findings[0].message.contains("came with the manifest that creates"), "{report:?}");
+    assert!(report.findings[0].message.contains("is in the manifest that creates"), "{report:?}");
     live.cluster = json(&cluster(hold));
     assert!(!lint("f", &cluster(hold), &live).failed(), "what is stored already is not judged again (V3)");
+}
+
+#[test]
+fn a_finding_about_a_spec_field_is_at_that_field() {
+    let cluster = |image: &str, factor: u8| {
+        format!(
+            "apiVersion: garage.rajsingh.info/v1beta2\nkind: GarageCluster\nmetadata: {{name: a, namespace: o}}\nspec:\n  image: {image}\n  replication:\n    factor: {factor}\n  storage:\n    replicas: 0\n    nodeLocalPools:\n    - {{name: fast, capacity: 1Ti, metadata: {{hostPath: /m}}, data: {{hostPath: /d}}, selector: {{}}}}\n"
+        )
+    };
+    let stored = read(&cluster("garage:v2.5.0", 3)).1.pop().unwrap().content.unwrap().to_value().to_string();
+    let member = Member { pool: "fast".into(), node_id: Some("0f".repeat(32)), ..Member::default() };
+    let live = Stored { cluster: Some(stored), node: None, members: vec![member] };
+    let found = |text: String| -> Vec<String> {
+        lint("f", &text, &live).findings.iter().map(|f| format!("{} {}", f.at, f.rule)).collect()
+    };
+    assert_eq!(found(cluster("garage:latest", 3)), ["5:10 V13"]);
+    assert_eq!(found(cluster("garage:v2.5.0", 2)), ["7:13 V24"]);
 }
 
 /// What kubectl shows of it was refused for carriers that the stored object has in another form, and without them the
@@ -223,7 +240,7 @@ fn what_names_no_namespace_is_looked_for_where_kubectl_would_apply_it() {
     assert!(lint("f", &cluster(in_o), &live("default")).findings.is_empty());
     // Where it would be new it is judged as new, and the report says where.
     let report = lint("f", &cluster(""), &live("default"));
-    assert!(report.findings[0].message.contains("came with the manifest that creates"), "{report:?}");
+    assert!(report.findings[0].message.contains("is in the manifest that creates"), "{report:?}");
     assert_eq!(report.findings[0].object, "GarageCluster default/a");
 }
 

@@ -1,5 +1,5 @@
-//! Streams of Kubernetes manifests, YAML or JSON, as Kustomize and Helm write them: read with the place of every
-//! key, written so that kubectl reads back the same values.
+//! Streams of Kubernetes manifests in YAML or JSON, as Kustomize and Helm write them. Reading records the position of every
+//! key. Writing ensures that kubectl reads back the same values.
 
 mod read;
 mod write;

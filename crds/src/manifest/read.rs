@@ -1,4 +1,4 @@
-//! YAML events to a tree with places. Scalars mean what they mean to kubectl (YAML 1.1 words such as `yes` included).
+//! Builds a tree with positions from YAML events. Scalars resolve as in kubectl, including YAML 1.1 words such as `yes`.
 
 use std::collections::{HashMap, HashSet};
 
@@ -90,7 +90,7 @@ fn no_space(text: &str, at: usize, line: usize) -> String {
     };
     let found = [(before, line.saturating_sub(1)), (this, line)].into_iter().find(|(from, _)| has_one(*from));
     found.map_or_else(String::new, |(_, line)| {
-        format!("; line {line} has a non-breaking space (U+00A0), which is no space in YAML: type a space in its place")
+        format!("; line {line} has a non-breaking space (U+00A0), which YAML does not treat as a space: replace it with a normal space")
     })
 }
 
@@ -224,14 +224,14 @@ impl<'n> Builder<'n> {
                 Some(Open::Map(at, anchor, members, ..)) => {
                     self.add(Node { at, data: Data::Map(members) }, anchor)
                 }
-                None => fail("an end without a beginning"),
+                None => fail("unexpected end of a list or mapping"),
             },
             Event::Alias(id) => {
                 let Some(node) = self.anchors.get(&id) else { return fail("an alias inside its own anchor") };
                 let (size, depth) = measure(node);
                 *self.nodes += size;
                 if *self.nodes > MAX_NODES || self.open.len() + depth > MAX_NESTING {
-                    return fail("the aliases repeat too much");
+                    return fail("the aliases expand to too much data");
                 }
                 let node = node.clone();
                 self.add(node, 0)

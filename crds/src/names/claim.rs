@@ -10,7 +10,7 @@ use crate::ids::{NodeId, PoolName, Quoted};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ClaimError {
     /// No JSON object of the known shape.
-    #[error("the HostPath claim is not the JSON object that it should be ({0})")]
+    #[error("the HostPath claim is not a valid JSON object ({0})")]
     Shape(String),
     /// A version that this release does not know.
     #[error("the HostPath claim has version {0}; this release knows version 1")]

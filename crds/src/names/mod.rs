@@ -1,6 +1,6 @@
-//! Every name that this product shares with the cluster: annotations, labels, tags, taints, and the names that are computed
-//! from others. They are the full operator's, so that both understand each other's objects. Nothing else in the product
-//! writes such a string; `crds/tests/names.rs` looks.
+//! Every name that the operator shares with the cluster: annotations, labels, tags, taints and computed names. They match
+//! those of garage-operator, so each operator understands the other's objects. No other module may define such a string,
+//! which `crds/tests/names.rs` checks.
 
 mod claim;
 mod computed;
@@ -23,7 +23,7 @@ pub const GROUP: &str = "garage.rajsingh.info";
 pub const PREFIX: &str = "garage.rajsingh.info/";
 /// Who writes, for server-side apply and patches.
 pub const FIELD_MANAGER: &str = "garage-holdfast";
-/// Who writes what a person asks for by hand. Flux takes over and removes what a manager of kubectl's names wrote.
+/// The field manager for manual requests. Flux takes over and removes fields that kubectl's managers wrote.
 pub const HAND_FIELD_MANAGER: &str = "holdfast";
 
 /// Whether Flux, where it applies an object, takes over the fields of this manager, and so drops what Git does not have.
@@ -48,16 +48,16 @@ macro_rules! keys {
 
 /// Annotation keys.
 pub mod annotation {
-    /// What a person or a GitOps tool sets on a GarageCluster, and the reserved transport of conversion.
+    /// Annotations that an administrator or a GitOps tool sets on a GarageCluster, and those reserved for conversion.
     pub mod cluster {
         keys! {
-            /// Any token of at most 253 characters; one not handled yet requests one full proof.
+            /// Any token of at most 253 characters. A new token requests one full proof.
             VERIFY_REDUNDANCY = "verify-redundancy";
             /// The code in the `FullyReplicated` message: accepts that one suspected loss of metadata.
             ACCEPT_METADATA_LOSS = "accept-metadata-loss";
             /// `pool/kubernetes-node`: hold this member out of service while present.
             OUT_OF_SERVICE = "node-local-out-of-service";
-            /// The held member's 64-hex ID: hold it also where nothing can be proven.
+            /// The held member's identity: allows the hold without a proof.
             ACKNOWLEDGE_UNVERIFIED = "node-local-out-of-service-acknowledge-unverified";
             /// `pool/kubernetes-node/old-64-hex-id`: authorizes replacing exactly that identity, once.
             REPLACE_IDENTITY = "node-local-replace-identity";
@@ -71,7 +71,7 @@ pub mod annotation {
             V1BETA2_ONLY = "v1beta2-only";
             /// Conversion: JSON object of JSON pointers to values without a place in the other version.
             HOLDFAST_CARRIED = "holdfast-carried";
-            /// `factor=N[,force]`: another operator's factor migration is asked for.
+            /// `factor=N[,force]`: requests another operator's factor migration.
             PURGE_CLUSTER_LAYOUT = "purge-cluster-layout";
             /// SHA-256 of the 32 raw bytes of the RPC secret; on the Secret and on the GarageCluster.
             RPC_IDENTITY_SHA256 = "rpc-identity-sha256";
@@ -90,10 +90,10 @@ pub mod annotation {
         pub const NODE_LOCAL_POOLS_PRESENT: &str = "node-local-pools-present";
     }
 
-    /// On the Secret with the webhooks' authority.
+    /// On the Secret with the webhooks' certificate authority.
     pub mod authority {
         keys! {
-            /// Another value than the one that was handled last asks for a new authority.
+            /// A new value requests a new certificate authority.
             ROTATE_WEBHOOK_CA = "rotate-webhook-ca";
         }
     }
@@ -107,7 +107,7 @@ pub mod annotation {
             KUBERNETES_NODE = "kubernetes-node";
             /// `"true"`: this member is being drained by another operator.
             DRAIN = "drain";
-            /// The identity whose loss a person acknowledged; with a drain the member is another operator's to handle.
+            /// The identity whose loss an administrator acknowledged. Another operator handles the member and its drain.
             ACKNOWLEDGE_LOST_SOURCE = "acknowledge-lost-source";
             /// Another operator's work on this node is suspended.
             OPERATOR_SUSPENDED = "operator-suspended";
@@ -125,9 +125,9 @@ pub mod annotation {
             DISK_LAYOUT = "storage-disk-layout";
             /// SHA-256 of garage.toml; 64 hex characters; on a Pod.
             CONFIG_HASH = "config-hash";
-            /// 16 hex characters, of the full operator's own form; on a Pod. Never compared by us.
+            /// On a Pod: 16 hex characters in garage-operator's format. This operator never compares it.
             POD_SPEC_HASH = "pod-spec-hash";
-            /// 16 hex characters, on a Pod with containers or volumes of a user's own: a field that is taken out of them shows.
+            /// On a Pod with user-defined containers or volumes: 16 hex characters, which reveal a removed field.
             POD_EXTRAS_HASH = "pod-extras-hash";
             /// 16 hex characters, on a Pod template whose labels or annotations were edited: older Pods are outdated.
             POD_METADATA_HASH = "pod-metadata-hash";
@@ -139,7 +139,7 @@ pub mod annotation {
     }
 }
 
-/// Annotations by which the full operator is asked for one thing at once, without their prefix. Nothing here acts on them.
+/// Annotations, without their prefix, that request a one-time action from garage-operator. This operator ignores them.
 pub const ONE_SHOT: [&str; 14] = [
     "allow-missing-data",
     "connect-nodes",
@@ -168,7 +168,7 @@ pub mod label {
         NODE_LOCAL_POOL = "node-local-pool";
         /// The Kubernetes Node's name, or its hash where the name is no label value.
         KUBERNETES_NODE = "kubernetes-node";
-        /// `node-local` on everything of a pool.
+        /// `node-local` on every object of a pool.
         STORAGE_GROUP = "storage-group";
         /// `"true"` on the immutable copy of the static credentials.
         STATIC_CREDENTIALS_SNAPSHOT = "static-credentials-snapshot";
@@ -192,13 +192,13 @@ pub mod label {
     pub const APP_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
     /// Kubernetes' recommended label.
     pub const APP_COMPONENT: &str = "app.kubernetes.io/component";
-    /// Value of [`APP_NAME`] on what runs Garage.
+    /// Value of [`APP_NAME`] on Garage's workloads.
     pub const APP_NAME_GARAGE: &str = "garage";
-    /// Value of [`APP_NAME`] on what is this product's own.
+    /// Value of [`APP_NAME`] on the operator's own objects.
     pub const APP_NAME_HOLDFAST: &str = "garage-holdfast";
     /// Value of [`APP_MANAGED_BY`] on a workload.
     pub const MANAGED_BY_WORKLOAD: &str = "garage-operator";
-    /// Value of [`APP_MANAGED_BY`] on a GarageNode; another one than on a workload.
+    /// Value of [`APP_MANAGED_BY`] on a GarageNode. It differs from the value on a workload.
     pub const MANAGED_BY_NODE: &str = "operator";
 }
 

@@ -1,4 +1,4 @@
-//! What becomes garage.toml, Services and Secrets.
+//! The spec fields that produce garage.toml, Services and Secrets.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,9 +16,9 @@ pub struct SecretKeyRef {
     #[serde(default)]
     #[schemars(extend("default" = ""))]
     pub name: String,
-    /// Key in it.
+    /// The key in the Secret.
     pub key: String,
-    /// Whether it may be missing.
+    /// Whether the Secret or the key may be missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub optional: Option<bool>,
 }
@@ -27,19 +27,19 @@ pub struct SecretKeyRef {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicationSpec {
-    /// Storage nodes that each object is on.
+    /// The number of storage nodes that hold each object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3))]
     #[schemars(range(min = 1, max = 7))]
     pub factor: Option<i32>,
-    /// What a read or write waits for.
+    /// The quorums for reads and writes. `degraded` reads from one node. `dangerous` also writes to one node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "consistent"))]
     pub consistency_mode: Option<ConsistencyMode>,
-    /// How zones are taken into account.
+    /// Whether copies are spread over as many zones as possible (`Maximum`) or a minimum number (`AtLeast`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone_redundancy_mode: Option<ZoneRedundancyMode>,
-    /// Zones that each object is in, with `AtLeast`.
+    /// The minimum number of zones for each object, with `AtLeast`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 7))]
     pub zone_redundancy_min_zones: Option<i32>,
@@ -86,23 +86,23 @@ pub enum ZoneRedundancyMode {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkSpec {
-    /// Port of the RPC.
+    /// The RPC port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3901))]
     pub rpc_bind_port: Option<i32>,
-    /// Address of the RPC; a port in it wins.
+    /// The RPC address to listen on. A port in it overrides `rpcBindPort`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_bind_address: Option<String>,
-    /// Address under which others reach a node.
+    /// The RPC address that a node advertises to its peers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_public_addr: Option<String>,
-    /// Subnet that this address is looked for in.
+    /// The subnet in which Garage detects its public RPC address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_public_addr_subnet: Option<String>,
     /// Whether outgoing connections use the bind address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_bind_outgoing: Option<bool>,
-    /// Where the RPC secret is; generated where absent.
+    /// The Secret with the RPC secret. Defaults to a generated secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_secret_ref: Option<SecretKeyRef>,
     /// Garage's ping timeout.
@@ -114,7 +114,7 @@ pub struct NetworkSpec {
     /// Peers written to garage.toml.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bootstrap_peers: Vec<String>,
-    /// The client Service.
+    /// The Service for clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<ServiceSpec>,
 }
@@ -138,17 +138,17 @@ pub struct ServiceSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "ClusterIP", "enum" = ["ClusterIP", "NodePort", "LoadBalancer"]))]
     pub r#type: Option<String>,
-    /// Its labels.
+    /// Labels of the Service.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
-    /// Its annotations.
+    /// Annotations of the Service.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
-    /// Address asked for.
+    /// The requested load balancer address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "loadBalancerIP")]
     pub load_balancer_ip: Option<String>,
-    /// Who may connect.
+    /// The CIDR ranges that may connect to the load balancer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub load_balancer_source_ranges: Vec<String>,
     /// `Cluster` or `Local`.
@@ -160,24 +160,24 @@ pub struct ServiceSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct S3ApiSpec {
-    /// Its port.
+    /// The port to listen on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3900))]
     pub bind_port: Option<i32>,
-    /// Its address; a port in it wins.
+    /// The address to listen on. A port in it overrides `bindPort`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bind_address: Option<String>,
-    /// The region clients sign for.
+    /// The S3 region that clients sign requests for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "garage"))]
     pub region: Option<String>,
     /// Domain of virtual-hosted buckets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub root_domain: Option<String>,
-    /// The URL that Garage writes into the client configurations that it makes, since 2.5.0.
+    /// The URL in the client configurations that Garage generates. Requires Garage 2.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_endpoint: Option<String>,
-    /// Whether these name the bucket in the path, not in the domain.
+    /// Whether those client configurations use path-style bucket addresses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_endpoint_path_style: Option<bool>,
 }
@@ -186,14 +186,14 @@ pub struct S3ApiSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct K2vApiSpec {
-    /// Its port.
+    /// The port to listen on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3904))]
     pub bind_port: Option<i32>,
-    /// Its address; a port in it wins.
+    /// The address to listen on. A port in it overrides `bindPort`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bind_address: Option<String>,
-    /// The URL that Garage writes into the client configurations that it makes, since 2.5.0.
+    /// The URL in the client configurations that Garage generates. Requires Garage 2.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_endpoint: Option<String>,
 }
@@ -202,20 +202,20 @@ pub struct K2vApiSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WebApiSpec {
-    /// Absent means true.
+    /// Whether bucket websites are served. Defaults to true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// Domain of bucket websites; absent means `.<cluster>.<namespace>.svc`.
+    /// The domain of bucket websites. Defaults to `.<cluster>.<namespace>.svc`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub root_domain: Option<String>,
-    /// Its port.
+    /// The port to listen on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3902))]
     pub bind_port: Option<i32>,
-    /// Its address; a port in it wins.
+    /// The address to listen on. A port in it overrides `bindPort`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bind_address: Option<String>,
-    /// Whether metrics name the host.
+    /// Whether metrics have a host label.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub add_host_to_metrics: Option<bool>,
 }
@@ -224,23 +224,23 @@ pub struct WebApiSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AdminSpec {
-    /// Its port.
+    /// The port to listen on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = 3903))]
     pub bind_port: Option<i32>,
-    /// Its address; a port in it wins.
+    /// The address to listen on. A port in it overrides `bindPort`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bind_address: Option<String>,
-    /// Where the admin token is; required with pools, never generated.
+    /// The Secret with the admin token. Required with pools, and never generated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin_token_secret_ref: Option<SecretKeyRef>,
-    /// Where the metrics token is.
+    /// The Secret with the metrics token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics_token_secret_ref: Option<SecretKeyRef>,
     /// Whether metrics need a token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics_require_token: Option<bool>,
-    /// Where traces go.
+    /// The OpenTelemetry collector for Garage's traces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trace_sink: Option<String>,
 }
@@ -249,7 +249,7 @@ pub struct AdminSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DatabaseSpec {
-    /// The metadata engine.
+    /// The metadata database engine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "lmdb"))]
     pub engine: Option<DatabaseEngine>,
@@ -306,21 +306,21 @@ pub struct BlocksSpec {
     /// Memory for block buffers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ram_buffer_max: Option<Quantity>,
-    /// Blocks read at once.
+    /// The maximum number of concurrent block reads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub max_concurrent_reads: Option<i64>,
-    /// Blocks of one request written at once.
+    /// The maximum number of concurrent block writes for one request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub max_concurrent_writes_per_request: Option<i64>,
-    /// `none` or a number.
+    /// The compression level: `none` or a number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compression_level: Option<String>,
-    /// Whether the scrub is off.
+    /// Disables the periodic scrub.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disable_scrub: Option<bool>,
-    /// Whether times are local.
+    /// Whether Garage uses the local time zone instead of UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "useLocalTZ")]
     pub use_local_tz: Option<bool>,
@@ -330,10 +330,10 @@ pub struct BlocksSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DiscoverySpec {
-    /// Peers from Kubernetes.
+    /// Peer discovery through Kubernetes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes: Option<KubernetesDiscovery>,
-    /// Peers from Consul.
+    /// Peer discovery through Consul.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consul: Option<ConsulDiscovery>,
 }
@@ -342,16 +342,16 @@ pub struct DiscoverySpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KubernetesDiscovery {
-    /// Whether it is on.
+    /// Whether this feature is enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// Where.
+    /// The namespace in which peers register.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// Which service.
+    /// The service name that peers register under.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_name: Option<String>,
-    /// Whether Garage leaves its CRD alone.
+    /// If true, Garage does not create or update its discovery CRD.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "skipCRD")]
     pub skip_crd: Option<bool>,
@@ -361,7 +361,7 @@ pub struct KubernetesDiscovery {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConsulDiscovery {
-    /// Whether it is on.
+    /// Whether this feature is enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// `catalog` or `agent`.
@@ -371,25 +371,25 @@ pub struct ConsulDiscovery {
     /// Address of Consul.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_addr: Option<String>,
-    /// Which service.
+    /// The service name that peers register under.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_name: Option<String>,
-    /// File of the CA.
+    /// The path of the CA certificate file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_cert: Option<String>,
-    /// The CA.
+    /// The Secret with the CA certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_cert_secret_ref: Option<SecretKeyRef>,
-    /// The client certificate.
+    /// The Secret with the client certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_cert_secret_ref: Option<SecretKeyRef>,
-    /// Its key.
+    /// The Secret with the client key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_key_secret_ref: Option<SecretKeyRef>,
-    /// The token.
+    /// The Secret with the Consul token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_secret_ref: Option<SecretKeyRef>,
-    /// Whether the certificate is not checked.
+    /// Disables verification of Consul's certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_skip_verify: Option<bool>,
     /// Tags of the service.
@@ -398,7 +398,7 @@ pub struct ConsulDiscovery {
     /// Metadata of the service.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub meta: BTreeMap<String, String>,
-    /// Datacenters to look in.
+    /// The datacenters to search for peers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub datacenters: Vec<String>,
 }
@@ -407,13 +407,13 @@ pub struct ConsulDiscovery {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SecuritySpec {
-    /// Whether Garage takes secret files that others can read.
+    /// Whether Garage accepts secret files that other users can read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_insecure_secret_permissions: Option<bool>,
     /// Whether bucket names may be Punycode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_punycode: Option<bool>,
-    /// Refused by the full operator.
+    /// Not supported. Do not set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsSpec>,
 }
@@ -422,16 +422,16 @@ pub struct SecuritySpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsSpec {
-    /// Whether it is on.
+    /// Whether this feature is enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// The certificate.
+    /// The Secret with the certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cert_secret_ref: Option<SecretKeyRef>,
-    /// Its key.
+    /// The Secret with the private key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_secret_ref: Option<SecretKeyRef>,
-    /// Its CA.
+    /// The Secret with the CA certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_secret_ref: Option<SecretKeyRef>,
 }
@@ -440,13 +440,13 @@ pub struct TlsSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LoggingSpec {
-    /// `RUST_LOG`.
+    /// The log filter, as in `RUST_LOG`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<String>,
-    /// To syslog.
+    /// Whether Garage logs to syslog.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub syslog: Option<bool>,
-    /// To journald.
+    /// Whether Garage logs to journald.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub journald: Option<bool>,
 }
@@ -455,20 +455,20 @@ pub struct LoggingSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkersSpec {
-    /// `scrub-tranquility`.
+    /// Garage's `scrub-tranquility` variable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub scrub_tranquility: Option<i32>,
-    /// `resync-worker-count`.
+    /// Garage's `resync-worker-count` variable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 8))]
     pub resync_worker_count: Option<i32>,
-    /// `resync-tranquility`.
+    /// Garage's `resync-tranquility` variable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub resync_tranquility: Option<i32>,
-    /// How fast a member that lacks many blocks gets them; absent means `Fast`. What `resyncWorkerCount` and `resyncTranquility` name
-    /// stays as it is in any case.
+    /// How fast a member that lacks many blocks is refilled. Defaults to `Fast`. A refill never overrides `resyncWorkerCount`
+    /// or `resyncTranquility` if they are set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refill_speed: Option<RefillSpeed>,
 }
@@ -478,11 +478,11 @@ pub struct WorkersSpec {
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum RefillSpeed {
-    /// As Garage's own settings are: nothing is changed.
+    /// Garage's settings are left unchanged.
     Off,
-    /// One block at a time is under way on average.
+    /// On average, one block is transferred at a time.
     Slow,
-    /// As fast as the site can give while its clients do not notice.
+    /// As fast as possible without slowing down clients.
     #[default]
     Fast,
 }

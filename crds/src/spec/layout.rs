@@ -1,4 +1,4 @@
-//! Who decides about the layout, and where else the cluster lives.
+//! The spec fields for layout management, federation and updates.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,19 +11,19 @@ use crate::units::Quantity;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LayoutManagement {
-    /// Whether layout changes are applied without asking.
+    /// Whether layout changes are applied automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_apply: Option<bool>,
-    /// Fewest healthy nodes for a change.
+    /// The minimum number of healthy nodes for a layout change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_nodes_healthy: Option<i64>,
     /// How nodes are drained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain: Option<DrainSpec>,
-    /// In a federation, whether this site decides about the layout. Exactly one site is the Writer.
+    /// In a federation, whether this site manages the layout. Exactly one site must be the Writer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site_role: Option<SiteRole>,
-    /// What starts a proof besides a request.
+    /// Settings for starting a proof automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redundancy_verification: Option<RedundancyVerification>,
 }
@@ -31,9 +31,9 @@ pub struct LayoutManagement {
 /// `layoutManagement.siteRole`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 pub enum SiteRole {
-    /// It decides about the layout.
+    /// The site manages the layout.
     Writer,
-    /// It follows.
+    /// The site never changes the layout.
     Follower,
 }
 
@@ -41,7 +41,7 @@ pub enum SiteRole {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RedundancyVerification {
-    /// Whether a change of the storage nodes, their zones or capacities starts a proof. Absent means no.
+    /// Whether a change to the storage nodes, their zones or their capacities starts a proof. Defaults to false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_topology_change: Option<bool>,
 }
@@ -50,7 +50,7 @@ pub struct RedundancyVerification {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DrainSpec {
-    /// What to do about peers that cannot be verified.
+    /// Whether a drain waits for peers that cannot be verified (`Block`) or continues (`AssumeConsistent`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Block"))]
     pub unverified_peers_policy: Option<UnverifiedPeersPolicy>,
@@ -70,7 +70,7 @@ pub enum UnverifiedPeersPolicy {
 pub enum LayoutPolicy {
     /// Roles follow the spec.
     Auto,
-    /// A person changes roles.
+    /// An administrator assigns the roles.
     Manual,
 }
 
@@ -92,17 +92,17 @@ pub struct ZoneFrom {
     pub node_label: String,
 }
 
-/// `spec.remoteClusters[]`: another site of the same Garage cluster.
+/// Another site of the same Garage cluster.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RemoteCluster {
-    /// Its name.
+    /// The name of the site.
     pub name: String,
-    /// Its zone.
+    /// The zone of the site.
     pub zone: String,
-    /// How it is reached.
+    /// How to connect to the site.
     pub connection: RemoteConnection,
-    /// Refused by the full operator.
+    /// Not supported. Do not set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default_capacity: Option<Quantity>,
 }
@@ -111,15 +111,15 @@ pub struct RemoteCluster {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RemoteConnection {
-    /// URL of its Admin API.
+    /// The URL of the site's Admin API.
     pub admin_api_endpoint: String,
-    /// Its admin token.
+    /// The Secret with the site's admin token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin_token_secret_ref: Option<SecretKeyRef>,
-    /// Address of a gateway.
+    /// The template for the RPC address of a gateway.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gateway_rpc_endpoint_template: Option<String>,
-    /// Address of a storage node (v1beta2 only).
+    /// The template for the RPC address of a storage node (v1beta2 only).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_rpc_endpoint_template: Option<String>,
 }
@@ -128,19 +128,19 @@ pub struct RemoteConnection {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConnectTo {
-    /// A GarageCluster.
+    /// The GarageCluster to connect to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_ref: Option<ConnectToClusterRef>,
-    /// The RPC secret.
+    /// The Secret with the RPC secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_secret_ref: Option<SecretKeyRef>,
-    /// Peers.
+    /// The peers to connect to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bootstrap_peers: Vec<String>,
     /// URL of the Admin API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin_api_endpoint: Option<String>,
-    /// Its token.
+    /// The Secret with the admin token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin_token_secret_ref: Option<SecretKeyRef>,
 }
@@ -149,12 +149,12 @@ pub struct ConnectTo {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConnectToClusterRef {
-    /// Its name.
+    /// The name of the GarageCluster.
     pub name: String,
-    /// Its namespace.
+    /// The namespace of the GarageCluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
-    /// Refused by the full operator.
+    /// Not supported. Do not set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub kube_config_secret_ref: Option<SecretKeyRef>,
@@ -164,7 +164,7 @@ pub struct ConnectToClusterRef {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UpdateStrategy {
-    /// Who renews the members' Pods; absent means `RollingUpdate`.
+    /// `RollingUpdate` restarts the members one at a time. With `OnDelete`, you delete their Pods. Defaults to `RollingUpdate`.
     #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
     pub kind: Option<UpdateStrategyType>,
 }
@@ -172,10 +172,10 @@ pub struct UpdateStrategy {
 /// `updateStrategy.type`, in the words of Kubernetes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum UpdateStrategyType {
-    /// One after the other, each when the site can do without it.
+    /// The operator restarts one member at a time, when the site can tolerate it.
     #[default]
     RollingUpdate,
-    /// A person, who deletes them.
+    /// An administrator deletes the Pods.
     OnDelete,
 }
 
@@ -183,7 +183,7 @@ pub enum UpdateStrategyType {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MaintenanceSpec {
-    /// Stops every write and launch here.
+    /// If true, the operator makes no changes and starts no repairs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspended: Option<bool>,
 }

@@ -1,8 +1,8 @@
-//! Parts of a spec that both versions of GarageCluster, and GarageNode, write in the same way.
+//! The spec types that both versions of GarageCluster, and GarageNode, share.
 //!
-//! An absent field is `None`: the full operator's defaults are in the schema, and where an old object lacks them a method
-//! beside the field says what absence means. What is not described here survives in the API server (`preserve-unknown`);
-//! a spec is never written back from these types.
+//! An unset field is `None`. The schema has the same defaults as garage-operator's, and a method provides the default for
+//! old objects that lack it. The API server keeps fields that are not described here (`preserve-unknown`). The operator
+//! never writes a spec back from these types.
 
 mod config;
 mod layout;

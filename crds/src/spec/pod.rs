@@ -1,4 +1,4 @@
-//! What becomes Pods and volumes.
+//! The spec fields that produce Pods and volumes.
 
 use std::collections::BTreeMap;
 
@@ -18,62 +18,62 @@ use crate::units::Quantity;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LocalSecretRef {
-    /// Its name.
+    /// The name of the Secret.
     #[serde(default)]
     #[schemars(extend("default" = ""))]
     pub name: String,
 }
 
-/// Pod fields that each tier has, and in v1beta1 the spec itself. The
-/// schema of a core type is Kubernetes' own without its words, so that what is stored can be read.
+/// The Pod fields of each tier, and of the spec itself in v1beta1. Core types use Kubernetes' schema without its descriptions,
+/// so that every stored value can be read.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PodFields {
-    /// Of the garage container.
+    /// Resources of the garage container.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::core::<ResourceRequirements>")]
     pub resources: Option<ResourceRequirements>,
-    /// Nodes that may run it. Not in a pool.
+    /// The Pod's node selector. Ignored in a pool.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub node_selector: BTreeMap<String, String>,
-    /// Taints that it bears.
+    /// The Pod's tolerations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::core::<Vec<Toleration>>")]
     pub tolerations: Vec<Toleration>,
-    /// Where it likes to be.
+    /// The Pod's affinity rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::core::<Affinity>")]
     pub affinity: Option<Affinity>,
-    /// How it spreads.
+    /// The Pod's topology spread constraints.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::core::<Vec<TopologySpreadConstraint>>")]
     pub topology_spread_constraints: Vec<TopologySpreadConstraint>,
-    /// Its annotations.
+    /// Annotations of the Pod.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub pod_annotations: BTreeMap<String, String>,
-    /// Its labels.
+    /// Labels of the Pod.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub pod_labels: BTreeMap<String, String>,
-    /// Its priority.
+    /// The Pod's PriorityClass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority_class_name: Option<String>,
-    /// Its security context.
+    /// The Pod's security context.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::core::<PodSecurityContext>")]
     pub security_context: Option<PodSecurityContext>,
-    /// That of the garage container.
+    /// The security context of the garage container.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::core::<SecurityContext>")]
     pub container_security_context: Option<SecurityContext>,
-    /// Containers that run before Garage, as Kubernetes has them; with restartPolicy Always beside it.
+    /// Init containers that run before Garage, or beside it with restartPolicy Always.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::containers")]
     pub init_containers: Vec<Value>,
-    /// Containers that run beside Garage. They mount extraVolumes alone.
+    /// Sidecar containers. They can mount only extraVolumes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::containers")]
     pub extra_containers: Vec<Value>,
-    /// Volumes of the two.
+    /// Volumes for initContainers and extraContainers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::volumes")]
     pub extra_volumes: Vec<Value>,
@@ -83,15 +83,15 @@ pub struct PodFields {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PodDisruptionBudgetSpec {
-    /// Whether there is one, where the object is present.
+    /// Whether to create the PodDisruptionBudget.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = true))]
     pub enabled: Option<bool>,
-    /// Fewest Pods.
+    /// The minimum number of available Pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::int_or_string")]
     pub min_available: Option<IntOrString>,
-    /// Most Pods that may be away.
+    /// The maximum number of unavailable Pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::int_or_string")]
     pub max_unavailable: Option<IntOrString>,
@@ -101,11 +101,11 @@ pub struct PodDisruptionBudgetSpec {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PvcRetentionPolicy {
-    /// On deletion.
+    /// The policy when the cluster is deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Retain"))]
     pub when_deleted: Option<PvcRetention>,
-    /// On scaling down.
+    /// The policy when the tier is scaled down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "Retain"))]
     pub when_scaled: Option<PvcRetention>,
@@ -124,20 +124,20 @@ pub enum PvcRetention {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeSpec {
-    /// What it is.
+    /// The volume type.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("default" = "PersistentVolumeClaim"))]
     pub r#type: Option<VolumeType>,
-    /// Its size.
+    /// The volume size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<Quantity>,
-    /// Its class.
+    /// The StorageClass of the claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class_name: Option<String>,
-    /// Its access modes.
+    /// The access modes of the claim.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub access_modes: Vec<String>,
-    /// Which volumes fit.
+    /// Selects the PersistentVolumes that the claim can bind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::label_selector")]
     pub selector: Option<LabelSelector>,
@@ -147,28 +147,28 @@ pub struct VolumeSpec {
     /// Annotations of the claim.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
-    /// Refused by the full operator.
+    /// Not supported. Do not set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub volume_claim_template_spec: Option<Value>,
-    /// Several directories instead of one.
+    /// Multiple data directories, instead of a single one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub paths: Vec<ExtraVolume>,
 }
 
-/// `paths[]` of a volume.
+/// One directory of a volume.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExtraVolume {
-    /// Where the Pod sees it.
+    /// The mount path in the Pod.
     pub path: String,
-    /// Its capacity.
+    /// The capacity of this directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<Quantity>,
-    /// Garage writes nothing new there.
+    /// If true, Garage writes no new blocks to this directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_only: Option<bool>,
-    /// What it is.
+    /// The volume for this directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]
     pub volume: Option<Value>,
@@ -186,10 +186,10 @@ pub enum VolumeType {
 /// `hostPathType`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema, Default)]
 pub enum HostPathType {
-    /// It must exist, and so must its marker file: a disk that is not mounted is never mistaken for an empty one.
+    /// The directory and its marker file must exist, so an unmounted disk is never mistaken for an empty one.
     #[default]
     Directory,
-    /// Made where it is missing; no marker, no guard.
+    /// The directory is created if it is missing. An unmounted disk is not detected.
     DirectoryOrCreate,
 }
 

@@ -2,11 +2,9 @@
 
 use std::borrow::Cow;
 
+use super::about::{About, Findings, Refused, Warning};
 use super::view::{ClusterView, Service};
-use super::{
-    Change, Fact, Lookup, Member, Refusal, Rule, Verdict, acknowledge, disks, flux, image, settings,
-    transport,
-};
+use super::{Change, Fact, Lookup, Member, Rule, acknowledge, disks, flux, image, settings, transport};
 use crate::convert::Version;
 use crate::ids::{Pair, Quoted, Whole};
 use crate::names::HAND_FIELD_MANAGER;
@@ -27,6 +25,11 @@ impl<'v> Edit<'v> {
     /// The new value where it is not the old one.
     fn set(self) -> Option<&'v str> {
         self.new.filter(|_| self.changed())
+    }
+
+    /// The annotation as the subject of a refusal or a warning.
+    pub(super) const fn about(self) -> About {
+        About::Annotation(self.key)
     }
 
     pub(super) fn changed(self) -> bool {
@@ -79,50 +82,31 @@ pub(super) fn needs_members<'r>(change: &'r Change<ClusterView<'_>>) -> Option<(
     needs.then_some((&*new.namespace, &*new.name))
 }
 
-pub(super) fn validate(addressed: Version, change: &Change<ClusterView<'_>>, lookup: &Lookup) -> Verdict {
-    let Some(new) = &change.new else { return Verdict::default() };
-    let edits = edits(change);
-    let judged = requests(change.old.as_ref(), new, &edits, lookup)
-        .and_then(|warnings| transport::validate(addressed, change.old.as_ref(), new).map(|()| warnings))
-        .and_then(|mut warnings| {
-            if let Some(old) = &change.old {
-                warnings.extend(disks::validate(old, new, lookup)?);
-                warnings.extend(settings::validate(old, new, lookup)?);
-            }
-            warnings.extend(image::warning(change.old.as_ref(), new));
-            Ok(warnings)
-        });
-    match judged {
-        Ok(warnings) => Verdict { refusal: None, warnings: warnings.into_iter().map(ascii).collect() },
-        Err(refusal) => Verdict { refusal: Some(refusal), warnings: Vec::new() },
+pub(super) fn validate(addressed: Version, change: &Change<ClusterView<'_>>, lookup: &Lookup) -> Findings {
+    let Some(new) = &change.new else { return Ok(Vec::new()) };
+    let mut warnings = requests(change.old.as_ref(), new, &edits(change), lookup)?;
+    transport::validate(addressed, change.old.as_ref(), new)?;
+    if let Some(old) = &change.old {
+        warnings.extend(disks::validate(old, new, lookup)?);
+        warnings.extend(settings::validate(old, new, lookup)?);
     }
+    warnings.extend(image::warning(change.old.as_ref(), new));
+    Ok(warnings)
 }
 
-/// A warning travels in an HTTP header, and not every client shows one with other characters.
-fn ascii(text: String) -> String {
-    if text.is_ascii() {
-        return text;
-    }
-    let mut out = String::with_capacity(text.len());
-    for c in text.replace('…', "...").chars() {
-        if c.is_ascii() { out.push(c) } else { out.extend(c.escape_unicode()) }
-    }
-    out
-}
-
-/// V1 to V9. What comes back are warnings.
+/// V1 to V9.
 fn requests(
     old: Option<&ClusterView<'_>>,
     new: &ClusterView<'_>,
     edits: &Edits<'_>,
     lookup: &Lookup,
-) -> Result<Vec<String>, Refusal> {
+) -> Findings {
     syntax_of_token(edits.verify)?;
     let hold = edits.hold.set().map(|v| parse::<HoldRequest>(edits.hold, v).map(|r| r.0)).transpose()?;
     let acknowledged =
         edits.acknowledge.set().map(|v| parse::<Acknowledgement>(edits.acknowledge, v)).transpose()?;
     let replace = edits.replace.set().map(|v| parse::<ReplaceRequest>(edits.replace, v)).transpose()?;
-    let mut warnings: Vec<String> = proof_asked_for(old, new, edits.verify).into_iter().collect();
+    let mut warnings: Vec<Warning> = proof_asked_for(old, new, edits.verify).into_iter().collect();
     let Some(old) = old else {
         warnings.extend(spent_from_the_start(new, edits));
         return Ok(warnings);
@@ -146,25 +130,24 @@ fn requests(
     warnings.extend(acknowledge::validate(new, edits.hold, edits.acknowledge, acknowledged, lookup)?);
     let Some(request) = replace else { return Ok(warnings) };
     if completed(&request.to_string()) {
-        warnings.push(format!(
-            "{}: the replacement of identity {} of {} is completed, so this does nothing; remove the annotation, also from \
-             the manifest in Git that has it",
+        warnings.push(edits.replace.about().warn(format!(
+            "{}: the replacement of {} (identity {}) is completed, so this does nothing; remove the annotation, also from the \
+             manifest in Git",
             edits.replace.key,
-            request.old_node_id.short(),
-            Quoted(&request.pair.to_string())
-        ));
+            Quoted(&request.pair.to_string()),
+            request.old_node_id.short()
+        )));
         return Ok(warnings);
     }
     removal_was_seen(Rule::V5, edits.replace, old.spent.replace_identity.as_deref())?;
     who_may(new, edits.replace)?;
     if is_left_of_a_member(new, &request, lookup) {
-        warnings.push(format!(
-            "{}: {} has no GarageNode any more; what its identity {} had in Garage's layout goes to the one member of the \
-             pool that has no role",
+        warnings.push(edits.replace.about().warn(format!(
+            "{}: {} no longer has a GarageNode; the role of its identity {} goes to the only member of the pool that has no role",
             edits.replace.key,
             Quoted(&request.pair.to_string()),
             request.old_node_id.short(),
-        ));
+        )));
         return Ok(warnings);
     }
     let member = known_pair(new, edits.replace, &request.pair, lookup)?;
@@ -173,20 +156,20 @@ fn requests(
 }
 
 /// What a manifest asks for that creates the cluster: it is an old one, as after a disaster, and nobody is there yet.
-fn spent_from_the_start(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<String> {
+fn spent_from_the_start(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<Warning> {
     let what = [
         (edits.hold, "its member is not held"),
-        (edits.acknowledge, "nobody is stopped"),
+        (edits.acknowledge, "no member is stopped"),
         (edits.replace, "nothing is replaced"),
     ];
     let spent = what.into_iter().filter_map(|(edit, what)| {
-        Some(format!(
-            "{}: {} came with the manifest that creates GarageCluster {}, so where the site is new {what}; remove the \
-             annotation from the manifest, and set it again later if it is meant then",
+        Some(edit.about().warn(format!(
+            "{}: {} is in the manifest that creates GarageCluster {}, so on a new site {what}; remove the annotation from the \
+             manifest, and set it again later if you need it",
             edit.key,
             Quoted(edit.set()?),
             Quoted(&new.name),
-        ))
+        )))
     });
     spent.collect()
 }
@@ -199,26 +182,26 @@ fn is_completed(service: Option<&Service>, spent: &SpentRequests, value: &str) -
 
 /// A value that came with the cluster's first manifest does nothing until the controller has seen it removed. Set again before that, it
 /// would be ignored, so it is refused for now.
-fn removal_was_seen(rule: Rule, edit: Edit<'_>, spent: Option<&str>) -> Result<(), Refusal> {
+fn removal_was_seen(rule: Rule, edit: Edit<'_>, spent: Option<&str>) -> Result<(), Refused> {
     match (edit.new, spent) {
-        (Some(new), Some(spent)) if new.eq_ignore_ascii_case(spent) => Err(Refusal::undecided(
+        (Some(new), Some(spent)) if new.eq_ignore_ascii_case(spent) => Err(edit.about().undecided(
             rule,
-            &format!("{} {} was removed a moment ago, which is not noticed yet", edit.key, Quoted(new)),
+            &format!("the operator has not yet seen that {} {} was removed", edit.key, Quoted(new)),
         )),
         _ => Ok(()),
     }
 }
 
-fn parse<T: std::str::FromStr<Err = InvalidRequest>>(edit: Edit<'_>, value: &str) -> Result<T, Refusal> {
+fn parse<T: std::str::FromStr<Err = InvalidRequest>>(edit: Edit<'_>, value: &str) -> Result<T, Refused> {
     value.parse().map_err(|e| malformed(edit, &e))
 }
 
-fn malformed(edit: Edit<'_>, error: &InvalidRequest) -> Refusal {
-    Refusal::new(Rule::V1, format_args!("{}: {error}", edit.key))
+fn malformed(edit: Edit<'_>, error: &InvalidRequest) -> Refused {
+    edit.about().refuse(Rule::V1, format_args!("{}: {error}", edit.key))
 }
 
 /// V1 for the token: an empty one is ignored, any other has at most 253 characters.
-fn syntax_of_token(edit: Edit<'_>) -> Result<(), Refusal> {
+fn syntax_of_token(edit: Edit<'_>) -> Result<(), Refused> {
     edit.set().map_or(Ok(()), |token| RequestToken::parse(token).map(drop).map_err(|e| malformed(edit, &e)))
 }
 
@@ -237,7 +220,7 @@ fn restores_own(service: Option<&Service>, edits: &Edits<'_>) -> bool {
 }
 
 /// V7.
-fn not_mid_way(service: Option<&Service>, edits: &Edits<'_>) -> Result<(), Refusal> {
+fn not_mid_way(service: Option<&Service>, edits: &Edits<'_>) -> Result<(), Refused> {
     let Some(service) = service.filter(|s| s.is_mid_way()) else { return Ok(()) };
     let what = if edits.replace.changed() {
         match edits.replace.new {
@@ -249,11 +232,12 @@ fn not_mid_way(service: Option<&Service>, edits: &Edits<'_>) -> Result<(), Refus
     } else {
         return Ok(());
     };
+    let edit = if edits.replace.changed() { edits.replace } else { edits.hold };
     let keep = match edits.replace.old {
-        Some(value) if edits.replace.changed() => format!(", and until then keep {}", Whole(value)),
+        Some(value) if edits.replace.changed() => format!(", and keep the value {} until then", Whole(value)),
         _ => String::new(),
     };
-    Err(Refusal::new(
+    Err(edit.about().refuse(
         Rule::V7,
         format_args!(
             "{what} while the replacement of {} is in phase {}; wait until status.nodeLocalService.phase is Completed{keep}",
@@ -268,16 +252,16 @@ fn never_both(
     spent: &SpentRequests,
     completed: impl Fn(&str) -> bool,
     edits: &Edits<'_>,
-) -> Result<(), Refusal> {
+) -> Result<(), Refused> {
     let (Some(hold), Some(replace)) = (edits.hold.new, edits.replace.new) else { return Ok(()) };
     let changed = edits.hold.changed() || edits.replace.changed();
     if !changed || spent.is_spent_hold(hold) || spent.is_spent_replacement(replace) || completed(replace) {
         return Ok(());
     }
-    Err(Refusal::new(
+    Err(edits.hold.about().refuse(
         Rule::V2,
         format_args!(
-            "{} is {} and {} is {}; remove the one that is not meant",
+            "{} is {} and {} is {}; remove one of them",
             edits.hold.key,
             Quoted(hold),
             edits.replace.key,
@@ -292,14 +276,15 @@ fn one_hold(
     spent: &SpentRequests,
     edit: Edit<'_>,
     pair: &Pair,
-) -> Result<(), Refusal> {
+) -> Result<(), Refused> {
     let held =
         edit.old.filter(|old| !spent.is_spent_hold(old)).and_then(|old| old.parse::<HoldRequest>().ok());
     if let Some(held) = held.filter(|held| held.0 != *pair) {
-        return Err(Refusal::new(
+        return Err(edit.about().refuse(
             Rule::V6,
             format_args!(
-                "{} cannot go directly from {} to {}; remove it, wait until status.nodeLocalService.phase is InService, then set the new one",
+                "{} cannot change directly from {} to {}; remove it, wait until status.nodeLocalService.phase is InService, \
+                 then set the new value",
                 edit.key,
                 Quoted(&held.0.to_string()),
                 Quoted(&pair.to_string()),
@@ -313,10 +298,11 @@ fn one_hold(
     } else {
         ("the hold", "InService")
     };
-    Err(Refusal::new(
+    Err(edit.about().refuse(
         Rule::V6,
         format_args!(
-            "{} cannot be set to {} while {what} of {} is in phase {}; wait until status.nodeLocalService.phase is {end}, or do what its condition asks for",
+            "{} cannot be set to {} while {what} of {} is in phase {}; wait until status.nodeLocalService.phase is {end}, or \
+             follow the message of its condition",
             edit.key,
             Quoted(&pair.to_string()),
             Quoted(&busy.pair()),
@@ -326,23 +312,22 @@ fn one_hold(
 }
 
 /// V8.
-fn who_may(cluster: &ClusterView<'_>, edit: Edit<'_>) -> Result<(), Refusal> {
+fn who_may(cluster: &ClusterView<'_>, edit: Edit<'_>) -> Result<(), Refused> {
     let fact = if cluster.connect_to {
         "spec.connectTo is set, so the storage belongs to another GarageCluster; set the annotation there"
     } else if !cluster.storage {
         "there is no storage tier; set the annotation on the GarageCluster that has the pool"
     } else if cluster.follower {
-        "spec.layoutManagement.siteRole is Follower, and only a single site can be serviced in this way; \
-         use the site's own runbook for a federation"
+        "spec.layoutManagement.siteRole is Follower, so the site is federated; see 'What is not supported' in the manual"
     } else if cluster.remote_clusters {
-        "spec.remoteClusters is not empty: the site is federated; use the runbook for a federation"
+        "spec.remoteClusters is not empty, so the site is federated; see 'What is not supported' in the manual"
     } else if cluster.other_sites {
-        "status.redundancy.coordination shows storage roles of other sites: the site is federated; \
-         use the runbook for a federation"
+        "status.redundancy.coordination shows storage roles of other sites, so the site is federated; see 'What is not \
+         supported' in the manual"
     } else {
         return Ok(());
     };
-    Err(Refusal::new(
+    Err(edit.about().refuse(
         Rule::V8,
         format_args!("{} cannot be set to {}: {fact}", edit.key, Quoted(edit.new.unwrap_or_default())),
     ))
@@ -350,7 +335,7 @@ fn who_may(cluster: &ClusterView<'_>, edit: Edit<'_>) -> Result<(), Refusal> {
 
 /// V9. From factor 3 on one node less keeps the write quorum in every mode. With factor 2 a node that is down is missed
 /// already: a broken one is held on its acknowledgement, and the reconciler sees to it that nobody sees it up.
-fn quorum(cluster: &ClusterView<'_>, edit: Edit<'_>, acknowledge: Edit<'_>) -> Result<(), Refusal> {
+fn quorum(cluster: &ClusterView<'_>, edit: Edit<'_>, acknowledge: Edit<'_>) -> Result<(), Refused> {
     let (factor, mode) = (cluster.factor, &cluster.consistency_mode);
     let of_spec = ReplicationSpec::needs_every_node(factor, mode)
         .map(|why| format!("spec.replication.factor {factor} with consistencyMode {} {why}", Quoted(mode)));
@@ -359,12 +344,12 @@ fn quorum(cluster: &ClusterView<'_>, edit: Edit<'_>, acknowledge: Edit<'_>) -> R
     let next = match running.map_or(factor, |running| running.replication_factor.min(factor)) {
         2 if acknowledge.new.is_some() => return Ok(()),
         2 => {
-            "a member that is already down can be held with kubectl holdfast hold --unverified; to service one that runs, \
-              stop the clients and Garage manually"
+            "if the member is already down, use kubectl holdfast hold --unverified; if it is running, stop the clients and \
+             Garage manually"
         }
-        _ => "stop the clients and service the node with Garage stopped",
+        _ => "stop the clients and Garage before you work on the node",
     };
-    Err(Refusal::new(
+    Err(edit.about().refuse(
         Rule::V9,
         format_args!("{} cannot be set to {}: {why}; {next}", edit.key, Quoted(edit.new.unwrap_or_default())),
     ))
@@ -376,10 +361,10 @@ pub(super) fn known_pair<'l>(
     edit: Edit<'_>,
     pair: &Pair,
     lookup: &'l Lookup,
-) -> Result<&'l Member, Refusal> {
+) -> Result<&'l Member, Refused> {
     let shown = Quoted(edit.new.unwrap_or_default());
     if !new.pools.iter().any(|p| p == pair.pool.as_str()) {
-        return Err(Refusal::new(
+        return Err(edit.about().refuse(
             Rule::V4,
             format_args!(
                 "{}: {shown} names pool {}, which spec.storage.nodeLocalPools does not declare; {}",
@@ -387,7 +372,7 @@ pub(super) fn known_pair<'l>(
                 Quoted(pair.pool.as_str()),
                 declared(
                     new.pools.iter().map(|p| &**p),
-                    "write one of the declared pools:",
+                    "use one of the declared pools:",
                     "no pool is declared, so declare it first"
                 ),
             ),
@@ -395,11 +380,11 @@ pub(super) fn known_pair<'l>(
     }
     let members = match &lookup.members {
         Fact::Known(members) => members,
-        Fact::Unknown(why) => return Err(Refusal::undecided(Rule::V4, why)),
+        Fact::Unknown(why) => return Err(edit.about().undecided(Rule::V4, why)),
     };
     let in_pool = || members.iter().filter(|m| m.pool == pair.pool.as_str());
     in_pool().find(|m| m.kubernetes_node == pair.node.as_str()).ok_or_else(|| {
-        Refusal::new(
+        edit.about().refuse(
             Rule::V4,
             format_args!(
                 "{}: {shown} names Kubernetes Node {}, which has no GarageNode in pool {}; {}",
@@ -408,7 +393,7 @@ pub(super) fn known_pair<'l>(
                 Quoted(pair.pool.as_str()),
                 declared(
                     in_pool().map(|m| &*m.kubernetes_node),
-                    "write one of its Nodes:",
+                    "use one of its Nodes:",
                     "the pool has no members yet, so wait for them"
                 ),
             ),
@@ -444,19 +429,19 @@ fn declared<'n>(names: impl Iterator<Item = &'n str>, what: &str, none: &'static
 }
 
 /// V5: `status.nodeId`, and the pin where set.
-fn exact_identity(request: &ReplaceRequest, member: &Member, edit: Edit<'_>) -> Result<(), Refusal> {
+fn exact_identity(request: &ReplaceRequest, member: &Member, edit: Edit<'_>) -> Result<(), Refused> {
     let asked = request.old_node_id;
     let short =
         |id: &str| id.parse::<crate::ids::NodeId>().map_or_else(|_| Quoted(id).to_string(), |id| id.short());
     let is_asked = |id: &str| id.eq_ignore_ascii_case(&asked.to_string());
     let refuse = |fact: std::fmt::Arguments<'_>| {
-        Err(Refusal::new(
+        Err(edit.about().refuse(
             Rule::V5,
             format_args!(
-                "{} names identity {} for {}, but {fact}",
+                "{}: {} cannot be replaced as identity {} because {fact}",
                 edit.key,
-                asked.short(),
-                Quoted(&request.pair.to_string())
+                Quoted(&request.pair.to_string()),
+                asked.short()
             ),
         ))
     };
@@ -464,16 +449,17 @@ fn exact_identity(request: &ReplaceRequest, member: &Member, edit: Edit<'_>) -> 
         (Some(id), None) if is_asked(id) => Ok(()),
         (Some(id), Some(pin)) if is_asked(id) && is_asked(pin) => Ok(()),
         (None, pin) => refuse(format_args!(
-            "its GarageNode's status.nodeId is empty{}; wait until it is known",
+            "its GarageNode's status.nodeId is empty{}; wait until it is set",
             pin.map_or_else(String::new, |p| format!(" (its recovery pin is {})", short(p))),
         )),
         (Some(id), Some(pin)) if !id.eq_ignore_ascii_case(pin) => refuse(format_args!(
-            "its GarageNode's status.nodeId is {} and its recovery pin {}; wait until they agree",
+            "its GarageNode's status.nodeId is {} but its recovery pin is {}; wait until they agree",
             short(id),
             short(pin),
         )),
         (Some(id), _) => refuse(format_args!(
-            "the current identity is {}: if the request is an old one, remove it from the manifest; only if that disk was wiped since, write \"{}/{}\"",
+            "the current identity is {}. If this is an old request, remove it from the manifest. Only if that identity's disk \
+             was wiped, use \"{}/{}\"",
             short(id),
             request.pair,
             if id.len() == 64 { id } else { "ID" },
@@ -482,46 +468,50 @@ fn exact_identity(request: &ReplaceRequest, member: &Member, edit: Edit<'_>) -> 
 }
 
 /// What deserves notice where a proof is asked for.
-fn proof_asked_for(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>, verify: Edit<'_>) -> Option<String> {
+fn proof_asked_for(
+    old: Option<&ClusterView<'_>>,
+    new: &ClusterView<'_>,
+    verify: Edit<'_>,
+) -> Option<Warning> {
     let token = verify.set().filter(|token| !token.is_empty())?;
     if old.is_some_and(|old| old.proven_token.as_deref() == Some(token)) {
-        return Some(format!(
-            "{}: {} was taken up already, so no proof begins; write another value to ask for one",
+        return Some(verify.about().warn(format!(
+            "{}: {} was already used, so no proof starts; use another value to request one",
             verify.key,
             Quoted(token)
-        ));
+        )));
     }
     (new.resync_tranquility == Some(0)).then(|| {
-        format!(
-            "{}: spec.workers.resyncTranquility is 0, so the proof's repairs run without a pause and slow down clients; \
-             raise it first on busy disks",
+        verify.about().warn(format!(
+            "{}: spec.workers.resyncTranquility is 0, so the proof's repairs run without pauses and slow down clients; raise \
+             it first if the disks are busy",
             verify.key
-        )
+        ))
     })
 }
 
 /// What deserves notice where a hold or a replacement is asked for.
-fn service_asked_for(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<String> {
+fn service_asked_for(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<Warning> {
     let mut warnings = Vec::new();
     if let Some(pair) = edits.hold.set() {
-        warnings.push(format!(
-            "{}: while {} is held, no other Node of the site may be drained, rebooted or serviced: a second member down \
-             stops the writes, and a drain asks no PodDisruptionBudget about Pods of a pool. The hold waits while another \
-             member's Node is cordoned",
+        warnings.push(edits.hold.about().warn(format!(
+            "{}: do not drain, reboot or work on another Node of the site while {} is held. Writes stop if a second member is \
+             down, and a drain does not check PodDisruptionBudgets for pool Pods. The hold waits while another member's Node \
+             is cordoned",
             edits.hold.key,
             Quoted(pair)
-        ));
+        )));
     }
     for edit in [edits.hold, edits.replace] {
         if edit.set().is_some()
             && let Some(takes_back) = flux::takes_back(new, edit.key)
         {
-            warnings.push(format!(
-                "{}: Flux applies this object and {takes_back}. This request is kept from that as soon as a condition answers \
-                 it; if Flux comes before, set it again. `kubectl holdfast`, `kubectl annotate \
-                 --field-manager={HAND_FIELD_MANAGER}` and Git leave no such moment",
+            warnings.push(edit.about().warn(format!(
+                "{}: Flux applies this object and {takes_back}. This request is protected once a condition reports it; if \
+                 Flux removes it first, set it again. To avoid this, use `kubectl holdfast`, `kubectl annotate \
+                 --field-manager={HAND_FIELD_MANAGER}` or Git",
                 edit.key
-            ));
+            )));
         }
     }
     warnings

@@ -1,9 +1,10 @@
-//! V14: members of a pool keep their disks, whatever somebody mistypes.
+//! V14: a spec change must not move the members of a pool to other disks.
 
 use serde::Deserialize;
 
+use super::about::{About, Findings, Refused};
 use super::view::ClusterView;
-use super::{Fact, Lookup, Refusal, Rule};
+use super::{Fact, Lookup, Rule};
 use crate::convert::Version;
 use crate::disks::{disk_layout, moves, retired};
 use crate::ids::Quoted;
@@ -51,38 +52,34 @@ pub(super) fn move_in(old: &ClusterView<'_>, new: &ClusterView<'_>) -> bool {
     changed(old, new).iter().any(|(_, old, new)| !moves(old, new).is_empty())
 }
 
-/// What comes back are warnings.
-pub(super) fn validate(
-    old: &ClusterView<'_>,
-    new: &ClusterView<'_>,
-    lookup: &Lookup,
-) -> Result<Vec<String>, Refusal> {
+/// Refuses a change that moves members to other disks, and warns when a data directory is removed.
+pub(super) fn validate(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &Lookup) -> Findings {
     let mut warnings = Vec::new();
     for (pool, old, new) in changed(old, new) {
         let first = moves(&old, &new).into_iter().next();
         if let Some(first) = first
             && has_members(&pool, lookup)?
         {
-            return Err(Refusal::new(Rule::V14, format_args!("pool {}: {first}", Quoted(&pool))));
+            return Err(About::POOLS.refuse(Rule::V14, format_args!("pool {}: {first}", Quoted(&pool))));
         }
         warnings.extend(retired(&old, &new).into_iter().map(|gone| {
-            format!(
-                "spec.storage.nodeLocalPools: the data directory {} of pool {} goes; blocks that `garage repair --yes rebalance` \
-                 has not moved off it are missing then, and are back when it is",
+            About::POOLS.warn(format!(
+                "spec.storage.nodeLocalPools: this removes the data directory {} of pool {}; blocks that `garage repair --yes \
+                 rebalance` has not moved off it are missing until you add it again",
                 Quoted(&gone.host_path),
                 Quoted(&pool)
-            )
+            ))
         }));
     }
     Ok(warnings)
 }
 
 /// A member has data from the moment on that it has an identity.
-fn has_members(pool: &str, lookup: &Lookup) -> Result<bool, Refusal> {
+fn has_members(pool: &str, lookup: &Lookup) -> Result<bool, Refused> {
     match &lookup.members {
         Fact::Known(members) => {
             Ok(members.iter().any(|m| m.pool == pool && (m.node_id.is_some() || m.pin.is_some())))
         }
-        Fact::Unknown(why) => Err(Refusal::undecided(Rule::V14, why)),
+        Fact::Unknown(why) => Err(About::POOLS.undecided(Rule::V14, why)),
     }
 }

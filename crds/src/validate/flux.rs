@@ -1,4 +1,4 @@
-//! Who applies a GarageCluster from Git, and what becomes there of an annotation that plain kubectl sets.
+//! Detects whether Flux applies a GarageCluster and would remove an annotation that plain kubectl set.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -55,9 +55,9 @@ pub fn takes_back(cluster: &ClusterView<'_>, annotation: &str) -> Option<&'stati
         entries.iter().any(|e| e.manager.as_deref() == Some(name) && e.operation.as_deref() == Some("Apply"))
     };
     let what = if applies(flux::KUSTOMIZE_CONTROLLER) {
-        "takes back at its next reconciliation what plain kubectl sets"
+        "removes changes made with plain kubectl at its next reconciliation"
     } else if applies(flux::HELM_CONTROLLER) {
-        "takes back what plain kubectl sets where it runs with --override-manager"
+        "removes changes made with plain kubectl if it runs with --override-manager"
     } else {
         return None;
     };

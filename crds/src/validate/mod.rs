@@ -1,14 +1,15 @@
-//! Admission rules as pure functions over plain data. Each with its reason: `docs/src/rules/admission.md`.
+//! The admission rules, as pure functions over plain data. `docs/src/rules/admission.md` gives the reason for each.
 //!
-//! The webhook runs them at apply time, the reconciler again before it acts: a webhook that was down cannot let
-//! a bad request act. The steps of a caller:
+//! The webhook runs them at apply time. The reconciler runs them again before it acts, so a bad request has no effect even
+//! if the webhook was down. A caller takes these steps:
 //!
 //! 1. build a [`Request`] ([`Request::from_json`], or [`standing`] for what is already stored);
 //! 2. ask [`needs`] which facts the rules want, and fetch them;
 //! 3. call [`validate`] with a [`Lookup`].
 //!
-//! A fact that could not be had is [`Fact::Unknown`], and a rule that needs it refuses: fail closed.
+//! An unavailable fact is [`Fact::Unknown`]. A rule that needs it refuses the request (fail closed).
 
+mod about;
 mod acknowledge;
 mod cluster;
 mod disks;
@@ -25,6 +26,7 @@ mod view;
 use std::borrow::Cow;
 use std::fmt;
 
+pub(crate) use about::{About, Findings, Refused};
 pub use flux::takes_back;
 pub use sent::{Sent, SentCluster, SentNode};
 pub use view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadable};
@@ -110,18 +112,18 @@ impl Rule {
     pub const fn words(self) -> &'static str {
         match self {
             Self::V1 => "the value must be well-formed",
-            Self::V2 => "a hold and a replacement are never requested together",
+            Self::V2 => "a hold and a replacement cannot be requested together",
             Self::V4 => "a request must name a known member",
             Self::V5 => "a replacement must name the member's current identity",
             Self::V6 => "one hold at a time",
-            Self::V7 => "a replacement under way is not interrupted",
-            Self::V8 => "only a single site with its own storage tier is serviced this way",
+            Self::V7 => "a replacement in progress cannot be interrupted",
+            Self::V8 => "holds and replacements need a single site with its own storage tier",
             Self::V9 => "the remaining nodes must keep the write quorum",
-            Self::V10 => "a recovery pin moves only with an authorized replacement",
+            Self::V10 => "a recovery pin changes only with an authorized replacement",
             Self::V11 => "a pinned member's identity changes only with an authorized replacement",
-            Self::V12 => "reserved transport is not for hand edits",
+            Self::V12 => "conversion annotations cannot be edited manually",
             Self::V14 => "members of a pool keep their disks",
-            Self::V17 => "an acknowledgement goes with its hold",
+            Self::V17 => "an acknowledgement belongs to one hold",
             Self::V24 => "members keep their database engine and replication factor",
         }
     }
@@ -145,13 +147,13 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    fn new(rule: Rule, what: fmt::Arguments<'_>) -> Self {
+    pub(crate) fn new(rule: Rule, what: fmt::Arguments<'_>) -> Self {
         Self { rule, message: cut(format!("{rule} ({}): {what}", rule.words())), undecided: false }
     }
 
     fn undecided(rule: Rule, why: &str) -> Self {
         let message = format!(
-            "{rule} ({}): cannot be judged now and is refused to be safe: {why}; apply again in some seconds",
+            "{rule} ({}): refused because it cannot be validated now: {why}; apply again in a few seconds",
             rule.words()
         );
         Self { rule, message: cut(message), undecided: true }
@@ -430,9 +432,16 @@ pub fn needs<'r>(request: &'r Request<'_>) -> Needs<'r> {
 
 /// Validates a request by every rule. Dry runs get the same verdict: nothing here has an effect.
 pub fn validate(request: &Request<'_>, lookup: &Lookup) -> Verdict {
+    about::verdict(findings(request, lookup))
+}
+
+/// As [`validate`], but keeps the subject of each refusal and warning.
+pub(crate) fn findings(request: &Request<'_>, lookup: &Lookup) -> Findings {
     match &request.subject {
         Subject::Cluster(change) => cluster::validate(request.addressed, change, lookup),
-        Subject::Node(change) => node::validate(change, lookup).into(),
-        Subject::Nothing => Verdict::default(),
+        Subject::Node(change) => node::validate(change, lookup)
+            .map(|()| Vec::new())
+            .map_err(|refusal| Refused { about: About::Object, refusal }),
+        Subject::Nothing => Ok(Vec::new()),
     }
 }

@@ -63,7 +63,7 @@ fn pin_is_set(new: &NodeView<'_>, pin: &str) -> Result<(), Refusal> {
     pin.parse::<NodeId>().map(drop).map_err(|e| {
         Refusal::new(
             Rule::V10,
-            format_args!("{e}; write the identity that status.nodeId shows into {}", node_key::RECOVERY_PIN),
+            format_args!("{e}; set {} to the identity in status.nodeId", node_key::RECOVERY_PIN),
         )
     })
 }
@@ -75,7 +75,7 @@ fn pin_is_moved(change: &Change<NodeView<'_>>, lookup: &Lookup) -> Result<(), Re
         return Err(Refusal::new(
             Rule::V10,
             format_args!(
-                "the pin {} of GarageNode {} cannot be removed, also not during deletion; keep the annotation {}",
+                "the pin {} of GarageNode {} cannot be removed, even during deletion; keep the annotation {}",
                 short(was),
                 Quoted(&old.name),
                 node_key::RECOVERY_PIN,
@@ -92,7 +92,7 @@ fn identity_is_moved(change: &Change<NodeView<'_>>, lookup: &Lookup) -> Result<(
         return Err(Refusal::new(
             Rule::V11,
             format_args!(
-                "status.nodeId {} of GarageNode {} cannot be emptied; write it as it was",
+                "status.nodeId {} of GarageNode {} cannot be cleared; keep the previous value",
                 short(was),
                 Quoted(&old.name)
             ),
@@ -107,7 +107,7 @@ fn identity_is_moved(change: &Change<NodeView<'_>>, lookup: &Lookup) -> Result<(
     Err(Refusal::new(
         Rule::V11,
         format_args!(
-            "status.nodeId of GarageNode {} cannot become {}: its recovery pin names {}; repair the pin first",
+            "status.nodeId of GarageNode {} cannot become {}: its recovery pin is {}; fix the pin first",
             Quoted(&old.name),
             short(is),
             short(pin),
@@ -133,7 +133,7 @@ fn authorized(
         Err(Refusal::new(
             rule,
             format_args!(
-                "GarageNode {} cannot go from {} to {}: {fact}; {next}",
+                "GarageNode {} cannot change from {} to {}: {fact}; {next}",
                 Quoted(&old.name),
                 short(was),
                 short(is),
@@ -144,13 +144,13 @@ fn authorized(
     let refuse = |fact: std::fmt::Arguments<'_>| {
         let known = |id: &str| same_id(id, was);
         if !old.node_id.as_deref().is_some_and(known) || !pin_of(Some(old)).is_none_or(known) {
-            let next = "write it as it was: an identity can be replaced once status.nodeId shows it, and the pin says the same";
+            let next = "keep the previous value: you can replace an identity only when status.nodeId and the pin both show it";
             return refuse_so(fact, format_args!("{next}"));
         }
         refuse_so(
             fact,
             format_args!(
-                "to replace the identity, set on GarageCluster {} {}: \"{}/{}/{was}\"",
+                "to replace the identity, annotate GarageCluster {} with {}: \"{}/{}/{was}\"",
                 Quoted(&old.cluster),
                 key::REPLACE_IDENTITY,
                 old.pool,
@@ -158,7 +158,7 @@ fn authorized(
             ),
         )
     };
-    let keep = format_args!("write it as it was");
+    let keep = format_args!("keep the previous value");
     if is.parse::<NodeId>().is_err() {
         return refuse_so(format_args!("the new value is not 64 hexadecimal characters"), keep);
     }
@@ -185,7 +185,7 @@ fn authorized(
         Fact::Known(Some(parent)) => parent,
     };
     let Some(value) = parent.replace.as_deref() else {
-        return refuse(format_args!("its GarageCluster carries no replace request"));
+        return refuse(format_args!("its GarageCluster has no replace request"));
     };
     let Ok(request) = value.parse::<ReplaceRequest>() else {
         return refuse(format_args!("its GarageCluster's replace request {} is malformed", Quoted(value)));
@@ -194,15 +194,15 @@ fn authorized(
         request.pair.pool.as_str() == old.pool && request.pair.node.as_str() == old.kubernetes_node;
     if !same_pair {
         return refuse(format_args!(
-            "the standing replace request is for {}",
+            "the current replace request is for {}",
             Quoted(&request.pair.to_string())
         ));
     }
     if !same_id(&request.old_node_id.to_string(), was) {
         return refuse(format_args!(
-            "the standing replace request is for identity {} of {}",
-            request.old_node_id.short(),
-            Quoted(&request.pair.to_string())
+            "the current replace request is for {} with identity {}",
+            Quoted(&request.pair.to_string()),
+            request.old_node_id.short()
         ));
     }
     let recorded = parent
@@ -213,8 +213,8 @@ fn authorized(
         .and_then(|s| s.new_node_id.as_deref());
     match recorded {
         Some(recorded) if !same_id(recorded, is) => refuse_so(
-            format_args!("the replacement under way records another new identity"),
-            format_args!("write {recorded}"),
+            format_args!("the replacement in progress records a different new identity"),
+            format_args!("use {recorded}"),
         ),
         _ => Ok(()),
     }

@@ -1,7 +1,7 @@
-//! An object as it is sent, and its view, taken from JSON without building the rest.
+//! Builds the view of an object directly from its JSON.
 //!
-//! A review carries whole objects, often twice; the rules look at some annotations, some fields of `spec` and
-//! some of `status`. Everything else is skipped by the parser and never copied, and all of it is scanned once.
+//! A review contains whole objects, often two. The rules read only a few annotations and fields of `spec` and `status`. The
+//! parser scans the text once and skips everything else without copying it.
 
 use std::borrow::Cow;
 use std::fmt;

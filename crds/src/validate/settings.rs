@@ -1,7 +1,8 @@
 //! V24: the database engine and the replication factor of a site with members change only on purpose.
 
+use super::about::{About, Findings};
 use super::view::ClusterView;
-use super::{Fact, Lookup, Refusal, Rule};
+use super::{Fact, Lookup, Rule};
 use crate::running::{Difference, RunningConfig, Setting};
 
 /// What this update newly asks for and the members do not run with. A difference that the stored object already has is
@@ -26,26 +27,29 @@ fn requested(old: &ClusterView<'_>, new: &ClusterView<'_>) -> Vec<Difference> {
     differences
 }
 
+const fn about(difference: &Difference) -> About {
+    About::Field(match difference.setting {
+        Setting::Engine => &["spec", "database", "engine"],
+        Setting::Factor => &["spec", "replication", "factor"],
+    })
+}
+
 /// Whether [`validate`] needs the members of the site.
 pub(super) fn needs_members(old: &ClusterView<'_>, new: &ClusterView<'_>) -> bool {
     !requested(old, new).is_empty()
 }
 
 /// Returns the warnings of an update that is allowed.
-pub(super) fn validate(
-    old: &ClusterView<'_>,
-    new: &ClusterView<'_>,
-    lookup: &Lookup,
-) -> Result<Vec<String>, Refusal> {
+pub(super) fn validate(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &Lookup) -> Findings {
     let differences = requested(old, new);
     let Some(first) = differences.first() else { return Ok(Vec::new()) };
     let has_members = match &lookup.members {
         Fact::Known(members) => members.iter().any(|m| m.node_id.is_some() || m.pin.is_some()),
-        Fact::Unknown(why) => return Err(Refusal::undecided(Rule::V24, why)),
+        Fact::Unknown(why) => return Err(about(first).undecided(Rule::V24, why)),
     };
     match (has_members, new.on_delete) {
         (false, _) => Ok(Vec::new()),
-        (true, true) => Ok(differences.iter().map(Difference::warning).collect()),
-        (true, false) => Err(Refusal::new(Rule::V24, format_args!("{}", first.refusal()))),
+        (true, true) => Ok(differences.iter().map(|d| about(d).warn(d.warning())).collect()),
+        (true, false) => Err(about(first).refuse(Rule::V24, format_args!("{}", first.refusal()))),
     }
 }

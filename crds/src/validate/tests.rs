@@ -1,4 +1,4 @@
-//! What the case files under `tests/fixtures/admission` cannot show: reading, standing requests, unknown words.
+//! Tests for what the cases in `tests/fixtures/admission` cannot show: parsing, stored requests and unknown status values.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use rstest::rstest;
@@ -209,7 +209,7 @@ fn a_hold_that_flux_takes_back_deserves_a_warning(
     assert!(verdict.allowed(), "{verdict:?}");
     let warning = verdict.warnings.iter().find(|warning| warning.contains("Flux"));
     assert_eq!(warning.is_some(), said.is_some(), "{verdict:?}");
-    for part in said.into_iter().chain(said.map(|_| "if Flux comes before, set it again")) {
+    for part in said.into_iter().chain(said.map(|_| "if Flux removes it first, set it again")) {
         assert!(warning.unwrap().contains(part), "{warning:?}");
     }
 }

@@ -1,10 +1,11 @@
-//! V12: the annotations that carry v1beta2 through v1beta1 are not for hand edits.
+//! V12: the annotations that carry v1beta2 fields through v1beta1 must not be edited manually.
 
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::Rule;
+use super::about::{About, Refused};
 use super::view::{Annotations, ClusterView, RawCluster};
-use super::{Refusal, Rule};
 use crate::convert::{MAX_ANNOTATIONS, Version, convert_raw};
 use crate::json::{self, Raw};
 use crate::names::annotation::cluster as key;
@@ -28,7 +29,7 @@ pub(super) fn validate(
     addressed: Version,
     old: Option<&ClusterView<'_>>,
     new: &ClusterView<'_>,
-) -> Result<(), Refusal> {
+) -> Result<(), Refused> {
     let none = Annotations::default();
     let old_annotations = old.map_or(&none, |o| &o.annotations);
     match (addressed, new.version) {
@@ -50,7 +51,7 @@ pub(super) fn validate(
 }
 
 /// Through v1beta1 the carriers keep every byte, and their words stay with them.
-fn through_v1beta1(old: &Annotations<'_>, new: &Annotations<'_>) -> Result<(), Refusal> {
+fn through_v1beta1(old: &Annotations<'_>, new: &Annotations<'_>) -> Result<(), Refused> {
     for ((name, was), (_, is)) in carriers(old).into_iter().zip(carriers(new)) {
         let what = match (was, is) {
             (was, is) if was == is => continue,
@@ -60,7 +61,7 @@ fn through_v1beta1(old: &Annotations<'_>, new: &Annotations<'_>) -> Result<(), R
             (_, None) => "removed",
             (Some(_), Some(_)) => "changed",
         };
-        return Err(Refusal::new(
+        return Err(About::Annotation(name).refuse(
             Rule::V12,
             format_args!(
                 "{name} cannot be {what} through v1beta1: it carries what only v1beta2 can express; {}",
@@ -79,11 +80,11 @@ fn through_v1beta1(old: &Annotations<'_>, new: &Annotations<'_>) -> Result<(), R
             (true, false) if carried => "removed from",
             _ => continue,
         };
-        return Err(Refusal::new(
+        return Err(About::Annotation(key::V1BETA2_ONLY).refuse(
             Rule::V12,
             format_args!(
-                "the word {word} cannot be {what} {} through v1beta1: it says what that object carries; \
-                 leave it as it was, or make the change through garage.rajsingh.info/v1beta2",
+                "the value {word} cannot be {what} {} through v1beta1: it records what the conversion annotations hold; leave \
+                 it unchanged, or make the change through garage.rajsingh.info/v1beta2",
                 key::V1BETA2_ONLY,
             ),
         ));
@@ -96,9 +97,9 @@ fn nothing_left_over(
     addressed: Version,
     old: &Annotations<'_>,
     new: &Annotations<'_>,
-) -> Result<(), Refusal> {
+) -> Result<(), Refused> {
     let next = match addressed {
-        Version::V1beta2 => "remove it and write the tier or pool itself into spec",
+        Version::V1beta2 => "remove it and define the tier or pool in spec",
         Version::V1beta1 => "remove it and make the change through garage.rajsingh.info/v1beta2",
     };
     for ((name, was), (_, is)) in carriers(old).into_iter().zip(carriers(new)) {
@@ -107,21 +108,21 @@ fn nothing_left_over(
             continue;
         }
         if is.is_some() && is != was {
-            return Err(Refusal::new(
+            return Err(About::Annotation(name).refuse(
                 Rule::V12,
                 format_args!(
-                    "{name} cannot be set through {addressed}: the conversion alone writes it; {next}"
+                    "{name} cannot be set through {addressed}: only the conversion webhook writes it; {next}"
                 ),
             ));
         }
     }
     for word in WORDS {
         if has_word(new, word) && !has_word(old, word) {
-            return Err(Refusal::new(
+            return Err(About::Annotation(key::V1BETA2_ONLY).refuse(
                 Rule::V12,
                 format_args!(
-                    "the word {word} cannot be added to {} through {}: it is written by the conversion to v1beta1 alone; \
-                     remove the word, others may stay",
+                    "the value {word} cannot be added to {} through {}: only the conversion to v1beta1 writes it; remove this \
+                     value from the list",
                     key::V1BETA2_ONLY,
                     addressed,
                 ),
@@ -146,24 +147,25 @@ struct GatewayOnly<'a> {
 }
 
 /// A v1beta1 request, seen as v1beta2: the pools, and what is carried of the gateway tier, are as before.
-fn same_tiers(old: Option<&RawCluster<'_>>, new: &RawCluster<'_>) -> Result<(), Refusal> {
-    let refuse = |field: &str, was: bool, is: bool| {
+fn same_tiers(old: Option<&RawCluster<'_>>, new: &RawCluster<'_>) -> Result<(), Refused> {
+    let refuse = |path: &'static [&'static str], was: bool, is: bool| {
+        let field = path.join(".");
         let what = match (was, is) {
             (false, _) => "added",
             (true, false) => "removed",
             (true, true) => "changed",
         };
-        Err(Refusal::new(
+        Err(About::Field(path).refuse(
             Rule::V12,
             format_args!(
-                "{field} cannot be {what} through v1beta1, which cannot express it; keep the carrier annotations byte for byte, \
-                 or make the change through garage.rajsingh.info/v1beta2"
+                "{field} cannot be {what} through v1beta1, which cannot express it; keep the conversion annotations byte for \
+                 byte, or make the change through garage.rajsingh.info/v1beta2"
             ),
         ))
     };
     let (was, is) = (old.and_then(|o| o.pools), new.pools);
     if !same_json(was, is) {
-        return refuse("spec.storage.nodeLocalPools", was.is_some(), is.is_some());
+        return refuse(&["spec", "storage", "nodeLocalPools"], was.is_some(), is.is_some());
     }
     let (was, is) = (old.and_then(|o| o.gateway), new.gateway);
     if was == is {
@@ -179,7 +181,7 @@ fn same_tiers(old: Option<&RawCluster<'_>>, new: &RawCluster<'_>) -> Result<(), 
             _ => false,
         },
     };
-    if same { Ok(()) } else { refuse("spec.gateway", was.is_some(), is.is_some()) }
+    if same { Ok(()) } else { refuse(&["spec", "gateway"], was.is_some(), is.is_some()) }
 }
 
 fn same_json(a: Option<&str>, b: Option<&str>) -> bool {
@@ -201,7 +203,7 @@ fn gateway_only(gateway: Option<&str>) -> Option<[Option<&str>; 4]> {
 }
 
 /// The view in the other version stays within Kubernetes' limit, or at least does not grow.
-fn size(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>) -> Result<(), Refusal> {
+fn size(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>) -> Result<(), Refused> {
     if !may_be_oversize(new) {
         return Ok(());
     }
@@ -214,11 +216,11 @@ fn size(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>) -> Result<(), Refu
     if before.is_some_and(|before| size <= before) {
         return Ok(());
     }
-    Err(Refusal::new(
+    Err(About::Object.refuse(
         Rule::V12,
         format_args!(
-            "the object's {} view would have {size} bytes of annotations{}, and Kubernetes allows {MAX_ANNOTATIONS}; \
-             shorten annotations, pools or the gateway tier by {} bytes",
+            "the object's {} view would have {size} bytes of annotations{}, but Kubernetes allows {MAX_ANNOTATIONS}; shorten \
+             annotations, pools or the gateway tier by {} bytes",
             other(new.version),
             before.map_or_else(String::new, |b| format!(" ({b} before)")),
             size - MAX_ANNOTATIONS,
@@ -232,11 +234,12 @@ fn may_be_oversize(view: &ClusterView<'_>) -> bool {
     view.raw.is_some_and(|raw| view.annotations.bytes + 4 * raw.spec_bytes + 4096 > MAX_ANNOTATIONS)
 }
 
-fn other_view_bytes(view: &ClusterView<'_>) -> Result<usize, Refusal> {
+fn other_view_bytes(view: &ClusterView<'_>) -> Result<usize, Refused> {
     let Some(raw) = view.raw else { return Ok(0) };
     let mut converted = Vec::with_capacity(raw.object.len());
     convert_raw(raw.object.as_bytes(), other(view.version), &mut converted).map_err(|e| {
-        Refusal::new(Rule::V12, format_args!("the object has no {} view: {e}", other(view.version)))
+        About::Object
+            .refuse(Rule::V12, format_args!("the object cannot be converted to {}: {e}", other(view.version)))
     })?;
     let measured = serde_json::from_slice::<Measured<'_>>(&converted).ok();
     Ok(measured.and_then(|m| m.metadata.annotations).map_or(0, |a| a.bytes))

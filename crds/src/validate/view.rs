@@ -27,7 +27,7 @@ pub enum Unreadable {
         column: usize,
     },
     /// The object's `apiVersion` is none that is judged here.
-    #[error("{what} has an apiVersion that is not known here; {known} is")]
+    #[error("{what} has an unknown apiVersion; expected {known}")]
     Version {
         /// What was being read.
         what: &'static str,
@@ -35,7 +35,7 @@ pub enum Unreadable {
         known: &'static str,
     },
     /// The operation needs an object that is absent or null.
-    #[error("{what} is absent or null, and this operation needs it")]
+    #[error("{what} is missing or null, but this operation requires it")]
     Missing {
         /// What is absent.
         what: &'static str,

@@ -43,10 +43,12 @@ pub async fn who_holds_a_member_by_plain_kubectl_is_told_that_flux_takes_it_back
         }
     };
     assert!(
-        warned.contains("Flux applies this object and takes back at its next reconciliation"),
+        warned.contains(
+            "Flux applies this object and removes changes made with plain kubectl at its next reconciliation"
+        ),
         "{warned}"
     );
-    assert!(warned.contains("no other Node of the site may be drained"), "{warned}");
+    assert!(warned.contains("do not drain, reboot or work on another Node"), "{warned}");
 
     annotate(&[&format!("{HOLD}-")]).await?;
     let (_, warned) = annotate(&[&hold, "--field-manager=holdfast"]).await?;

@@ -1,14 +1,14 @@
-//! What a request costs: a server in a process of its own, asked over TLS.
+//! Measures the cost of a request to a webhook server that runs in its own process, over TLS.
 //!
-//! Prints the processor time of the server's process for an admission request and the objects that it converts in a
-//! second of it, latencies at 500 requests a second, resident memory, and the time from exec to the first answer:
-//! medians over rounds, each with a new server. Beside them those of another webhook server that is sent the same:
-//! `--peer PROGRAM` starts one anew after each round of ours, `--against URL` asks one that runs on this machine. Without
-//! either, those of a controller-runtime webhook for the same kinds that were measured once, on another machine.
+//! Prints the server's CPU time per admission request, the objects converted per CPU-second, latencies at 500 requests a
+//! second, resident memory, and the time from exec to the first response. Each result is the median of several rounds, each
+//! with a new server. For comparison, another webhook server receives the same requests: `--peer PROGRAM` starts one after
+//! each round, and `--against URL` uses one that runs on this machine. Without either, the comparison uses stored results
+//! of a controller-runtime webhook for the same kinds, measured on another machine.
 //!
-//! Arguments: seconds of load a round (default 10), `--rounds N` (default 3), `--json FILE` for all rounds, `--only TEXT` of
-//! the lists (`admission`: none), `--test` for one short round that must only be right, `--peer PROGRAM` (tests/peer),
-//! `--against https://HOST:PORT`, with `--convert-path` and `--admit-path` where its routes are others than ours.
+//! Arguments: seconds of load per round (default 10), `--rounds N` (default 3), `--json FILE` to save all rounds, `--only
+//! TEXT` to select lists (`admission` selects none), `--test` for one short round that checks only correctness, `--peer
+//! PROGRAM` (tests/peer), and `--against https://HOST:PORT`, with `--convert-path` and `--admit-path` if its routes differ.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

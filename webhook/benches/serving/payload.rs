@@ -1,4 +1,4 @@
-//! What is sent: reviews as the API server writes them.
+//! The request bodies: reviews in the form that the API server sends.
 
 use holdfast_crds::convert::{Version, convert_value};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! Who is asked: a server of ours in a process of its own, or any other webhook server on this machine.
+//! The server under test: this webhook in its own process, or another webhook server on this machine.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};

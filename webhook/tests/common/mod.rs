@@ -1,4 +1,4 @@
-//! A server in this process and clients that speak to it over real TLS.
+//! An in-process server, and clients that connect to it over real TLS.
 #![allow(
     dead_code,
     clippy::needless_pass_by_value,

@@ -1,4 +1,4 @@
-//! The server in a process of its own, so that its memory is its own.
+//! Runs the server in its own process, so that its memory can be measured.
 
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;

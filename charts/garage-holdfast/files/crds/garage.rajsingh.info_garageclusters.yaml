@@ -66,63 +66,63 @@ spec:
           metadata:
             type: object
           spec:
-            description: 'What a GarageCluster asks for: one flat tier.'
+            description: The desired state of a GarageCluster with a single tier.
             properties:
               admin:
-                description: The Admin API.
+                description: Admin API settings.
                 properties:
                   adminTokenSecretRef:
-                    description: Where the admin token is; required with pools, never generated.
+                    description: The Secret with the admin token. Required with pools, and never generated.
                     properties:
                       key:
-                        description: Key in it.
+                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
                         description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether it may be missing.
+                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   bindAddress:
-                    description: Its address; a port in it wins.
+                    description: The address to listen on. A port in it overrides `bindPort`.
                     type: string
                   bindPort:
                     default: 3903
-                    description: Its port.
+                    description: The port to listen on.
                     format: int32
                     type: integer
                   metricsRequireToken:
                     description: Whether metrics need a token.
                     type: boolean
                   metricsTokenSecretRef:
-                    description: Where the metrics token is.
+                    description: The Secret with the metrics token.
                     properties:
                       key:
-                        description: Key in it.
+                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
                         description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether it may be missing.
+                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   traceSink:
-                    description: Where traces go.
+                    description: The OpenTelemetry collector for Garage's traces.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               affinity:
-                description: Where it likes to be.
+                description: The Pod's affinity rules.
                 properties:
                   nodeAffinity:
                     properties:
@@ -543,21 +543,21 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               blocks:
-                description: Blocks.
+                description: Block storage settings.
                 properties:
                   compressionLevel:
-                    description: '`none` or a number.'
+                    description: 'The compression level: `none` or a number.'
                     type: string
                   disableScrub:
-                    description: Whether the scrub is off.
+                    description: Disables the periodic scrub.
                     type: boolean
                   maxConcurrentReads:
-                    description: Blocks read at once.
+                    description: The maximum number of concurrent block reads.
                     format: int64
                     minimum: 1.0
                     type: integer
                   maxConcurrentWritesPerRequest:
-                    description: Blocks of one request written at once.
+                    description: The maximum number of concurrent block writes for one request.
                     format: int64
                     minimum: 1.0
                     type: integer
@@ -576,73 +576,73 @@ spec:
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   useLocalTZ:
-                    description: Whether times are local.
+                    description: Whether Garage uses the local time zone instead of UTC.
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               capacityReservePercent:
-                description: Part of a disk that Garage is not told of, in percent.
+                description: The percentage of each disk that is excluded from the role's capacity.
                 format: int32
                 maximum: 50.0
                 minimum: 0.0
                 type: integer
               connectTo:
-                description: A handle on, or a gateway of, another cluster.
+                description: Makes this object a handle for, or a gateway of, another cluster.
                 properties:
                   adminApiEndpoint:
                     description: URL of the Admin API.
                     type: string
                   adminTokenSecretRef:
-                    description: Its token.
+                    description: The Secret with the admin token.
                     properties:
                       key:
-                        description: Key in it.
+                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
                         description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether it may be missing.
+                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   bootstrapPeers:
-                    description: Peers.
+                    description: The peers to connect to.
                     items:
                       type: string
                     type: array
                   clusterRef:
-                    description: A GarageCluster.
+                    description: The GarageCluster to connect to.
                     properties:
                       kubeConfigSecretRef:
-                        description: Refused by the full operator.
+                        description: Not supported. Do not set it.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       name:
-                        description: Its name.
+                        description: The name of the GarageCluster.
                         type: string
                       namespace:
-                        description: Its namespace.
+                        description: The namespace of the GarageCluster.
                         type: string
                     required:
                     - name
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   rpcSecretRef:
-                    description: The RPC secret.
+                    description: The Secret with the RPC secret.
                     properties:
                       key:
-                        description: Key in it.
+                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
                         description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether it may be missing.
+                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
@@ -651,7 +651,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               containerSecurityContext:
-                description: That of the garage container.
+                description: The security context of the garage container.
                 properties:
                   allowPrivilegeEscalation:
                     type: boolean
@@ -728,7 +728,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               database:
-                description: The metadata engine.
+                description: Metadata database settings.
                 properties:
                   engine:
                     default: lmdb
@@ -755,7 +755,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               defaultNodeTags:
-                description: Tags of every role.
+                description: Tags added to every layout role.
                 items:
                   type: string
                 type: array
@@ -766,10 +766,10 @@ spec:
                 - Drain
                 type: string
               discovery:
-                description: Where peers are found.
+                description: Peer discovery settings.
                 properties:
                   consul:
-                    description: Peers from Consul.
+                    description: Peer discovery through Consul.
                     properties:
                       api:
                         default: catalog
@@ -779,66 +779,66 @@ spec:
                         - agent
                         type: string
                       caCert:
-                        description: File of the CA.
+                        description: The path of the CA certificate file.
                         type: string
                       caCertSecretRef:
-                        description: The CA.
+                        description: The Secret with the CA certificate.
                         properties:
                           key:
-                            description: Key in it.
+                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
                             description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether it may be missing.
+                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientCertSecretRef:
-                        description: The client certificate.
+                        description: The Secret with the client certificate.
                         properties:
                           key:
-                            description: Key in it.
+                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
                             description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether it may be missing.
+                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientKeySecretRef:
-                        description: Its key.
+                        description: The Secret with the client key.
                         properties:
                           key:
-                            description: Key in it.
+                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
                             description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether it may be missing.
+                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       datacenters:
-                        description: Datacenters to look in.
+                        description: The datacenters to search for peers.
                         items:
                           type: string
                         type: array
                       enabled:
-                        description: Whether it is on.
+                        description: Whether this feature is enabled.
                         type: boolean
                       httpAddr:
                         description: Address of Consul.
@@ -849,7 +849,7 @@ spec:
                         description: Metadata of the service.
                         type: object
                       serviceName:
-                        description: Which service.
+                        description: The service name that peers register under.
                         type: string
                       tags:
                         description: Tags of the service.
@@ -857,20 +857,20 @@ spec:
                           type: string
                         type: array
                       tlsSkipVerify:
-                        description: Whether the certificate is not checked.
+                        description: Disables verification of Consul's certificate.
                         type: boolean
                       tokenSecretRef:
-                        description: The token.
+                        description: The Secret with the Consul token.
                         properties:
                           key:
-                            description: Key in it.
+                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
                             description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether it may be missing.
+                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
@@ -879,26 +879,26 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   kubernetes:
-                    description: Peers from Kubernetes.
+                    description: Peer discovery through Kubernetes.
                     properties:
                       enabled:
-                        description: Whether it is on.
+                        description: Whether this feature is enabled.
                         type: boolean
                       namespace:
-                        description: Where.
+                        description: The namespace in which peers register.
                         type: string
                       serviceName:
-                        description: Which service.
+                        description: The service name that peers register under.
                         type: string
                       skipCRD:
-                        description: Whether Garage leaves its CRD alone.
+                        description: If true, Garage does not create or update its discovery CRD.
                         type: boolean
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               extraContainers:
-                description: Containers that run beside Garage. They mount extraVolumes alone.
+                description: Sidecar containers. They can mount only extraVolumes.
                 items:
                   properties:
                     name:
@@ -915,7 +915,7 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               extraVolumes:
-                description: Volumes of the two.
+                description: Volumes for initContainers and extraContainers.
                 items:
                   properties:
                     name:
@@ -935,29 +935,29 @@ spec:
                 description: Whether the tier is a gateway.
                 type: boolean
               image:
-                description: Garage's image.
+                description: The Garage container image.
                 type: string
               imagePullPolicy:
                 default: IfNotPresent
-                description: When it is pulled.
+                description: The image pull policy.
                 type: string
               imagePullSecrets:
-                description: Secrets to pull it with.
+                description: Secrets for pulling the image.
                 items:
                   description: The name of a Secret in the same namespace.
                   properties:
                     name:
                       default: ''
-                      description: Its name.
+                      description: The name of the Secret.
                       type: string
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               imageRepository:
-                description: Its repository, with the default tag.
+                description: The image repository, used with the default tag when `image` is not set.
                 type: string
               initContainers:
-                description: Containers that run before Garage, as Kubernetes has them; with restartPolicy Always beside it.
+                description: Init containers that run before Garage, or beside it with restartPolicy Always.
                 items:
                   properties:
                     name:
@@ -974,26 +974,26 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               k2vApi:
-                description: The K2V API.
+                description: K2V API settings. The API is served only if this is set.
                 properties:
                   bindAddress:
-                    description: Its address; a port in it wins.
+                    description: The address to listen on. A port in it overrides `bindPort`.
                     type: string
                   bindPort:
                     default: 3904
-                    description: Its port.
+                    description: The port to listen on.
                     format: int32
                     type: integer
                   publicEndpoint:
-                    description: The URL that Garage writes into the client configurations that it makes, since 2.5.0.
+                    description: The URL in the client configurations that Garage generates. Requires Garage 2.5.0.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               layoutManagement:
-                description: Who decides about the layout.
+                description: Layout management settings.
                 properties:
                   autoApply:
-                    description: Whether layout changes are applied without asking.
+                    description: Whether layout changes are applied automatically.
                     type: boolean
                   drain:
                     description: How nodes are drained.
@@ -1008,14 +1008,14 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   minNodesHealthy:
-                    description: Fewest healthy nodes for a change.
+                    description: The minimum number of healthy nodes for a layout change.
                     format: int64
                     type: integer
                   redundancyVerification:
-                    description: What starts a proof besides a request.
+                    description: Settings for starting a proof automatically.
                     properties:
                       onTopologyChange:
-                        description: Whether a change of the storage nodes, their zones or capacities starts a proof. Absent means no.
+                        description: Whether a change to the storage nodes, their zones or their capacities starts a proof. Defaults to false.
                         type: boolean
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -1035,33 +1035,33 @@ spec:
                 - Manual
                 type: string
               logging:
-                description: Logs.
+                description: Logging settings.
                 properties:
                   journald:
-                    description: To journald.
+                    description: Whether Garage logs to journald.
                     type: boolean
                   level:
-                    description: '`RUST_LOG`.'
+                    description: The log filter, as in `RUST_LOG`.
                     type: string
                   syslog:
-                    description: To syslog.
+                    description: Whether Garage logs to syslog.
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               maintenance:
-                description: Maintenance.
+                description: Maintenance settings.
                 properties:
                   suspended:
-                    description: Stops every write and launch here.
+                    description: If true, the operator makes no changes and starts no repairs.
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               monitoring:
-                description: Monitoring.
+                description: Monitoring settings.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               network:
-                description: RPC and Service.
+                description: RPC and Service settings.
                 properties:
                   bootstrapPeers:
                     description: Peers written to garage.toml.
@@ -1069,37 +1069,37 @@ spec:
                       type: string
                     type: array
                   rpcBindAddress:
-                    description: Address of the RPC; a port in it wins.
+                    description: The RPC address to listen on. A port in it overrides `rpcBindPort`.
                     type: string
                   rpcBindOutgoing:
                     description: Whether outgoing connections use the bind address.
                     type: boolean
                   rpcBindPort:
                     default: 3901
-                    description: Port of the RPC.
+                    description: The RPC port.
                     format: int32
                     type: integer
                   rpcPingTimeout:
                     description: Garage's ping timeout.
                     type: string
                   rpcPublicAddr:
-                    description: Address under which others reach a node.
+                    description: The RPC address that a node advertises to its peers.
                     type: string
                   rpcPublicAddrSubnet:
-                    description: Subnet that this address is looked for in.
+                    description: The subnet in which Garage detects its public RPC address.
                     type: string
                   rpcSecretRef:
-                    description: Where the RPC secret is; generated where absent.
+                    description: The Secret with the RPC secret. Defaults to a generated secret.
                     properties:
                       key:
-                        description: Key in it.
+                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
                         description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether it may be missing.
+                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
@@ -1109,12 +1109,12 @@ spec:
                     description: Garage's RPC timeout.
                     type: string
                   service:
-                    description: The client Service.
+                    description: The Service for clients.
                     properties:
                       annotations:
                         additionalProperties:
                           type: string
-                        description: Its annotations.
+                        description: Annotations of the Service.
                         type: object
                       externalTrafficPolicy:
                         description: '`Cluster` or `Local`.'
@@ -1122,13 +1122,13 @@ spec:
                       labels:
                         additionalProperties:
                           type: string
-                        description: Its labels.
+                        description: Labels of the Service.
                         type: object
                       loadBalancerIP:
-                        description: Address asked for.
+                        description: The requested load balancer address.
                         type: string
                       loadBalancerSourceRanges:
-                        description: Who may connect.
+                        description: The CIDR ranges that may connect to the load balancer.
                         items:
                           type: string
                         type: array
@@ -1147,79 +1147,79 @@ spec:
               nodeSelector:
                 additionalProperties:
                   type: string
-                description: Nodes that may run it. Not in a pool.
+                description: The Pod's node selector. Ignored in a pool.
                 type: object
               podAnnotations:
                 additionalProperties:
                   type: string
-                description: Its annotations.
+                description: Annotations of the Pod.
                 type: object
               podDisruptionBudget:
-                description: Disruption budget of the tier.
+                description: The PodDisruptionBudget of the tier.
                 properties:
                   enabled:
                     default: true
-                    description: Whether there is one, where the object is present.
+                    description: Whether to create the PodDisruptionBudget.
                     type: boolean
                   maxUnavailable:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Most Pods that may be away.
+                    description: The maximum number of unavailable Pods.
                     x-kubernetes-int-or-string: true
                   minAvailable:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Fewest Pods.
+                    description: The minimum number of available Pods.
                     x-kubernetes-int-or-string: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               podLabels:
                 additionalProperties:
                   type: string
-                description: Its labels.
+                description: Labels of the Pod.
                 type: object
               priorityClassName:
-                description: Its priority.
+                description: The Pod's PriorityClass.
                 type: string
               publicEndpoint:
-                description: How other sites reach the nodes.
+                description: The endpoint at which other sites reach the nodes.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               remoteClusters:
-                description: The other sites.
+                description: The other sites of a federation.
                 items:
-                  description: '`spec.remoteClusters[]`: another site of the same Garage cluster.'
+                  description: Another site of the same Garage cluster.
                   properties:
                     connection:
-                      description: How it is reached.
+                      description: How to connect to the site.
                       properties:
                         adminApiEndpoint:
-                          description: URL of its Admin API.
+                          description: The URL of the site's Admin API.
                           type: string
                         adminTokenSecretRef:
-                          description: Its admin token.
+                          description: The Secret with the site's admin token.
                           properties:
                             key:
-                              description: Key in it.
+                              description: The key in the Secret.
                               type: string
                             name:
                               default: ''
                               description: Name of the Secret.
                               type: string
                             optional:
-                              description: Whether it may be missing.
+                              description: Whether the Secret or the key may be missing.
                               type: boolean
                           required:
                           - key
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         gatewayRpcEndpointTemplate:
-                          description: Address of a gateway.
+                          description: The template for the RPC address of a gateway.
                           type: string
                         storageRpcEndpointTemplate:
-                          description: Address of a storage node (v1beta2 only).
+                          description: The template for the RPC address of a storage node (v1beta2 only).
                           type: string
                       required:
                       - adminApiEndpoint
@@ -1229,14 +1229,14 @@ spec:
                       anyOf:
                       - type: integer
                       - type: string
-                      description: Refused by the full operator.
+                      description: Not supported. Do not set it.
                       pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                       x-kubernetes-int-or-string: true
                     name:
-                      description: Its name.
+                      description: The name of the site.
                       type: string
                     zone:
-                      description: Its zone.
+                      description: The zone of the site.
                       type: string
                   required:
                   - connection
@@ -1247,12 +1247,12 @@ spec:
                 type: array
               replicas:
                 default: 3
-                description: Nodes of the tier.
+                description: The number of nodes in the tier.
                 format: int32
                 minimum: 0.0
                 type: integer
               replication:
-                description: How objects are replicated.
+                description: Replication settings.
                 properties:
                   consistencyMode:
                     default: consistent
@@ -1264,13 +1264,13 @@ spec:
                     type: string
                   factor:
                     default: 3
-                    description: Storage nodes that each object is on.
+                    description: The number of storage nodes that hold each object.
                     format: int32
                     maximum: 7.0
                     minimum: 1.0
                     type: integer
                   zoneRedundancyMinZones:
-                    description: Zones that each object is in, with `AtLeast`.
+                    description: The minimum number of zones for each object, with `AtLeast`.
                     format: int32
                     maximum: 7.0
                     minimum: 1.0
@@ -1284,7 +1284,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               resources:
-                description: Of the garage container.
+                description: Resources of the garage container.
                 properties:
                   claims:
                     items:
@@ -1315,25 +1315,25 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               s3Api:
-                description: The S3 API.
+                description: S3 API settings.
                 properties:
                   bindAddress:
-                    description: Its address; a port in it wins.
+                    description: The address to listen on. A port in it overrides `bindPort`.
                     type: string
                   bindPort:
                     default: 3900
-                    description: Its port.
+                    description: The port to listen on.
                     format: int32
                     type: integer
                   publicEndpoint:
-                    description: The URL that Garage writes into the client configurations that it makes, since 2.5.0.
+                    description: The URL in the client configurations that Garage generates. Requires Garage 2.5.0.
                     type: string
                   publicEndpointPathStyle:
-                    description: Whether these name the bucket in the path, not in the domain.
+                    description: Whether those client configurations use path-style bucket addresses.
                     type: boolean
                   region:
                     default: garage
-                    description: The region clients sign for.
+                    description: The S3 region that clients sign requests for.
                     type: string
                   rootDomain:
                     description: Domain of virtual-hosted buckets.
@@ -1341,66 +1341,66 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               security:
-                description: Security.
+                description: Security settings.
                 properties:
                   allowInsecureSecretPermissions:
-                    description: Whether Garage takes secret files that others can read.
+                    description: Whether Garage accepts secret files that other users can read.
                     type: boolean
                   allowPunycode:
                     description: Whether bucket names may be Punycode.
                     type: boolean
                   tls:
-                    description: Refused by the full operator.
+                    description: Not supported. Do not set it.
                     properties:
                       caSecretRef:
-                        description: Its CA.
+                        description: The Secret with the CA certificate.
                         properties:
                           key:
-                            description: Key in it.
+                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
                             description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether it may be missing.
+                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       certSecretRef:
-                        description: The certificate.
+                        description: The Secret with the certificate.
                         properties:
                           key:
-                            description: Key in it.
+                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
                             description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether it may be missing.
+                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       enabled:
-                        description: Whether it is on.
+                        description: Whether this feature is enabled.
                         type: boolean
                       keySecretRef:
-                        description: Its key.
+                        description: The Secret with the private key.
                         properties:
                           key:
-                            description: Key in it.
+                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
                             description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether it may be missing.
+                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
@@ -1411,7 +1411,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               securityContext:
-                description: Its security context.
+                description: The Pod's security context.
                 properties:
                   appArmorProfile:
                     properties:
@@ -1495,7 +1495,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               serviceAccountName:
-                description: Account of the Pods.
+                description: The ServiceAccount of the Pods.
                 type: string
               storage:
                 description: Volumes of the tier.
@@ -1504,7 +1504,7 @@ spec:
                     description: Data volume.
                     properties:
                       accessModes:
-                        description: Its access modes.
+                        description: The access modes of the claim.
                         items:
                           type: string
                         type: array
@@ -1519,25 +1519,25 @@ spec:
                         description: Labels of the claim.
                         type: object
                       paths:
-                        description: Several directories instead of one.
+                        description: Multiple data directories, instead of a single one.
                         items:
-                          description: '`paths[]` of a volume.'
+                          description: One directory of a volume.
                           properties:
                             capacity:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: Its capacity.
+                              description: The capacity of this directory.
                               pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                               x-kubernetes-int-or-string: true
                             path:
-                              description: Where the Pod sees it.
+                              description: The mount path in the Pod.
                               type: string
                             readOnly:
-                              description: Garage writes nothing new there.
+                              description: If true, Garage writes no new blocks to this directory.
                               type: boolean
                             volume:
-                              description: What it is.
+                              description: The volume for this directory.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                           required:
@@ -1546,7 +1546,7 @@ spec:
                           x-kubernetes-preserve-unknown-fields: true
                         type: array
                       selector:
-                        description: Which volumes fit.
+                        description: Selects the PersistentVolumes that the claim can bind.
                         properties:
                           matchExpressions:
                             items:
@@ -1578,11 +1578,11 @@ spec:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: Its size.
+                        description: The volume size.
                         pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                         x-kubernetes-int-or-string: true
                       storageClassName:
-                        description: Its class.
+                        description: The StorageClass of the claim.
                         type: string
                       type:
                         default: PersistentVolumeClaim
@@ -1592,16 +1592,16 @@ spec:
                         - EmptyDir
                         type: string
                       volumeClaimTemplateSpec:
-                        description: Refused by the full operator.
+                        description: Not supported. Do not set it.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   dataFsync:
-                    description: Whether data is flushed at once.
+                    description: Whether Garage calls fsync after data writes.
                     type: boolean
                   env:
-                    description: Environment of the garage container.
+                    description: Environment variables for the garage container.
                     items:
                       properties:
                         name:
@@ -1685,7 +1685,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   envFrom:
-                    description: Environment from elsewhere.
+                    description: ConfigMaps and Secrets that provide environment variables.
                     items:
                       properties:
                         configMapRef:
@@ -1714,13 +1714,13 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   layoutPolicy:
-                    description: Whether roles follow the spec; any word.
+                    description: Whether layout roles follow the spec. Accepts any value.
                     type: string
                   metadata:
                     description: Metadata volume.
                     properties:
                       accessModes:
-                        description: Its access modes.
+                        description: The access modes of the claim.
                         items:
                           type: string
                         type: array
@@ -1735,25 +1735,25 @@ spec:
                         description: Labels of the claim.
                         type: object
                       paths:
-                        description: Several directories instead of one.
+                        description: Multiple data directories, instead of a single one.
                         items:
-                          description: '`paths[]` of a volume.'
+                          description: One directory of a volume.
                           properties:
                             capacity:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: Its capacity.
+                              description: The capacity of this directory.
                               pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                               x-kubernetes-int-or-string: true
                             path:
-                              description: Where the Pod sees it.
+                              description: The mount path in the Pod.
                               type: string
                             readOnly:
-                              description: Garage writes nothing new there.
+                              description: If true, Garage writes no new blocks to this directory.
                               type: boolean
                             volume:
-                              description: What it is.
+                              description: The volume for this directory.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                           required:
@@ -1762,7 +1762,7 @@ spec:
                           x-kubernetes-preserve-unknown-fields: true
                         type: array
                       selector:
-                        description: Which volumes fit.
+                        description: Selects the PersistentVolumes that the claim can bind.
                         properties:
                           matchExpressions:
                             items:
@@ -1794,11 +1794,11 @@ spec:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: Its size.
+                        description: The volume size.
                         pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                         x-kubernetes-int-or-string: true
                       storageClassName:
-                        description: Its class.
+                        description: The StorageClass of the claim.
                         type: string
                       type:
                         default: PersistentVolumeClaim
@@ -1808,22 +1808,22 @@ spec:
                         - EmptyDir
                         type: string
                       volumeClaimTemplateSpec:
-                        description: Refused by the full operator.
+                        description: Not supported. Do not set it.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   metadataAutoSnapshotInterval:
-                    description: How often they are taken.
+                    description: The interval between automatic metadata snapshots, in Garage's format.
                     type: string
                   metadataFsync:
-                    description: Whether metadata is flushed at once.
+                    description: Whether Garage calls fsync after metadata writes.
                     type: boolean
                   metadataSnapshotsDir:
-                    description: Where metadata snapshots go.
+                    description: The directory for metadata snapshots.
                     type: string
                   pvcRetentionPolicy:
-                    description: What happens to claims.
+                    description: The retention policy for PersistentVolumeClaims.
                     properties:
                       whenDeleted:
                         default: Retain
@@ -1842,12 +1842,12 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   rpcPublicAddr:
-                    description: Address under which others reach a node.
+                    description: The RPC address that a node advertises to its peers.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               tolerations:
-                description: Taints that it bears.
+                description: The Pod's tolerations.
                 items:
                   properties:
                     effect:
@@ -1865,7 +1865,7 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               topologySpreadConstraints:
-                description: How it spreads.
+                description: The Pod's topology spread constraints.
                 items:
                   properties:
                     labelSelector:
@@ -1919,7 +1919,7 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               updateStrategy:
-                description: How a change comes to the pools' members.
+                description: How spec changes are rolled out to pool members.
                 properties:
                   type:
                     description: '`updateStrategy.type`, in the words of Kubernetes.'
@@ -1930,24 +1930,24 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               webApi:
-                description: Bucket websites.
+                description: Settings for bucket websites.
                 properties:
                   addHostToMetrics:
-                    description: Whether metrics name the host.
+                    description: Whether metrics have a host label.
                     type: boolean
                   bindAddress:
-                    description: Its address; a port in it wins.
+                    description: The address to listen on. A port in it overrides `bindPort`.
                     type: string
                   bindPort:
                     default: 3902
-                    description: Its port.
+                    description: The port to listen on.
                     format: int32
                     type: integer
                   enabled:
-                    description: Absent means true.
+                    description: Whether bucket websites are served. Defaults to true.
                     type: boolean
                   rootDomain:
-                    description: Domain of bucket websites; absent means `.<cluster>.<namespace>.svc`.
+                    description: The domain of bucket websites. Defaults to `.<cluster>.<namespace>.svc`.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -1962,28 +1962,28 @@ spec:
                     - Fast
                     type: string
                   resyncTranquility:
-                    description: '`resync-tranquility`.'
+                    description: Garage's `resync-tranquility` variable.
                     format: int32
                     minimum: 0.0
                     type: integer
                   resyncWorkerCount:
-                    description: '`resync-worker-count`.'
+                    description: Garage's `resync-worker-count` variable.
                     format: int32
                     maximum: 8.0
                     minimum: 1.0
                     type: integer
                   scrubTranquility:
-                    description: '`scrub-tranquility`.'
+                    description: Garage's `scrub-tranquility` variable.
                     format: int32
                     minimum: 0.0
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               zone:
-                description: Zone of the roles.
+                description: The zone of the layout roles.
                 type: string
               zoneFrom:
-                description: Zone from a label of the Kubernetes Node.
+                description: Takes the zone from a label of the Kubernetes Node.
                 properties:
                   nodeLabel:
                     description: Label of the Kubernetes Node that holds the zone.
@@ -1997,10 +1997,10 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
             x-kubernetes-validations:
-            - message: 'gateway: true and connectTo go together'
+            - message: 'gateway: true and connectTo must be set together'
               rule: '(has(self.gateway) && self.gateway) == has(self.connectTo)'
           status:
-            description: What is known of a GarageCluster; the same in both versions.
+            description: The observed state of a GarageCluster. It is the same in both versions.
             properties:
               activeRepairs:
                 description: 'Deprecated: never populated.'
@@ -2009,37 +2009,37 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               blockErrorDetails:
-                description: Some of the blocks with errors; absent unless every storage node answered.
+                description: A sample of the blocks with errors. Set only if every storage node responded.
                 properties:
                   count:
-                    description: Blocks with errors.
+                    description: The number of blocks with errors.
                     format: int32
                     type: integer
                   lastErrorAt:
-                    description: The last error.
+                    description: When the last error occurred.
                     format: date-time
                     type: string
                   topErrors:
-                    description: Those with the most errors.
+                    description: The blocks with the most errors.
                     items:
-                      description: '`blockErrorDetails.topErrors[]`.'
+                      description: A block with resync errors.
                       properties:
                         blockHash:
-                          description: Which block.
+                          description: The block's hash.
                           type: string
                         errorCount:
-                          description: How often it failed.
+                          description: The number of failed attempts.
                           format: int32
                           type: integer
                         lastAttempt:
-                          description: When it was last tried.
+                          description: The time of the last attempt.
                           format: date-time
                           type: string
                         lastError:
-                          description: In Garage's words.
+                          description: The last error that Garage reported.
                           type: string
                         nextRetry:
-                          description: When it is tried next.
+                          description: The time of the next attempt.
                           format: date-time
                           type: string
                       type: object
@@ -2048,11 +2048,11 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               blockErrors:
-                description: Blocks with resync errors in the cluster; absent unless every storage node answered.
+                description: The number of blocks with resync errors. Set only if every storage node responded.
                 format: int32
                 type: integer
               buildInfo:
-                description: What runs.
+                description: The running Garage build.
                 properties:
                   version:
                     description: Garage's version.
@@ -2060,10 +2060,10 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               clusterId:
-                description: Garage's name for the cluster.
+                description: Garage's identifier for the cluster.
                 type: string
               conditions:
-                description: Conditions.
+                description: The current conditions.
                 items:
                   properties:
                     lastTransitionTime:
@@ -2104,26 +2104,26 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               disruption:
-                description: Whether every storage node has what was written while one of them was away.
+                description: Whether every storage node has caught up on the writes that it missed while it was down.
                 properties:
                   disturbedAt:
-                    description: When that was first seen.
+                    description: When that was first observed.
                     format: date-time
                     type: string
                   failedSyncCalls:
-                    description: Calls of these syncs that failed, where the nodes tell.
+                    description: The number of failed table sync calls, if the nodes report it.
                     format: int64
                     type: integer
                   missedWrites:
-                    description: Writes that a node of this site missed, where the nodes tell.
+                    description: The number of writes that local nodes missed, if the nodes report it.
                     format: int64
                     type: integer
                   nodeId:
-                    description: The node that was away, or missed something, last.
+                    description: The node that was most recently down or missed data.
                     pattern: '^[0-9a-f]{64}$'
                     type: string
                   phase:
-                    description: What is waited for.
+                    description: The current phase of catching up.
                     enum:
                     - Away
                     - Hashing
@@ -2134,24 +2134,22 @@ spec:
                   runs:
                     additionalProperties:
                       type: string
-                    description: |-
-                      Which run of its process each node of this site had, in a hash: another Pod, another start and another boot of its
-                      machine are another one.
+                    description: A hash that identifies each local node's process. It changes with a new Pod, a container restart or a reboot.
                     maxProperties: 256
                     type: object
                   since:
-                    description: Since when; absent while blocks are missing.
+                    description: When this phase started. Unset while blocks are missing.
                     format: date-time
                     type: string
                   syncErrors:
-                    description: Errors of the table syncs of all nodes.
+                    description: The total table sync errors of all nodes.
                     format: int64
                     type: integer
                   topologyHash:
                     description: Hash of the storage roles in the layout. A change moves data between the nodes, so they must catch up again.
                     type: string
                   waitsForNodeIds:
-                    description: Nodes that were not yet seen in this phase as they have to be once.
+                    description: Nodes that have not yet been observed to complete this phase.
                     items:
                       pattern: '^[0-9a-f]{64}$'
                       type: string
@@ -2163,79 +2161,79 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               drainingNodes:
-                description: Nodes being drained, counted by the full operator.
+                description: The number of nodes that are being drained. Written only by another operator.
                 format: int64
                 type: integer
               endpoints:
-                description: Where the APIs are.
+                description: The addresses of the APIs.
                 properties:
                   admin:
-                    description: The Admin API.
+                    description: The address of the Admin API.
                     type: string
                   rpc:
-                    description: The RPC.
+                    description: The RPC address.
                     type: string
                   s3:
-                    description: The S3 API.
+                    description: The address of the S3 API.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               factorMigration:
-                description: A factor migration of the full operator; any shape. Read only.
+                description: Another operator's factor migration. This operator only reads it.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               gatewayReadyReplicas:
-                description: Of these, ready.
+                description: The number of ready gateway nodes.
                 format: int32
                 type: integer
               gatewayReplicas:
-                description: Nodes of the gateway tier.
+                description: The number of gateway nodes.
                 format: int32
                 type: integer
               health:
-                description: Garage's own word on its health.
+                description: The cluster's health, as reported by Garage.
                 properties:
                   available:
                     description: Whether requests are served.
                     type: boolean
                   connectedNodes:
-                    description: Of these, connected.
+                    description: The number of connected nodes.
                     format: int64
                     type: integer
                   healthy:
-                    description: Whether that word is `healthy`.
+                    description: Whether the status is `healthy`.
                     type: boolean
                   knownNodes:
-                    description: Nodes that Garage knows.
+                    description: The number of nodes that Garage knows.
                     format: int64
                     type: integer
                   partitions:
-                    description: Partitions.
+                    description: The number of partitions.
                     format: int64
                     type: integer
                   partitionsAllOk:
-                    description: Of these, with every node.
+                    description: The number of partitions with all their nodes up.
                     format: int64
                     type: integer
                   partitionsQuorum:
-                    description: Of these, with a quorum.
+                    description: The number of partitions that have a quorum.
                     format: int64
                     type: integer
                   status:
-                    description: Garage's word.
+                    description: The health status that Garage reports.
                     type: string
                   storageNodes:
-                    description: Storage nodes of the live layout versions.
+                    description: The number of storage nodes in the active layout versions.
                     format: int64
                     type: integer
                   storageNodesOk:
-                    description: Of these, up.
+                    description: The number of storage nodes that are up.
                     format: int64
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               layoutDiagnosis:
-                description: What is wrong with the layout, in a sentence.
+                description: A one-sentence description of a problem with the layout.
                 type: string
               layoutHistory:
                 description: Garage's layout versions.
@@ -2249,23 +2247,23 @@ spec:
                     format: int64
                     type: integer
                   versions:
-                    description: The versions that Garage shows.
+                    description: The layout versions that Garage reports.
                     items:
-                      description: '`layoutHistory.versions[]`.'
+                      description: One layout version.
                       properties:
                         gatewayNodes:
-                          description: Its gateways.
+                          description: The number of gateways in this version.
                           format: int64
                           type: integer
                         status:
-                          description: Garage's word.
+                          description: The status that Garage reports for this version.
                           type: string
                         storageNodes:
-                          description: Its storage nodes.
+                          description: The number of storage nodes in this version.
                           format: int64
                           type: integer
                         version:
-                          description: Which.
+                          description: The version number.
                           format: int64
                           type: integer
                       type: object
@@ -2275,7 +2273,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               layoutVersion:
-                description: Version of the layout.
+                description: The current layout version.
                 format: int64
                 type: integer
               lifecycleStatus:
@@ -2283,29 +2281,29 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               memberRollout:
-                description: How far a change of the spec has come to the pools' members.
+                description: The progress of a rollout to the pool members.
                 properties:
                   member:
-                    description: The member that is being renewed.
+                    description: The member that is being restarted.
                     properties:
                       kubernetesNode:
-                        description: Its Kubernetes Node.
+                        description: The member's Kubernetes Node.
                         type: string
                       phase:
-                        description: Where it stands.
+                        description: The current phase of the restart.
                         enum:
                         - Leaving
                         - Deleting
                         - Returning
                         type: string
                       podUid:
-                        description: The Pod that goes.
+                        description: The UID of the Pod that is being replaced.
                         type: string
                       pool:
-                        description: Its pool.
+                        description: The member's pool.
                         type: string
                       since:
-                        description: Since when; while it returns, since its Pod was deleted.
+                        description: When this phase started. In `Returning`, when the Pod was deleted.
                         format: date-time
                         type: string
                     required:
@@ -2318,28 +2316,28 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   observedGeneration:
                     description: |-
-                      The newest `metadata.generation` that was looked at here. Where `status.observedGeneration` is newer, another release or
-                      another operator was in charge meanwhile.
+                      The newest `metadata.generation` that the rollout has seen. If `status.observedGeneration` is newer, another release or
+                      operator managed the cluster in between.
                     format: int64
                     type: integer
                   preparedImage:
                     description: The image with another Garage version that may enter the Pod templates, because the members have their snapshots.
                     type: string
                   settledGeneration:
-                    description: What differs of the spec up to this `metadata.generation` is not rolled by itself.
+                    description: Spec changes up to this `metadata.generation` are not rolled out automatically.
                     format: int64
                     type: integer
                   since:
-                    description: Since when a roll has renewed no further member; absent while there is none.
+                    description: When the rollout started or last finished a member. Unset if there is no rollout.
                     format: date-time
                     type: string
                   snapshots:
                     description: The latest metadata snapshot of each member that has yet to start another Garage version.
                     items:
-                      description: One of `memberRollout.snapshots`.
+                      description: The metadata snapshot of one member.
                       properties:
                         completedAt:
-                          description: When it was complete.
+                          description: When the snapshot completed.
                           format: date-time
                           type: string
                         confirmed:
@@ -2349,7 +2347,7 @@ spec:
                           description: The member, as `pool/kubernetes-node`.
                           type: string
                         nodeId:
-                          description: The identity whose database it holds.
+                          description: The identity whose database the snapshot contains.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                       required:
@@ -2366,47 +2364,45 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               nodeLocalService:
-                description: Hold and refill of a pool's member.
+                description: The current or last hold or replacement of a pool member.
                 properties:
                   activationReturns:
-                    description: How often the activation came back by another's hand.
+                    description: How often another client restored the activation label.
                     format: int32
                     minimum: 0.0
                     type: integer
                   activationSeen:
                     description: |-
-                      Whether its activation was there at some time since the hold was asked for: it is put back then when it goes
-                      missing before the hold begins.
+                      Whether the activation label was present at any time since the hold was requested. If so, the operator restores it if it
+                      disappears before the hold begins.
                     type: boolean
                   bootId:
-                    description: 'The run of the machine on which that process was: the boot ID of its Node.'
+                    description: The boot ID of the Node while that process ran.
                     type: string
                   garageNodeId:
                     description: The member's identity.
                     pattern: '^[0-9a-f]{64}$'
                     type: string
                   kubernetesNode:
-                    description: The Kubernetes Node.
+                    description: The member's Kubernetes Node.
                     type: string
                   missedAt:
-                    description: 'When another member last showed that it may lack something: the disk may be touched only some time after.'
+                    description: When another member last showed signs of missing data. The disk is not safe to touch until some time after this.
                     format: date-time
                     type: string
                   missedWrites:
-                    description: |-
-                      Writes that the other members had missed, as they themselves have counted them since each started, when this was
-                      last looked at.
+                    description: The number of writes that the other members had missed at the last poll, as counted by them since each started.
                     format: int64
                     minimum: 0.0
                     type: integer
                   operation:
-                    description: What is done.
+                    description: 'The operation: a hold (`OutOfService`) or a replacement (`ReplaceIdentity`).'
                     enum:
                     - OutOfService
                     - ReplaceIdentity
                     type: string
                   phase:
-                    description: Where it stands.
+                    description: The current phase of the operation.
                     enum:
                     - Waiting
                     - Deactivating
@@ -2420,45 +2416,47 @@ spec:
                     - Completed
                     type: string
                   phaseStartedAt:
-                    description: When this phase began.
+                    description: When this phase started.
                     format: date-time
                     type: string
                   podUid:
-                    description: The exact Pod.
+                    description: The UID of the member's Pod.
                     type: string
                   pool:
-                    description: The pool.
+                    description: The member's pool.
                     type: string
                   processEndedAt:
-                    description: "When the exact process was seen to have ended: by its kubelet's report, or since its machine started anew."
+                    description: When the process was confirmed to have ended, by its kubelet's report or by a reboot of its machine.
                     format: date-time
                     type: string
                   proven:
-                    description: 'Whether the hold began on a proof and the member has not served since: only then may its disk be touched.'
+                    description: |-
+                      Whether the hold began with a valid proof and the member has not served requests since. The disk is never safe to touch
+                      otherwise.
                     type: boolean
                   replacement:
-                    description: Of a replacement.
+                    description: The details of a replacement.
                     properties:
                       baseLayoutVersion:
-                        description: The version before.
+                        description: The layout version before the replacement.
                         format: int64
                         minimum: 0.0
                         type: integer
                       completedAt:
-                        description: When it was done.
+                        description: When the replacement completed.
                         format: date-time
                         type: string
                       layoutVersion:
-                        description: The version after.
+                        description: The layout version that applies the replacement.
                         format: int64
                         minimum: 0.0
                         type: integer
                       newNodeId:
-                        description: The identity that comes.
+                        description: The new identity.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       oldNodeId:
-                        description: The identity that goes.
+                        description: The identity that is being replaced.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       skippedAt:
@@ -2470,30 +2468,30 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   returnedAs:
-                    description: The other identity that its process came up with, on a disk that is not its own.
+                    description: The different identity that the member started with, on a disk that is not its own.
                     pattern: '^[0-9a-f]{64}$'
                     type: string
                   returnedAt:
-                    description: Since when every node has seen the returned identity up.
+                    description: Since when every node has reported the returned member as up.
                     format: date-time
                     type: string
                   safeSince:
-                    description: Since when the disk may be touched.
+                    description: When the disk became safe to touch.
                     format: date-time
                     type: string
                   startedAt:
-                    description: When it was accepted.
+                    description: When the request was accepted.
                     format: date-time
                     type: string
                   successorNode:
-                    description: The Kubernetes Node of the same pool whose member takes the role over, where the pair's own Node is gone.
+                    description: The Kubernetes Node of the same pool that takes over the role, if the member's own Node is gone.
                     type: string
                   terminationUnconfirmedSince:
                     description: When the Pod was first seen gone while its Node was not Ready.
                     format: date-time
                     type: string
                   unverified:
-                    description: Whether it was begun on an acknowledgement, without a proof.
+                    description: Whether the hold began with an acknowledgement instead of a proof.
                     type: boolean
                 required:
                 - kubernetesNode
@@ -2509,28 +2507,28 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               observedGeneration:
-                description: The generation that this status is about.
+                description: The generation that this status describes.
                 format: int64
                 type: integer
               phase:
                 description: '`Pending`, `Creating`, `Running`, `Ready`, `Degraded`, `Updating`, `Deleting`, `Failed` or `Unknown`.'
                 type: string
               readyReplicas:
-                description: Of these, ready.
+                description: The number of ready nodes in all tiers.
                 format: int32
                 type: integer
               redundancy:
                 description: The proof that every object is on every node that should hold it.
                 properties:
                   coordination:
-                    description: Federated sites only.
+                    description: Repairs observed on other sites. Set only on federated sites.
                     properties:
                       lastRemoteRepairAt:
-                        description: Last activity of another site's proof; moves in steps of 60 s.
+                        description: When another site's proof was last active. Updated at most every 60 seconds.
                         format: date-time
                         type: string
                       lastRemoteRepairNodeId:
-                        description: Where it was seen.
+                        description: The node on which that activity was observed.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       remoteRepairWorkerIds:
@@ -2553,7 +2551,7 @@ spec:
                           minimum: 0.0
                           type: integer
                         intact:
-                          description: The database. Absent if it was never seen intact.
+                          description: The last intact state of the database. Unset if it was never observed intact.
                           properties:
                             blockRefs:
                               description: References to blocks, including those deleted within the last day.
@@ -2561,7 +2559,7 @@ spec:
                               minimum: 0.0
                               type: integer
                             blocks:
-                              description: Blocks that it knows of.
+                              description: The number of blocks that the database knows.
                               format: int64
                               minimum: 0.0
                               type: integer
@@ -2579,7 +2577,7 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         nodeId:
-                          description: The node.
+                          description: The node's identity.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                         suspectedLoss:
@@ -2594,7 +2592,7 @@ spec:
                                   minimum: 0.0
                                   type: integer
                                 blocks:
-                                  description: Blocks that it knows of.
+                                  description: The number of blocks that the database knows.
                                   format: int64
                                   minimum: 0.0
                                   type: integer
@@ -2612,7 +2610,7 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             sign:
-                              description: What shows it.
+                              description: The evidence of the loss.
                               enum:
                               - EngineChanged
                               - Shrunk
@@ -2620,7 +2618,7 @@ spec:
                               - NoBuckets
                               type: string
                             since:
-                              description: When it was first seen.
+                              description: When the loss was first suspected.
                               format: date-time
                               type: string
                           required:
@@ -2639,27 +2637,27 @@ spec:
                     - nodeId
                     x-kubernetes-list-type: map
                   deferredNodes:
-                    description: Nodes whose turn is put off.
+                    description: Nodes that the proof has deferred.
                     items:
-                      description: A node whose turn is put off.
+                      description: A node that the proof has deferred.
                       properties:
                         nodeId:
-                          description: Which node.
+                          description: The node's identity.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                         reason:
-                          description: Why.
+                          description: Why the node is deferred.
                           enum:
                           - Down
                           - NotReporting
                           - RepairFailed
                           type: string
                         retryAfter:
-                          description: 'Not before. Absent for `RepairFailed`: only a new token retries such a node.'
+                          description: The earliest time of the next attempt. Unset for `RepairFailed`, which only a new token retries.
                           format: date-time
                           type: string
                         since:
-                          description: Since when.
+                          description: When the node was deferred.
                           format: date-time
                           type: string
                       required:
@@ -2674,56 +2672,54 @@ spec:
                     - nodeId
                     x-kubernetes-list-type: map
                   lastProgressAt:
-                    description: Last time remaining work decreased; moves in steps of at least 60 s.
+                    description: When the remaining work last decreased. Updated at most every 60 seconds.
                     format: date-time
                     type: string
                   nodes:
                     description: Progress per node, sorted by node ID.
                     items:
-                      description: '`status.redundancy.nodes[]`. A counter never observed is absent, not 0.'
+                      description: The progress of one node. A counter that was never observed is unset, not 0.
                       properties:
                         blockErrors:
-                          description: Blocks with resync errors there.
+                          description: The number of blocks with resync errors.
                           format: int32
                           minimum: 0.0
                           type: integer
                         blockRepairProgress:
-                          description: Garage's words for the repair that this proof adopted, only while it runs (max 64).
+                          description: The progress that Garage reports for this proof's blocks repair. Set only while the repair runs.
                           maxLength: 64
                           type: string
                         metadataQueueLength:
-                          description: Sum over the five tables' Merkle and insert queues.
+                          description: The total length of the five tables' Merkle and insert queues.
                           format: int64
                           minimum: 0.0
                           type: integer
                         metadataSyncPartitions:
-                          description: Sum over the five tables' sync queues; 0 between passes, and of a site at rest.
+                          description: The total length of the five tables' sync queues. It is 0 between syncs and on an idle site.
                           format: int32
                           minimum: 0.0
                           type: integer
                         missedWrites:
-                          description: Writes that it missed, as this site's nodes have counted them since each started.
+                          description: The number of writes that the node missed, as counted by this site's nodes since each started.
                           format: int64
                           minimum: 0.0
                           type: integer
                         noRoomSeenAt:
-                          description: |-
-                            When this node, of a Garage before 2.3.0, was last seen without room; absent again after a scrub
-                            that completed later.
+                          description: When this node, running Garage older than 2.3.0, was last seen without free space. A later scrub clears it.
                           format: date-time
                           type: string
                         nodeId:
-                          description: Which node.
+                          description: The node's identity.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                         observed:
-                          description: Whether it answered in this pass; if not, its counters keep their previous values.
+                          description: Whether the node responded to the last poll. If not, its counters keep their previous values.
                           type: boolean
                         resyncIdle:
-                          description: Every enabled resync worker is idle.
+                          description: Whether every enabled resync worker is idle.
                           type: boolean
                         resyncQueueLength:
-                          description: Blocks in its resync queue, delayed rechecks included.
+                          description: The number of blocks in the resync queue, including delayed rechecks.
                           format: int64
                           minimum: 0.0
                           type: integer
@@ -2738,7 +2734,7 @@ spec:
                     - nodeId
                     x-kubernetes-list-type: map
                   progressObservedAt:
-                    description: When `nodes` was last rewritten.
+                    description: When `nodes` was last updated.
                     format: date-time
                     type: string
                   scope:
@@ -2751,12 +2747,12 @@ spec:
                     description: Counts of the current layout's storage roles.
                     properties:
                       local:
-                        description: Of these, local.
+                        description: The number of storage roles on this site.
                         format: int32
                         minimum: 0.0
                         type: integer
                       remote:
-                        description: Of these, remote.
+                        description: The number of storage roles on other sites.
                         format: int32
                         minimum: 0.0
                         type: integer
@@ -2766,7 +2762,7 @@ spec:
                         minimum: 0.0
                         type: integer
                       verified:
-                        description: Local nodes finished in the current or last proof.
+                        description: The number of local nodes that the current or last proof has finished.
                         format: int32
                         minimum: 0.0
                         type: integer
@@ -2778,10 +2774,10 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   verification:
-                    description: The proof. Absent under `SiteRoleUnset`.
+                    description: The proof. Unset while the reason is `SiteRoleUnset`.
                     properties:
                       completedNodeIds:
-                        description: Nodes with both turns done.
+                        description: Nodes that have completed both the tables repair and the blocks repair.
                         items:
                           pattern: '^[0-9a-f]{64}$'
                           type: string
@@ -2789,37 +2785,37 @@ spec:
                         type: array
                         x-kubernetes-list-type: set
                       currentNodeId:
-                        description: Whose turn it is.
+                        description: The node that is being repaired.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       evidence:
-                        description: 'What the running proof must remember. Reading it never fails: see [`Evidence::unrecognized`].'
+                        description: The internal state of the running proof. If its format is not recognized, the proof restarts.
                         properties:
                           blockErrorsBaseline:
-                            description: Listed block errors at the begin of the 30-minute window.
+                            description: The number of block errors at the start of the 30-minute window.
                             format: int32
                             type: integer
                           blockErrorsBaselineAt:
-                            description: When that window began.
+                            description: When that window started.
                             format: date-time
                             type: string
                           blocksLaunches:
                             additionalProperties:
                               format: int64
                               type: integer
-                            description: Blocks launches that an interrupted blocks turn has already used.
+                            description: For each node whose blocks repair was interrupted, the number of launches already used.
                             maxProperties: 256
                             type: object
                           idleSince:
-                            description: First of the two clean observations of a tables stage.
+                            description: The time of the first of the two clean observations that end a tables stage.
                             format: date-time
                             type: string
                           incarnations:
                             additionalProperties:
-                              description: What a node was at the end of its turn.
+                              description: The state of a node at the end of its repair.
                               properties:
                                 dataTotal:
-                                  description: Bytes in all of its data partition.
+                                  description: The size of the data file system in bytes.
                                   format: int64
                                   type: integer
                                 highestWorkerId:
@@ -2827,35 +2823,35 @@ spec:
                                   format: int64
                                   type: integer
                                 metadataTotal:
-                                  description: Bytes in all of its metadata partition.
+                                  description: The size of the metadata file system in bytes.
                                   format: int64
                                   type: integer
                                 podUid:
-                                  description: UID of its Pod.
+                                  description: The UID of the node's Pod.
                                   type: string
                                 restartCount:
-                                  description: Restarts of its `garage` container.
+                                  description: The restart count of the `garage` container.
                                   format: int32
                                   type: integer
                                 syncErrors:
-                                  description: "Sum of the five sync workers' errors: they rise only where a node reaches too few others. Absent is unknown."
+                                  description: The total errors of the five sync workers. It rises only when the node reaches too few peers. Unset if unknown.
                                   format: int64
                                   type: integer
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
-                            description: Per finished node, what would show that it went down between two passes.
+                            description: For each finished node, the values that would reveal a restart between two polls.
                             maxProperties: 256
                             type: object
                           launches:
-                            description: Launches of this stage (0..3).
+                            description: How often this stage's repair was launched (0 to 3).
                             format: int32
                             maximum: 3.0
                             minimum: 0.0
                             type: integer
                           missedNodeIds:
                             description: |-
-                              Nodes that may lack items which another node's tables turn should have pushed: their
-                              blocks turn waits until nobody is due a recheck.
+                              Nodes that may have missed items from another node's tables repair. Their blocks repair waits until no node needs a
+                              recheck.
                             items:
                               pattern: '^[0-9a-f]{64}$'
                               type: string
@@ -2864,8 +2860,8 @@ spec:
                             x-kubernetes-list-type: set
                           missedWritesNodeId:
                             description: |-
-                              A local node that missed writes which no tables turn brings any more: the quiet period waits for the comparison of
-                              tables that the nodes make by themselves.
+                              A local node that missed writes which no remaining tables repair delivers. The quiet period waits for Garage's periodic
+                              table sync.
                             pattern: '^[0-9a-f]{64}$'
                             type: string
                           nodeStage:
@@ -2876,37 +2872,37 @@ spec:
                             - Pause
                             type: string
                           passesWithoutWorker:
-                            description: Passes after a blocks launch in which the node reported without a new worker (0..3).
+                            description: The number of polls after a blocks launch in which the node reported no new worker (0 to 3).
                             format: int32
                             type: integer
                           pauseUntil:
-                            description: End of the pause after a blocks turn.
+                            description: When the pause after a blocks repair ends.
                             format: date-time
                             type: string
                           peerDownSeen:
-                            description: A peer was missed in this tables stage.
+                            description: Whether a peer was down during this tables stage.
                             type: boolean
                           quietSince:
-                            description: Begin of the quiet period.
+                            description: When the quiet period started.
                             format: date-time
                             type: string
                           remotePassesSeenAt:
                             description: |-
-                              When, one anti-entropy interval after `quietSince`, the sync workers of all nodes whose own comparison is waited for
-                              were first seen idle together, so that each has ended a whole pass since: those of other sites, and where a local
-                              one missed writes all.
+                              When the awaited sync workers were first observed idle together, at least one anti-entropy interval after `quietSince`.
+                              Each has then completed a full sync. The proof awaits the nodes of other sites, or all nodes if a local node missed
+                              writes.
                             format: date-time
                             type: string
                           repairDoneSeenAt:
-                            description: When the adopted repair was first seen done.
+                            description: When the tracked repair was first observed as complete.
                             format: date-time
                             type: string
                           repairWorkerId:
-                            description: The adopted `Block repair worker`.
+                            description: The ID of the `Block repair worker` that the proof tracks.
                             format: int64
                             type: integer
                           resyncBusyNodeIds:
-                            description: Local nodes whose block resync was busy in every pass since the quiet period was over.
+                            description: Local nodes whose block resync was busy at every poll since the quiet period ended.
                             items:
                               pattern: '^[0-9a-f]{64}$'
                               type: string
@@ -2920,7 +2916,7 @@ spec:
                             description: '`persistentErrors` per `<nodeId>/<workerId>`; kept only in `Settling` with empty lists.'
                             type: object
                           silentSince:
-                            description: Since when the current node, or outside a turn any, is up but missing from the answers.
+                            description: Since when the current node (or, between repairs, any node) has been up but not responding.
                             format: date-time
                             type: string
                           stageLaunchedAt:
@@ -2934,14 +2930,14 @@ spec:
                             description: '`errors` of the five sync workers before the launch, by worker name.'
                             type: object
                           syncMetricsUnread:
-                            description: A tables stage of this proof ended without its counter of failed sync calls being readable.
+                            description: Whether a tables stage of this proof ended while its counter of failed sync calls was unreadable.
                             type: boolean
                           syncRpcErrorBaseline:
-                            description: Failed table-sync calls of the current node before the stage.
+                            description: The number of failed table sync calls of the current node before the stage.
                             format: int64
                             type: integer
                           tablesDoneNodeIds:
-                            description: Nodes with a clean tables turn.
+                            description: Nodes whose tables repair completed without errors.
                             items:
                               pattern: '^[0-9a-f]{64}$'
                               type: string
@@ -2949,7 +2945,7 @@ spec:
                             type: array
                             x-kubernetes-list-type: set
                           tablesRecheckNodeIds:
-                            description: Nodes whose tables turn must be repeated.
+                            description: Nodes whose tables repair must be repeated.
                             items:
                               pattern: '^[0-9a-f]{64}$'
                               type: string
@@ -2957,7 +2953,7 @@ spec:
                             type: array
                             x-kubernetes-list-type: set
                           workerBaseline:
-                            description: Highest worker ID before the launch.
+                            description: The highest worker ID before the repair was launched.
                             format: int64
                             type: integer
                         type: object
@@ -2966,7 +2962,7 @@ spec:
                         description: This proof made no progress for a day, so it starts again when it can continue.
                         type: boolean
                       layoutVersion:
-                        description: Layout version that the proof or baseline is about.
+                        description: The layout version that the proof or baseline applies to.
                         format: int64
                         minimum: 0.0
                         type: integer
@@ -2975,16 +2971,16 @@ spec:
                         format: date-time
                         type: string
                       othersVerifiedAt:
-                        description: Since when all others are proven to have what any of them knows of.
+                        description: When all other members were verified to have all data that any of them references.
                         format: date-time
                         type: string
                       othersWereWhole:
                         description: |-
-                          Whether every storage node was proven when that began, and none of the others was refilled since: then they miss nothing
-                          that only its disk knows of.
+                          Whether every storage node was verified when that maintenance began, and no other member was refilled since. If so, the
+                          others lack nothing that only its disk references.
                         type: boolean
                       phase:
-                        description: Where the proof stands.
+                        description: The current phase of the proof.
                         enum:
                         - Idle
                         - Pending
@@ -2995,23 +2991,25 @@ spec:
                         - Verified
                         type: string
                       phaseStartedAt:
-                        description: When this phase began.
+                        description: When this phase started.
                         format: date-time
                         type: string
                       requestToken:
-                        description: The last handled `verify-redundancy` token (max 253).
+                        description: The last `verify-redundancy` token that the operator handled.
                         maxLength: 253
                         type: string
                       servicedNodeId:
-                        description: The member that was in somebody's hands last.
+                        description: The member that was last under maintenance.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       startedAt:
-                        description: When it started.
+                        description: When the proof started.
                         format: date-time
                         type: string
                       topologyHash:
-                        description: First 32 hex over the storage node IDs, last 32 over ID, zone, capacity and parameters.
+                        description: |-
+                          Two hashes of 32 hex characters: one of the storage node IDs, and one that also covers zones, capacities and layout
+                          parameters.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       trigger:
@@ -3022,14 +3020,14 @@ spec:
                         - LayoutChanged
                         type: string
                       verifiedAt:
-                        description: When a proof last completed; kept across invalidation.
+                        description: When a proof last completed. It is kept when the proof becomes invalid.
                         format: date-time
                         type: string
                       wasWhole:
-                        description: Whether every storage node was proven since the layout changed or one of them was in somebody's hands.
+                        description: Whether every storage node was verified since the last layout change or maintenance.
                         type: boolean
                       withoutNodeId:
-                        description: The member that is out of service and no part of this proof, which is never True therefore.
+                        description: The out-of-service member that this proof excludes. Such a proof never sets `FullyReplicated` to True.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                     required:
@@ -3039,11 +3037,11 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               replicas:
-                description: Nodes of all tiers.
+                description: The number of nodes in all tiers.
                 format: int32
                 type: integer
               resyncQueueLength:
-                description: Blocks in resync queues of the cluster; absent unless every storage node answered.
+                description: The number of blocks in resync queues. Set only if every storage node responded.
                 format: int64
                 type: integer
               runningConfig:
@@ -3068,11 +3066,11 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               scaleReplicas:
-                description: For the scale subresource.
+                description: The replica count for the scale subresource.
                 format: int32
                 type: integer
               scaleSelector:
-                description: For the scale subresource.
+                description: The label selector for the scale subresource.
                 type: string
               scrubStatus:
                 description: 'Deprecated: never populated.'
@@ -3082,23 +3080,25 @@ spec:
                 description: Label selector of the Pods.
                 type: string
               spentRequests:
-                description: Requests whose annotation may stay, and does nothing.
+                description: Requests that have no effect although their annotation may remain.
                 properties:
                   completedReplacement:
-                    description: '`pool/kubernetes-node/old-id` of the replacement that was completed last.'
+                    description: The last completed replacement, as `pool/kubernetes-node/old-id`.
                     type: string
                   outOfService:
                     description: |-
-                      The value of `node-local-out-of-service` that the cluster was created with. Forgotten once the annotation has another
-                      value or is gone.
+                      The value of `node-local-out-of-service` that the cluster was created with. Cleared when the annotation is changed or
+                      removed.
                     type: string
                   replaceIdentity:
-                    description: The value of `node-local-replace-identity` that the cluster was created with. Forgotten in the same way.
+                    description: |-
+                      The value of `node-local-replace-identity` that the cluster was created with. Cleared when the annotation is changed or
+                      removed.
                     type: string
                   replacedIdentities:
                     description: |-
-                      Identities whose role went to a member on another Node. Their disks have an old state, so they get none again by
-                      themselves.
+                      Identities whose role moved to a member on another Node. Their disks are outdated, so they never get a role again
+                      automatically.
                     items:
                       pattern: '^[0-9a-f]{64}$'
                       type: string
@@ -3106,43 +3106,43 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               storageDrain:
-                description: A drain of the full operator; any shape. Read only.
+                description: Another operator's drain. This operator only reads it.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               storageReadyReplicas:
-                description: Of these, ready.
+                description: The number of ready storage nodes.
                 format: int32
                 type: integer
               storageReplicas:
-                description: Nodes of the storage tier.
+                description: The number of storage nodes.
                 format: int32
                 type: integer
               storageRollout:
-                description: A rollout of the full operator; any shape. Read only.
+                description: Another operator's rollout. This operator only reads it.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               storageStats:
-                description: Room.
+                description: Disk usage.
                 properties:
                   availableCapacity:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Bytes left.
+                    description: Free bytes.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   totalCapacity:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Bytes in all.
+                    description: Total bytes.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   usedCapacity:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Bytes used.
+                    description: Used bytes.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                 type: object
@@ -3233,77 +3233,77 @@ spec:
           metadata:
             type: object
           spec:
-            description: What a GarageCluster asks for.
+            description: The desired state of a GarageCluster.
             properties:
               admin:
-                description: The Admin API.
+                description: Admin API settings.
                 properties:
                   adminTokenSecretRef:
-                    description: Where the admin token is; required with pools, never generated.
+                    description: The Secret with the admin token. Required with pools, and never generated.
                     properties:
                       key:
-                        description: Key in it.
+                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
                         description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether it may be missing.
+                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   bindAddress:
-                    description: Its address; a port in it wins.
+                    description: The address to listen on. A port in it overrides `bindPort`.
                     type: string
                   bindPort:
                     default: 3903
-                    description: Its port.
+                    description: The port to listen on.
                     format: int32
                     type: integer
                   metricsRequireToken:
                     description: Whether metrics need a token.
                     type: boolean
                   metricsTokenSecretRef:
-                    description: Where the metrics token is.
+                    description: The Secret with the metrics token.
                     properties:
                       key:
-                        description: Key in it.
+                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
                         description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether it may be missing.
+                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   traceSink:
-                    description: Where traces go.
+                    description: The OpenTelemetry collector for Garage's traces.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               blocks:
-                description: Blocks.
+                description: Block storage settings.
                 properties:
                   compressionLevel:
-                    description: '`none` or a number.'
+                    description: 'The compression level: `none` or a number.'
                     type: string
                   disableScrub:
-                    description: Whether the scrub is off.
+                    description: Disables the periodic scrub.
                     type: boolean
                   maxConcurrentReads:
-                    description: Blocks read at once.
+                    description: The maximum number of concurrent block reads.
                     format: int64
                     minimum: 1.0
                     type: integer
                   maxConcurrentWritesPerRequest:
-                    description: Blocks of one request written at once.
+                    description: The maximum number of concurrent block writes for one request.
                     format: int64
                     minimum: 1.0
                     type: integer
@@ -3322,67 +3322,67 @@ spec:
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   useLocalTZ:
-                    description: Whether times are local.
+                    description: Whether Garage uses the local time zone instead of UTC.
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               connectTo:
-                description: A handle on, or a gateway of, another cluster.
+                description: Makes this object a handle for, or a gateway of, another cluster.
                 properties:
                   adminApiEndpoint:
                     description: URL of the Admin API.
                     type: string
                   adminTokenSecretRef:
-                    description: Its token.
+                    description: The Secret with the admin token.
                     properties:
                       key:
-                        description: Key in it.
+                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
                         description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether it may be missing.
+                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   bootstrapPeers:
-                    description: Peers.
+                    description: The peers to connect to.
                     items:
                       type: string
                     type: array
                   clusterRef:
-                    description: A GarageCluster.
+                    description: The GarageCluster to connect to.
                     properties:
                       kubeConfigSecretRef:
-                        description: Refused by the full operator.
+                        description: Not supported. Do not set it.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       name:
-                        description: Its name.
+                        description: The name of the GarageCluster.
                         type: string
                       namespace:
-                        description: Its namespace.
+                        description: The namespace of the GarageCluster.
                         type: string
                     required:
                     - name
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   rpcSecretRef:
-                    description: The RPC secret.
+                    description: The Secret with the RPC secret.
                     properties:
                       key:
-                        description: Key in it.
+                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
                         description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether it may be missing.
+                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
@@ -3391,7 +3391,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               database:
-                description: The metadata engine.
+                description: Metadata database settings.
                 properties:
                   engine:
                     default: lmdb
@@ -3418,7 +3418,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               defaultNodeTags:
-                description: Tags of every role, after the computed ones.
+                description: Tags added to every layout role, after the computed tags.
                 items:
                   type: string
                 type: array
@@ -3429,10 +3429,10 @@ spec:
                 - Drain
                 type: string
               discovery:
-                description: Where peers are found.
+                description: Peer discovery settings.
                 properties:
                   consul:
-                    description: Peers from Consul.
+                    description: Peer discovery through Consul.
                     properties:
                       api:
                         default: catalog
@@ -3442,66 +3442,66 @@ spec:
                         - agent
                         type: string
                       caCert:
-                        description: File of the CA.
+                        description: The path of the CA certificate file.
                         type: string
                       caCertSecretRef:
-                        description: The CA.
+                        description: The Secret with the CA certificate.
                         properties:
                           key:
-                            description: Key in it.
+                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
                             description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether it may be missing.
+                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientCertSecretRef:
-                        description: The client certificate.
+                        description: The Secret with the client certificate.
                         properties:
                           key:
-                            description: Key in it.
+                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
                             description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether it may be missing.
+                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientKeySecretRef:
-                        description: Its key.
+                        description: The Secret with the client key.
                         properties:
                           key:
-                            description: Key in it.
+                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
                             description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether it may be missing.
+                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       datacenters:
-                        description: Datacenters to look in.
+                        description: The datacenters to search for peers.
                         items:
                           type: string
                         type: array
                       enabled:
-                        description: Whether it is on.
+                        description: Whether this feature is enabled.
                         type: boolean
                       httpAddr:
                         description: Address of Consul.
@@ -3512,7 +3512,7 @@ spec:
                         description: Metadata of the service.
                         type: object
                       serviceName:
-                        description: Which service.
+                        description: The service name that peers register under.
                         type: string
                       tags:
                         description: Tags of the service.
@@ -3520,20 +3520,20 @@ spec:
                           type: string
                         type: array
                       tlsSkipVerify:
-                        description: Whether the certificate is not checked.
+                        description: Disables verification of Consul's certificate.
                         type: boolean
                       tokenSecretRef:
-                        description: The token.
+                        description: The Secret with the Consul token.
                         properties:
                           key:
-                            description: Key in it.
+                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
                             description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether it may be missing.
+                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
@@ -3542,29 +3542,29 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   kubernetes:
-                    description: Peers from Kubernetes.
+                    description: Peer discovery through Kubernetes.
                     properties:
                       enabled:
-                        description: Whether it is on.
+                        description: Whether this feature is enabled.
                         type: boolean
                       namespace:
-                        description: Where.
+                        description: The namespace in which peers register.
                         type: string
                       serviceName:
-                        description: Which service.
+                        description: The service name that peers register under.
                         type: string
                       skipCRD:
-                        description: Whether Garage leaves its CRD alone.
+                        description: If true, Garage does not create or update its discovery CRD.
                         type: boolean
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               gateway:
-                description: The gateway tier.
+                description: The gateway tier. This operator does not run it.
                 properties:
                   affinity:
-                    description: Where it likes to be.
+                    description: The Pod's affinity rules.
                     properties:
                       nodeAffinity:
                         properties:
@@ -3985,7 +3985,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   containerSecurityContext:
-                    description: That of the garage container.
+                    description: The security context of the garage container.
                     properties:
                       allowPrivilegeEscalation:
                         type: boolean
@@ -4062,7 +4062,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   env:
-                    description: Environment of the garage container.
+                    description: Environment variables for the garage container.
                     items:
                       properties:
                         name:
@@ -4146,7 +4146,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   envFrom:
-                    description: Environment from elsewhere.
+                    description: ConfigMaps and Secrets that provide environment variables.
                     items:
                       properties:
                         configMapRef:
@@ -4175,7 +4175,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   extraContainers:
-                    description: Containers that run beside Garage. They mount extraVolumes alone.
+                    description: Sidecar containers. They can mount only extraVolumes.
                     items:
                       properties:
                         name:
@@ -4192,7 +4192,7 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                   extraVolumes:
-                    description: Volumes of the two.
+                    description: Volumes for initContainers and extraContainers.
                     items:
                       properties:
                         name:
@@ -4209,7 +4209,7 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                   initContainers:
-                    description: Containers that run before Garage, as Kubernetes has them; with restartPolicy Always beside it.
+                    description: Init containers that run before Garage, or beside it with restartPolicy Always.
                     items:
                       properties:
                         name:
@@ -4226,10 +4226,10 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                   metadata:
-                    description: Its metadata volume.
+                    description: The metadata volume of the gateways.
                     properties:
                       accessModes:
-                        description: Its access modes.
+                        description: The access modes of the claim.
                         items:
                           type: string
                         type: array
@@ -4244,25 +4244,25 @@ spec:
                         description: Labels of the claim.
                         type: object
                       paths:
-                        description: Several directories instead of one.
+                        description: Multiple data directories, instead of a single one.
                         items:
-                          description: '`paths[]` of a volume.'
+                          description: One directory of a volume.
                           properties:
                             capacity:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: Its capacity.
+                              description: The capacity of this directory.
                               pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                               x-kubernetes-int-or-string: true
                             path:
-                              description: Where the Pod sees it.
+                              description: The mount path in the Pod.
                               type: string
                             readOnly:
-                              description: Garage writes nothing new there.
+                              description: If true, Garage writes no new blocks to this directory.
                               type: boolean
                             volume:
-                              description: What it is.
+                              description: The volume for this directory.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                           required:
@@ -4271,7 +4271,7 @@ spec:
                           x-kubernetes-preserve-unknown-fields: true
                         type: array
                       selector:
-                        description: Which volumes fit.
+                        description: Selects the PersistentVolumes that the claim can bind.
                         properties:
                           matchExpressions:
                             items:
@@ -4303,11 +4303,11 @@ spec:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: Its size.
+                        description: The volume size.
                         pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                         x-kubernetes-int-or-string: true
                       storageClassName:
-                        description: Its class.
+                        description: The StorageClass of the claim.
                         type: string
                       type:
                         default: PersistentVolumeClaim
@@ -4317,7 +4317,7 @@ spec:
                         - EmptyDir
                         type: string
                       volumeClaimTemplateSpec:
-                        description: Refused by the full operator.
+                        description: Not supported. Do not set it.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
@@ -4325,44 +4325,44 @@ spec:
                   nodeSelector:
                     additionalProperties:
                       type: string
-                    description: Nodes that may run it. Not in a pool.
+                    description: The Pod's node selector. Ignored in a pool.
                     type: object
                   podAnnotations:
                     additionalProperties:
                       type: string
-                    description: Its annotations.
+                    description: Annotations of the Pod.
                     type: object
                   podDisruptionBudget:
-                    description: Its disruption budget.
+                    description: The PodDisruptionBudget of this tier.
                     properties:
                       enabled:
                         default: true
-                        description: Whether there is one, where the object is present.
+                        description: Whether to create the PodDisruptionBudget.
                         type: boolean
                       maxUnavailable:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: Most Pods that may be away.
+                        description: The maximum number of unavailable Pods.
                         x-kubernetes-int-or-string: true
                       minAvailable:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: Fewest Pods.
+                        description: The minimum number of available Pods.
                         x-kubernetes-int-or-string: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   podLabels:
                     additionalProperties:
                       type: string
-                    description: Its labels.
+                    description: Labels of the Pod.
                     type: object
                   priorityClassName:
-                    description: Its priority.
+                    description: The Pod's PriorityClass.
                     type: string
                   pvcRetentionPolicy:
-                    description: What happens to claims.
+                    description: The retention policy for PersistentVolumeClaims.
                     properties:
                       whenDeleted:
                         default: Retain
@@ -4381,17 +4381,17 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   readinessProbe:
-                    description: Its readiness probe.
+                    description: The readiness probe of the gateways.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   replicas:
                     default: 2
-                    description: Its nodes.
+                    description: The number of gateway nodes.
                     format: int32
                     minimum: 0.0
                     type: integer
                   resources:
-                    description: Of the garage container.
+                    description: Resources of the garage container.
                     properties:
                       claims:
                         items:
@@ -4422,10 +4422,10 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   rpcPublicAddr:
-                    description: Address under which others reach a gateway.
+                    description: The RPC address that a gateway advertises to its peers.
                     type: string
                   securityContext:
-                    description: Its security context.
+                    description: The Pod's security context.
                     properties:
                       appArmorProfile:
                         properties:
@@ -4509,7 +4509,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   tolerations:
-                    description: Taints that it bears.
+                    description: The Pod's tolerations.
                     items:
                       properties:
                         effect:
@@ -4527,7 +4527,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   topologySpreadConstraints:
-                    description: How it spreads.
+                    description: The Pod's topology spread constraints.
                     items:
                       properties:
                         labelSelector:
@@ -4583,48 +4583,48 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               image:
-                description: Garage's image.
+                description: The Garage container image.
                 type: string
               imagePullPolicy:
                 default: IfNotPresent
-                description: When it is pulled.
+                description: The image pull policy.
                 type: string
               imagePullSecrets:
-                description: Secrets to pull it with.
+                description: Secrets for pulling the image.
                 items:
                   description: The name of a Secret in the same namespace.
                   properties:
                     name:
                       default: ''
-                      description: Its name.
+                      description: The name of the Secret.
                       type: string
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               imageRepository:
-                description: Its repository, with the default tag.
+                description: The image repository, used with the default tag when `image` is not set.
                 type: string
               k2vApi:
-                description: The K2V API.
+                description: K2V API settings. The API is served only if this is set.
                 properties:
                   bindAddress:
-                    description: Its address; a port in it wins.
+                    description: The address to listen on. A port in it overrides `bindPort`.
                     type: string
                   bindPort:
                     default: 3904
-                    description: Its port.
+                    description: The port to listen on.
                     format: int32
                     type: integer
                   publicEndpoint:
-                    description: The URL that Garage writes into the client configurations that it makes, since 2.5.0.
+                    description: The URL in the client configurations that Garage generates. Requires Garage 2.5.0.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               layoutManagement:
-                description: Who decides about the layout.
+                description: Layout management settings.
                 properties:
                   autoApply:
-                    description: Whether layout changes are applied without asking.
+                    description: Whether layout changes are applied automatically.
                     type: boolean
                   drain:
                     description: How nodes are drained.
@@ -4639,14 +4639,14 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   minNodesHealthy:
-                    description: Fewest healthy nodes for a change.
+                    description: The minimum number of healthy nodes for a layout change.
                     format: int64
                     type: integer
                   redundancyVerification:
-                    description: What starts a proof besides a request.
+                    description: Settings for starting a proof automatically.
                     properties:
                       onTopologyChange:
-                        description: Whether a change of the storage nodes, their zones or capacities starts a proof. Absent means no.
+                        description: Whether a change to the storage nodes, their zones or their capacities starts a proof. Defaults to false.
                         type: boolean
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -4666,33 +4666,33 @@ spec:
                 - Manual
                 type: string
               logging:
-                description: Logs.
+                description: Logging settings.
                 properties:
                   journald:
-                    description: To journald.
+                    description: Whether Garage logs to journald.
                     type: boolean
                   level:
-                    description: '`RUST_LOG`.'
+                    description: The log filter, as in `RUST_LOG`.
                     type: string
                   syslog:
-                    description: To syslog.
+                    description: Whether Garage logs to syslog.
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               maintenance:
-                description: Maintenance.
+                description: Maintenance settings.
                 properties:
                   suspended:
-                    description: Stops every write and launch here.
+                    description: If true, the operator makes no changes and starts no repairs.
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               monitoring:
-                description: Monitoring.
+                description: Monitoring settings.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               network:
-                description: RPC and Service.
+                description: RPC and Service settings.
                 properties:
                   bootstrapPeers:
                     description: Peers written to garage.toml.
@@ -4700,37 +4700,37 @@ spec:
                       type: string
                     type: array
                   rpcBindAddress:
-                    description: Address of the RPC; a port in it wins.
+                    description: The RPC address to listen on. A port in it overrides `rpcBindPort`.
                     type: string
                   rpcBindOutgoing:
                     description: Whether outgoing connections use the bind address.
                     type: boolean
                   rpcBindPort:
                     default: 3901
-                    description: Port of the RPC.
+                    description: The RPC port.
                     format: int32
                     type: integer
                   rpcPingTimeout:
                     description: Garage's ping timeout.
                     type: string
                   rpcPublicAddr:
-                    description: Address under which others reach a node.
+                    description: The RPC address that a node advertises to its peers.
                     type: string
                   rpcPublicAddrSubnet:
-                    description: Subnet that this address is looked for in.
+                    description: The subnet in which Garage detects its public RPC address.
                     type: string
                   rpcSecretRef:
-                    description: Where the RPC secret is; generated where absent.
+                    description: The Secret with the RPC secret. Defaults to a generated secret.
                     properties:
                       key:
-                        description: Key in it.
+                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
                         description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether it may be missing.
+                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
@@ -4740,12 +4740,12 @@ spec:
                     description: Garage's RPC timeout.
                     type: string
                   service:
-                    description: The client Service.
+                    description: The Service for clients.
                     properties:
                       annotations:
                         additionalProperties:
                           type: string
-                        description: Its annotations.
+                        description: Annotations of the Service.
                         type: object
                       externalTrafficPolicy:
                         description: '`Cluster` or `Local`.'
@@ -4753,13 +4753,13 @@ spec:
                       labels:
                         additionalProperties:
                           type: string
-                        description: Its labels.
+                        description: Labels of the Service.
                         type: object
                       loadBalancerIP:
-                        description: Address asked for.
+                        description: The requested load balancer address.
                         type: string
                       loadBalancerSourceRanges:
-                        description: Who may connect.
+                        description: The CIDR ranges that may connect to the load balancer.
                         items:
                           type: string
                         type: array
@@ -4776,42 +4776,42 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               publicEndpoint:
-                description: How other sites reach the nodes.
+                description: The endpoint at which other sites reach the nodes.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               remoteClusters:
-                description: The other sites.
+                description: The other sites of a federation.
                 items:
-                  description: '`spec.remoteClusters[]`: another site of the same Garage cluster.'
+                  description: Another site of the same Garage cluster.
                   properties:
                     connection:
-                      description: How it is reached.
+                      description: How to connect to the site.
                       properties:
                         adminApiEndpoint:
-                          description: URL of its Admin API.
+                          description: The URL of the site's Admin API.
                           type: string
                         adminTokenSecretRef:
-                          description: Its admin token.
+                          description: The Secret with the site's admin token.
                           properties:
                             key:
-                              description: Key in it.
+                              description: The key in the Secret.
                               type: string
                             name:
                               default: ''
                               description: Name of the Secret.
                               type: string
                             optional:
-                              description: Whether it may be missing.
+                              description: Whether the Secret or the key may be missing.
                               type: boolean
                           required:
                           - key
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         gatewayRpcEndpointTemplate:
-                          description: Address of a gateway.
+                          description: The template for the RPC address of a gateway.
                           type: string
                         storageRpcEndpointTemplate:
-                          description: Address of a storage node (v1beta2 only).
+                          description: The template for the RPC address of a storage node (v1beta2 only).
                           type: string
                       required:
                       - adminApiEndpoint
@@ -4821,14 +4821,14 @@ spec:
                       anyOf:
                       - type: integer
                       - type: string
-                      description: Refused by the full operator.
+                      description: Not supported. Do not set it.
                       pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                       x-kubernetes-int-or-string: true
                     name:
-                      description: Its name.
+                      description: The name of the site.
                       type: string
                     zone:
-                      description: Its zone.
+                      description: The zone of the site.
                       type: string
                   required:
                   - connection
@@ -4838,7 +4838,7 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               replication:
-                description: How objects are replicated.
+                description: Replication settings.
                 properties:
                   consistencyMode:
                     default: consistent
@@ -4850,13 +4850,13 @@ spec:
                     type: string
                   factor:
                     default: 3
-                    description: Storage nodes that each object is on.
+                    description: The number of storage nodes that hold each object.
                     format: int32
                     maximum: 7.0
                     minimum: 1.0
                     type: integer
                   zoneRedundancyMinZones:
-                    description: Zones that each object is in, with `AtLeast`.
+                    description: The minimum number of zones for each object, with `AtLeast`.
                     format: int32
                     maximum: 7.0
                     minimum: 1.0
@@ -4870,25 +4870,25 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               s3Api:
-                description: The S3 API.
+                description: S3 API settings.
                 properties:
                   bindAddress:
-                    description: Its address; a port in it wins.
+                    description: The address to listen on. A port in it overrides `bindPort`.
                     type: string
                   bindPort:
                     default: 3900
-                    description: Its port.
+                    description: The port to listen on.
                     format: int32
                     type: integer
                   publicEndpoint:
-                    description: The URL that Garage writes into the client configurations that it makes, since 2.5.0.
+                    description: The URL in the client configurations that Garage generates. Requires Garage 2.5.0.
                     type: string
                   publicEndpointPathStyle:
-                    description: Whether these name the bucket in the path, not in the domain.
+                    description: Whether those client configurations use path-style bucket addresses.
                     type: boolean
                   region:
                     default: garage
-                    description: The region clients sign for.
+                    description: The S3 region that clients sign requests for.
                     type: string
                   rootDomain:
                     description: Domain of virtual-hosted buckets.
@@ -4896,66 +4896,66 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               security:
-                description: Security.
+                description: Security settings.
                 properties:
                   allowInsecureSecretPermissions:
-                    description: Whether Garage takes secret files that others can read.
+                    description: Whether Garage accepts secret files that other users can read.
                     type: boolean
                   allowPunycode:
                     description: Whether bucket names may be Punycode.
                     type: boolean
                   tls:
-                    description: Refused by the full operator.
+                    description: Not supported. Do not set it.
                     properties:
                       caSecretRef:
-                        description: Its CA.
+                        description: The Secret with the CA certificate.
                         properties:
                           key:
-                            description: Key in it.
+                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
                             description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether it may be missing.
+                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       certSecretRef:
-                        description: The certificate.
+                        description: The Secret with the certificate.
                         properties:
                           key:
-                            description: Key in it.
+                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
                             description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether it may be missing.
+                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       enabled:
-                        description: Whether it is on.
+                        description: Whether this feature is enabled.
                         type: boolean
                       keySecretRef:
-                        description: Its key.
+                        description: The Secret with the private key.
                         properties:
                           key:
-                            description: Key in it.
+                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
                             description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether it may be missing.
+                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
@@ -4966,13 +4966,13 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               serviceAccountName:
-                description: Account of the Pods.
+                description: The ServiceAccount of the Pods.
                 type: string
               storage:
                 description: The storage tier.
                 properties:
                   affinity:
-                    description: Where it likes to be.
+                    description: The Pod's affinity rules.
                     properties:
                       nodeAffinity:
                         properties:
@@ -5393,13 +5393,13 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   capacityReservePercent:
-                    description: Part of a disk that Garage is not told of, in percent.
+                    description: The percentage of each disk that is excluded from the role's capacity.
                     format: int32
                     maximum: 50.0
                     minimum: 0.0
                     type: integer
                   containerSecurityContext:
-                    description: That of the garage container.
+                    description: The security context of the garage container.
                     properties:
                       allowPrivilegeEscalation:
                         type: boolean
@@ -5479,7 +5479,7 @@ spec:
                     description: Data volume of the default group.
                     properties:
                       accessModes:
-                        description: Its access modes.
+                        description: The access modes of the claim.
                         items:
                           type: string
                         type: array
@@ -5494,25 +5494,25 @@ spec:
                         description: Labels of the claim.
                         type: object
                       paths:
-                        description: Several directories instead of one.
+                        description: Multiple data directories, instead of a single one.
                         items:
-                          description: '`paths[]` of a volume.'
+                          description: One directory of a volume.
                           properties:
                             capacity:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: Its capacity.
+                              description: The capacity of this directory.
                               pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                               x-kubernetes-int-or-string: true
                             path:
-                              description: Where the Pod sees it.
+                              description: The mount path in the Pod.
                               type: string
                             readOnly:
-                              description: Garage writes nothing new there.
+                              description: If true, Garage writes no new blocks to this directory.
                               type: boolean
                             volume:
-                              description: What it is.
+                              description: The volume for this directory.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                           required:
@@ -5521,7 +5521,7 @@ spec:
                           x-kubernetes-preserve-unknown-fields: true
                         type: array
                       selector:
-                        description: Which volumes fit.
+                        description: Selects the PersistentVolumes that the claim can bind.
                         properties:
                           matchExpressions:
                             items:
@@ -5553,11 +5553,11 @@ spec:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: Its size.
+                        description: The volume size.
                         pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                         x-kubernetes-int-or-string: true
                       storageClassName:
-                        description: Its class.
+                        description: The StorageClass of the claim.
                         type: string
                       type:
                         default: PersistentVolumeClaim
@@ -5567,16 +5567,16 @@ spec:
                         - EmptyDir
                         type: string
                       volumeClaimTemplateSpec:
-                        description: Refused by the full operator.
+                        description: Not supported. Do not set it.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   dataFsync:
-                    description: Whether data is flushed at once.
+                    description: Whether Garage calls fsync after data writes.
                     type: boolean
                   env:
-                    description: Environment of the default group.
+                    description: Environment variables for the default group.
                     items:
                       properties:
                         name:
@@ -5660,7 +5660,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   envFrom:
-                    description: Environment from elsewhere.
+                    description: ConfigMaps and Secrets that provide environment variables.
                     items:
                       properties:
                         configMapRef:
@@ -5689,7 +5689,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   extraContainers:
-                    description: Containers that run beside Garage. They mount extraVolumes alone.
+                    description: Sidecar containers. They can mount only extraVolumes.
                     items:
                       properties:
                         name:
@@ -5706,7 +5706,7 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                   extraVolumes:
-                    description: Volumes of the two.
+                    description: Volumes for initContainers and extraContainers.
                     items:
                       properties:
                         name:
@@ -5723,7 +5723,7 @@ spec:
                     - name
                     x-kubernetes-list-type: map
                   initContainers:
-                    description: Containers that run before Garage, as Kubernetes has them; with restartPolicy Always beside it.
+                    description: Init containers that run before Garage, or beside it with restartPolicy Always.
                     items:
                       properties:
                         name:
@@ -5749,7 +5749,7 @@ spec:
                     description: Metadata volume of the default group.
                     properties:
                       accessModes:
-                        description: Its access modes.
+                        description: The access modes of the claim.
                         items:
                           type: string
                         type: array
@@ -5764,25 +5764,25 @@ spec:
                         description: Labels of the claim.
                         type: object
                       paths:
-                        description: Several directories instead of one.
+                        description: Multiple data directories, instead of a single one.
                         items:
-                          description: '`paths[]` of a volume.'
+                          description: One directory of a volume.
                           properties:
                             capacity:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: Its capacity.
+                              description: The capacity of this directory.
                               pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                               x-kubernetes-int-or-string: true
                             path:
-                              description: Where the Pod sees it.
+                              description: The mount path in the Pod.
                               type: string
                             readOnly:
-                              description: Garage writes nothing new there.
+                              description: If true, Garage writes no new blocks to this directory.
                               type: boolean
                             volume:
-                              description: What it is.
+                              description: The volume for this directory.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                           required:
@@ -5791,7 +5791,7 @@ spec:
                           x-kubernetes-preserve-unknown-fields: true
                         type: array
                       selector:
-                        description: Which volumes fit.
+                        description: Selects the PersistentVolumes that the claim can bind.
                         properties:
                           matchExpressions:
                             items:
@@ -5823,11 +5823,11 @@ spec:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: Its size.
+                        description: The volume size.
                         pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                         x-kubernetes-int-or-string: true
                       storageClassName:
-                        description: Its class.
+                        description: The StorageClass of the claim.
                         type: string
                       type:
                         default: PersistentVolumeClaim
@@ -5837,37 +5837,37 @@ spec:
                         - EmptyDir
                         type: string
                       volumeClaimTemplateSpec:
-                        description: Refused by the full operator.
+                        description: Not supported. Do not set it.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   metadataAutoSnapshotInterval:
-                    description: How often they are taken, in Garage's words.
+                    description: The interval between automatic metadata snapshots, in Garage's format.
                     type: string
                   metadataFsync:
-                    description: Whether metadata is flushed at once.
+                    description: Whether Garage calls fsync after metadata writes.
                     type: boolean
                   metadataSnapshotsDir:
-                    description: Where metadata snapshots go.
+                    description: The directory for metadata snapshots.
                     type: string
                   nodeLocalPools:
-                    description: Pools of members that are bound to a Kubernetes Node and its disks.
+                    description: Pools of members, each bound to one Kubernetes Node and its disks.
                     items:
-                      description: '`spec.storage.nodeLocalPools[]`.'
+                      description: A node-local pool.
                       properties:
                         capacity:
                           anyOf:
                           - type: integer
                           - type: string
-                          description: Capacity of each member's role; at least 1Ki.
+                          description: The capacity of each member's role. Must be at least 1Ki.
                           pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                           x-kubernetes-int-or-string: true
                         data:
-                          description: Directory of the data.
+                          description: The data directory on the Node.
                           properties:
                             hostPath:
-                              description: Where it is.
+                              description: The path on the Node.
                               type: string
                             hostPathType:
                               default: Directory
@@ -5881,19 +5881,19 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         dataPaths:
-                          description: Several directories instead of one.
+                          description: Multiple data directories, instead of a single one.
                           items:
-                            description: '`dataPaths[]` of a pool.'
+                            description: One data directory of a pool.
                             properties:
                               capacity:
                                 anyOf:
                                 - type: integer
                                 - type: string
-                                description: Its capacity.
+                                description: The capacity of this directory.
                                 pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                                 x-kubernetes-int-or-string: true
                               hostPath:
-                                description: Where it is on the Node.
+                                description: The path on the Node.
                                 type: string
                               hostPathType:
                                 default: Directory
@@ -5903,10 +5903,10 @@ spec:
                                 - DirectoryOrCreate
                                 type: string
                               path:
-                                description: Where the Pod sees it.
+                                description: The mount path in the Pod.
                                 type: string
                               readOnly:
-                                description: Garage writes nothing new there.
+                                description: If true, Garage writes no new blocks to this directory.
                                 type: boolean
                             required:
                             - hostPath
@@ -5914,7 +5914,7 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-validations:
-                            - message: capacity is required unless readOnly, and not allowed with it
+                            - message: capacity is required unless readOnly is true, and is not allowed with readOnly
                               rule: '(has(self.readOnly) && self.readOnly) != has(self.capacity)'
                           maxItems: 32
                           type: array
@@ -5922,10 +5922,10 @@ spec:
                           - path
                           x-kubernetes-list-type: map
                         metadata:
-                          description: Directory of the metadata.
+                          description: The metadata directory on the Node.
                           properties:
                             hostPath:
-                              description: Where it is.
+                              description: The path on the Node.
                               type: string
                             hostPathType:
                               default: Directory
@@ -5939,25 +5939,25 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         name:
-                          description: 'Its name: a DNS label, unique in the cluster.'
+                          description: "The pool's name: a DNS label that is unique in the GarageCluster."
                           maxLength: 63
                           minLength: 1
                           pattern: '^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'
                           type: string
                         network:
-                          description: How others reach a member.
+                          description: Network settings of the members.
                           properties:
                             rpcPublicAddrTemplate:
-                              description: Address of each member with `{nodeName}` in it; it makes the tag `rpc-address:` stable.
+                              description: The RPC address of each member, which must contain `{nodeName}`. It keeps the `rpc-address:` tag stable.
                               pattern: '\{nodeName\}'
                               type: string
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         podTemplate:
-                          description: Pod fields of the members.
+                          description: Pod settings of the members.
                           properties:
                             affinity:
-                              description: Where it likes to be.
+                              description: The Pod's affinity rules.
                               properties:
                                 nodeAffinity:
                                   properties:
@@ -6378,7 +6378,7 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             containerSecurityContext:
-                              description: That of the garage container.
+                              description: The security context of the garage container.
                               properties:
                                 allowPrivilegeEscalation:
                                   type: boolean
@@ -6455,7 +6455,7 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             env:
-                              description: Environment of the garage container.
+                              description: Environment variables for the garage container.
                               items:
                                 properties:
                                   name:
@@ -6540,7 +6540,7 @@ spec:
                               maxItems: 256
                               type: array
                             envFrom:
-                              description: Environment from elsewhere.
+                              description: ConfigMaps and Secrets that provide environment variables.
                               items:
                                 properties:
                                   configMapRef:
@@ -6569,7 +6569,7 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               type: array
                             extraContainers:
-                              description: Containers that run beside Garage. They mount extraVolumes alone.
+                              description: Sidecar containers. They can mount only extraVolumes.
                               items:
                                 properties:
                                   name:
@@ -6586,7 +6586,7 @@ spec:
                               - name
                               x-kubernetes-list-type: map
                             extraVolumes:
-                              description: Volumes of the two.
+                              description: Volumes for initContainers and extraContainers.
                               items:
                                 properties:
                                   name:
@@ -6603,7 +6603,7 @@ spec:
                               - name
                               x-kubernetes-list-type: map
                             initContainers:
-                              description: Containers that run before Garage, as Kubernetes has them; with restartPolicy Always beside it.
+                              description: Init containers that run before Garage, or beside it with restartPolicy Always.
                               items:
                                 properties:
                                   name:
@@ -6622,23 +6622,23 @@ spec:
                             nodeSelector:
                               additionalProperties:
                                 type: string
-                              description: Nodes that may run it. Not in a pool.
+                              description: The Pod's node selector. Ignored in a pool.
                               type: object
                             podAnnotations:
                               additionalProperties:
                                 type: string
-                              description: Its annotations.
+                              description: Annotations of the Pod.
                               type: object
                             podLabels:
                               additionalProperties:
                                 type: string
-                              description: Its labels.
+                              description: Labels of the Pod.
                               type: object
                             priorityClassName:
-                              description: Its priority.
+                              description: The Pod's PriorityClass.
                               type: string
                             resources:
-                              description: Of the garage container.
+                              description: Resources of the garage container.
                               properties:
                                 claims:
                                   items:
@@ -6669,7 +6669,7 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             securityContext:
-                              description: Its security context.
+                              description: The Pod's security context.
                               properties:
                                 appArmorProfile:
                                   properties:
@@ -6753,7 +6753,7 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             tolerations:
-                              description: Taints that it bears.
+                              description: The Pod's tolerations.
                               items:
                                 properties:
                                   effect:
@@ -6771,7 +6771,7 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                               type: array
                             topologySpreadConstraints:
-                              description: How it spreads.
+                              description: The Pod's topology spread constraints.
                               items:
                                 properties:
                                   labelSelector:
@@ -6830,7 +6830,7 @@ spec:
                           - message: GARAGE_CONFIG_FILE is set by the controller
                             rule: "!has(self.env) || self.env.all(e, e.name != 'GARAGE_CONFIG_FILE')"
                         selector:
-                          description: Which Kubernetes Nodes are members.
+                          description: Selects the Kubernetes Nodes that run a member.
                           properties:
                             matchExpressions:
                               items:
@@ -6876,44 +6876,44 @@ spec:
                   nodeSelector:
                     additionalProperties:
                       type: string
-                    description: Nodes that may run it. Not in a pool.
+                    description: The Pod's node selector. Ignored in a pool.
                     type: object
                   podAnnotations:
                     additionalProperties:
                       type: string
-                    description: Its annotations.
+                    description: Annotations of the Pod.
                     type: object
                   podDisruptionBudget:
-                    description: Its disruption budget.
+                    description: The PodDisruptionBudget of this tier.
                     properties:
                       enabled:
                         default: true
-                        description: Whether there is one, where the object is present.
+                        description: Whether to create the PodDisruptionBudget.
                         type: boolean
                       maxUnavailable:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: Most Pods that may be away.
+                        description: The maximum number of unavailable Pods.
                         x-kubernetes-int-or-string: true
                       minAvailable:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: Fewest Pods.
+                        description: The minimum number of available Pods.
                         x-kubernetes-int-or-string: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   podLabels:
                     additionalProperties:
                       type: string
-                    description: Its labels.
+                    description: Labels of the Pod.
                     type: object
                   priorityClassName:
-                    description: Its priority.
+                    description: The Pod's PriorityClass.
                     type: string
                   pvcRetentionPolicy:
-                    description: What happens to claims.
+                    description: The retention policy for PersistentVolumeClaims.
                     properties:
                       whenDeleted:
                         default: Retain
@@ -6933,12 +6933,12 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   replicas:
                     default: 3
-                    description: 'Nodes of the default group. A site of pools alone says 0: absent means 3.'
+                    description: The number of nodes in the default storage group. Defaults to 3. Set it to 0 if the site has only pools.
                     format: int32
                     minimum: 0.0
                     type: integer
                   resources:
-                    description: Of the garage container.
+                    description: Resources of the garage container.
                     properties:
                       claims:
                         items:
@@ -6969,10 +6969,10 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   rpcPublicAddr:
-                    description: Address under which others reach a node of the default group.
+                    description: The RPC address that a node of the default group advertises to its peers.
                     type: string
                   securityContext:
-                    description: Its security context.
+                    description: The Pod's security context.
                     properties:
                       appArmorProfile:
                         properties:
@@ -7056,7 +7056,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   tolerations:
-                    description: Taints that it bears.
+                    description: The Pod's tolerations.
                     items:
                       properties:
                         effect:
@@ -7074,7 +7074,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   topologySpreadConstraints:
-                    description: How it spreads.
+                    description: The Pod's topology spread constraints.
                     items:
                       properties:
                         labelSelector:
@@ -7130,7 +7130,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               updateStrategy:
-                description: How a change comes to the pools' members.
+                description: How spec changes are rolled out to pool members.
                 properties:
                   type:
                     description: '`updateStrategy.type`, in the words of Kubernetes.'
@@ -7141,24 +7141,24 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               webApi:
-                description: Bucket websites.
+                description: Settings for bucket websites.
                 properties:
                   addHostToMetrics:
-                    description: Whether metrics name the host.
+                    description: Whether metrics have a host label.
                     type: boolean
                   bindAddress:
-                    description: Its address; a port in it wins.
+                    description: The address to listen on. A port in it overrides `bindPort`.
                     type: string
                   bindPort:
                     default: 3902
-                    description: Its port.
+                    description: The port to listen on.
                     format: int32
                     type: integer
                   enabled:
-                    description: Absent means true.
+                    description: Whether bucket websites are served. Defaults to true.
                     type: boolean
                   rootDomain:
-                    description: Domain of bucket websites; absent means `.<cluster>.<namespace>.svc`.
+                    description: The domain of bucket websites. Defaults to `.<cluster>.<namespace>.svc`.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
@@ -7173,28 +7173,28 @@ spec:
                     - Fast
                     type: string
                   resyncTranquility:
-                    description: '`resync-tranquility`.'
+                    description: Garage's `resync-tranquility` variable.
                     format: int32
                     minimum: 0.0
                     type: integer
                   resyncWorkerCount:
-                    description: '`resync-worker-count`.'
+                    description: Garage's `resync-worker-count` variable.
                     format: int32
                     maximum: 8.0
                     minimum: 1.0
                     type: integer
                   scrubTranquility:
-                    description: '`scrub-tranquility`.'
+                    description: Garage's `scrub-tranquility` variable.
                     format: int32
                     minimum: 0.0
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               zone:
-                description: Zone of the roles; absent means `default`.
+                description: The zone of the layout roles. Defaults to `default`.
                 type: string
               zoneFrom:
-                description: Zone from a label of the Kubernetes Node.
+                description: Takes the zone from a label of the Kubernetes Node.
                 properties:
                   nodeLabel:
                     description: Label of the Kubernetes Node that holds the zone.
@@ -7210,10 +7210,10 @@ spec:
             x-kubernetes-validations:
             - message: one of storage, gateway and connectTo is required
               rule: has(self.storage) || has(self.gateway) || has(self.connectTo)
-            - message: a gateway tier needs storage beside it, or connectTo
+            - message: a gateway tier requires storage or connectTo
               rule: '!has(self.gateway) || has(self.storage) || has(self.connectTo)'
           status:
-            description: What is known of a GarageCluster; the same in both versions.
+            description: The observed state of a GarageCluster. It is the same in both versions.
             properties:
               activeRepairs:
                 description: 'Deprecated: never populated.'
@@ -7222,37 +7222,37 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               blockErrorDetails:
-                description: Some of the blocks with errors; absent unless every storage node answered.
+                description: A sample of the blocks with errors. Set only if every storage node responded.
                 properties:
                   count:
-                    description: Blocks with errors.
+                    description: The number of blocks with errors.
                     format: int32
                     type: integer
                   lastErrorAt:
-                    description: The last error.
+                    description: When the last error occurred.
                     format: date-time
                     type: string
                   topErrors:
-                    description: Those with the most errors.
+                    description: The blocks with the most errors.
                     items:
-                      description: '`blockErrorDetails.topErrors[]`.'
+                      description: A block with resync errors.
                       properties:
                         blockHash:
-                          description: Which block.
+                          description: The block's hash.
                           type: string
                         errorCount:
-                          description: How often it failed.
+                          description: The number of failed attempts.
                           format: int32
                           type: integer
                         lastAttempt:
-                          description: When it was last tried.
+                          description: The time of the last attempt.
                           format: date-time
                           type: string
                         lastError:
-                          description: In Garage's words.
+                          description: The last error that Garage reported.
                           type: string
                         nextRetry:
-                          description: When it is tried next.
+                          description: The time of the next attempt.
                           format: date-time
                           type: string
                       type: object
@@ -7261,11 +7261,11 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               blockErrors:
-                description: Blocks with resync errors in the cluster; absent unless every storage node answered.
+                description: The number of blocks with resync errors. Set only if every storage node responded.
                 format: int32
                 type: integer
               buildInfo:
-                description: What runs.
+                description: The running Garage build.
                 properties:
                   version:
                     description: Garage's version.
@@ -7273,10 +7273,10 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               clusterId:
-                description: Garage's name for the cluster.
+                description: Garage's identifier for the cluster.
                 type: string
               conditions:
-                description: Conditions.
+                description: The current conditions.
                 items:
                   properties:
                     lastTransitionTime:
@@ -7317,26 +7317,26 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               disruption:
-                description: Whether every storage node has what was written while one of them was away.
+                description: Whether every storage node has caught up on the writes that it missed while it was down.
                 properties:
                   disturbedAt:
-                    description: When that was first seen.
+                    description: When that was first observed.
                     format: date-time
                     type: string
                   failedSyncCalls:
-                    description: Calls of these syncs that failed, where the nodes tell.
+                    description: The number of failed table sync calls, if the nodes report it.
                     format: int64
                     type: integer
                   missedWrites:
-                    description: Writes that a node of this site missed, where the nodes tell.
+                    description: The number of writes that local nodes missed, if the nodes report it.
                     format: int64
                     type: integer
                   nodeId:
-                    description: The node that was away, or missed something, last.
+                    description: The node that was most recently down or missed data.
                     pattern: '^[0-9a-f]{64}$'
                     type: string
                   phase:
-                    description: What is waited for.
+                    description: The current phase of catching up.
                     enum:
                     - Away
                     - Hashing
@@ -7347,24 +7347,22 @@ spec:
                   runs:
                     additionalProperties:
                       type: string
-                    description: |-
-                      Which run of its process each node of this site had, in a hash: another Pod, another start and another boot of its
-                      machine are another one.
+                    description: A hash that identifies each local node's process. It changes with a new Pod, a container restart or a reboot.
                     maxProperties: 256
                     type: object
                   since:
-                    description: Since when; absent while blocks are missing.
+                    description: When this phase started. Unset while blocks are missing.
                     format: date-time
                     type: string
                   syncErrors:
-                    description: Errors of the table syncs of all nodes.
+                    description: The total table sync errors of all nodes.
                     format: int64
                     type: integer
                   topologyHash:
                     description: Hash of the storage roles in the layout. A change moves data between the nodes, so they must catch up again.
                     type: string
                   waitsForNodeIds:
-                    description: Nodes that were not yet seen in this phase as they have to be once.
+                    description: Nodes that have not yet been observed to complete this phase.
                     items:
                       pattern: '^[0-9a-f]{64}$'
                       type: string
@@ -7376,79 +7374,79 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               drainingNodes:
-                description: Nodes being drained, counted by the full operator.
+                description: The number of nodes that are being drained. Written only by another operator.
                 format: int64
                 type: integer
               endpoints:
-                description: Where the APIs are.
+                description: The addresses of the APIs.
                 properties:
                   admin:
-                    description: The Admin API.
+                    description: The address of the Admin API.
                     type: string
                   rpc:
-                    description: The RPC.
+                    description: The RPC address.
                     type: string
                   s3:
-                    description: The S3 API.
+                    description: The address of the S3 API.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               factorMigration:
-                description: A factor migration of the full operator; any shape. Read only.
+                description: Another operator's factor migration. This operator only reads it.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               gatewayReadyReplicas:
-                description: Of these, ready.
+                description: The number of ready gateway nodes.
                 format: int32
                 type: integer
               gatewayReplicas:
-                description: Nodes of the gateway tier.
+                description: The number of gateway nodes.
                 format: int32
                 type: integer
               health:
-                description: Garage's own word on its health.
+                description: The cluster's health, as reported by Garage.
                 properties:
                   available:
                     description: Whether requests are served.
                     type: boolean
                   connectedNodes:
-                    description: Of these, connected.
+                    description: The number of connected nodes.
                     format: int64
                     type: integer
                   healthy:
-                    description: Whether that word is `healthy`.
+                    description: Whether the status is `healthy`.
                     type: boolean
                   knownNodes:
-                    description: Nodes that Garage knows.
+                    description: The number of nodes that Garage knows.
                     format: int64
                     type: integer
                   partitions:
-                    description: Partitions.
+                    description: The number of partitions.
                     format: int64
                     type: integer
                   partitionsAllOk:
-                    description: Of these, with every node.
+                    description: The number of partitions with all their nodes up.
                     format: int64
                     type: integer
                   partitionsQuorum:
-                    description: Of these, with a quorum.
+                    description: The number of partitions that have a quorum.
                     format: int64
                     type: integer
                   status:
-                    description: Garage's word.
+                    description: The health status that Garage reports.
                     type: string
                   storageNodes:
-                    description: Storage nodes of the live layout versions.
+                    description: The number of storage nodes in the active layout versions.
                     format: int64
                     type: integer
                   storageNodesOk:
-                    description: Of these, up.
+                    description: The number of storage nodes that are up.
                     format: int64
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               layoutDiagnosis:
-                description: What is wrong with the layout, in a sentence.
+                description: A one-sentence description of a problem with the layout.
                 type: string
               layoutHistory:
                 description: Garage's layout versions.
@@ -7462,23 +7460,23 @@ spec:
                     format: int64
                     type: integer
                   versions:
-                    description: The versions that Garage shows.
+                    description: The layout versions that Garage reports.
                     items:
-                      description: '`layoutHistory.versions[]`.'
+                      description: One layout version.
                       properties:
                         gatewayNodes:
-                          description: Its gateways.
+                          description: The number of gateways in this version.
                           format: int64
                           type: integer
                         status:
-                          description: Garage's word.
+                          description: The status that Garage reports for this version.
                           type: string
                         storageNodes:
-                          description: Its storage nodes.
+                          description: The number of storage nodes in this version.
                           format: int64
                           type: integer
                         version:
-                          description: Which.
+                          description: The version number.
                           format: int64
                           type: integer
                       type: object
@@ -7488,7 +7486,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               layoutVersion:
-                description: Version of the layout.
+                description: The current layout version.
                 format: int64
                 type: integer
               lifecycleStatus:
@@ -7496,29 +7494,29 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               memberRollout:
-                description: How far a change of the spec has come to the pools' members.
+                description: The progress of a rollout to the pool members.
                 properties:
                   member:
-                    description: The member that is being renewed.
+                    description: The member that is being restarted.
                     properties:
                       kubernetesNode:
-                        description: Its Kubernetes Node.
+                        description: The member's Kubernetes Node.
                         type: string
                       phase:
-                        description: Where it stands.
+                        description: The current phase of the restart.
                         enum:
                         - Leaving
                         - Deleting
                         - Returning
                         type: string
                       podUid:
-                        description: The Pod that goes.
+                        description: The UID of the Pod that is being replaced.
                         type: string
                       pool:
-                        description: Its pool.
+                        description: The member's pool.
                         type: string
                       since:
-                        description: Since when; while it returns, since its Pod was deleted.
+                        description: When this phase started. In `Returning`, when the Pod was deleted.
                         format: date-time
                         type: string
                     required:
@@ -7531,28 +7529,28 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   observedGeneration:
                     description: |-
-                      The newest `metadata.generation` that was looked at here. Where `status.observedGeneration` is newer, another release or
-                      another operator was in charge meanwhile.
+                      The newest `metadata.generation` that the rollout has seen. If `status.observedGeneration` is newer, another release or
+                      operator managed the cluster in between.
                     format: int64
                     type: integer
                   preparedImage:
                     description: The image with another Garage version that may enter the Pod templates, because the members have their snapshots.
                     type: string
                   settledGeneration:
-                    description: What differs of the spec up to this `metadata.generation` is not rolled by itself.
+                    description: Spec changes up to this `metadata.generation` are not rolled out automatically.
                     format: int64
                     type: integer
                   since:
-                    description: Since when a roll has renewed no further member; absent while there is none.
+                    description: When the rollout started or last finished a member. Unset if there is no rollout.
                     format: date-time
                     type: string
                   snapshots:
                     description: The latest metadata snapshot of each member that has yet to start another Garage version.
                     items:
-                      description: One of `memberRollout.snapshots`.
+                      description: The metadata snapshot of one member.
                       properties:
                         completedAt:
-                          description: When it was complete.
+                          description: When the snapshot completed.
                           format: date-time
                           type: string
                         confirmed:
@@ -7562,7 +7560,7 @@ spec:
                           description: The member, as `pool/kubernetes-node`.
                           type: string
                         nodeId:
-                          description: The identity whose database it holds.
+                          description: The identity whose database the snapshot contains.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                       required:
@@ -7579,47 +7577,45 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               nodeLocalService:
-                description: Hold and refill of a pool's member.
+                description: The current or last hold or replacement of a pool member.
                 properties:
                   activationReturns:
-                    description: How often the activation came back by another's hand.
+                    description: How often another client restored the activation label.
                     format: int32
                     minimum: 0.0
                     type: integer
                   activationSeen:
                     description: |-
-                      Whether its activation was there at some time since the hold was asked for: it is put back then when it goes
-                      missing before the hold begins.
+                      Whether the activation label was present at any time since the hold was requested. If so, the operator restores it if it
+                      disappears before the hold begins.
                     type: boolean
                   bootId:
-                    description: 'The run of the machine on which that process was: the boot ID of its Node.'
+                    description: The boot ID of the Node while that process ran.
                     type: string
                   garageNodeId:
                     description: The member's identity.
                     pattern: '^[0-9a-f]{64}$'
                     type: string
                   kubernetesNode:
-                    description: The Kubernetes Node.
+                    description: The member's Kubernetes Node.
                     type: string
                   missedAt:
-                    description: 'When another member last showed that it may lack something: the disk may be touched only some time after.'
+                    description: When another member last showed signs of missing data. The disk is not safe to touch until some time after this.
                     format: date-time
                     type: string
                   missedWrites:
-                    description: |-
-                      Writes that the other members had missed, as they themselves have counted them since each started, when this was
-                      last looked at.
+                    description: The number of writes that the other members had missed at the last poll, as counted by them since each started.
                     format: int64
                     minimum: 0.0
                     type: integer
                   operation:
-                    description: What is done.
+                    description: 'The operation: a hold (`OutOfService`) or a replacement (`ReplaceIdentity`).'
                     enum:
                     - OutOfService
                     - ReplaceIdentity
                     type: string
                   phase:
-                    description: Where it stands.
+                    description: The current phase of the operation.
                     enum:
                     - Waiting
                     - Deactivating
@@ -7633,45 +7629,47 @@ spec:
                     - Completed
                     type: string
                   phaseStartedAt:
-                    description: When this phase began.
+                    description: When this phase started.
                     format: date-time
                     type: string
                   podUid:
-                    description: The exact Pod.
+                    description: The UID of the member's Pod.
                     type: string
                   pool:
-                    description: The pool.
+                    description: The member's pool.
                     type: string
                   processEndedAt:
-                    description: "When the exact process was seen to have ended: by its kubelet's report, or since its machine started anew."
+                    description: When the process was confirmed to have ended, by its kubelet's report or by a reboot of its machine.
                     format: date-time
                     type: string
                   proven:
-                    description: 'Whether the hold began on a proof and the member has not served since: only then may its disk be touched.'
+                    description: |-
+                      Whether the hold began with a valid proof and the member has not served requests since. The disk is never safe to touch
+                      otherwise.
                     type: boolean
                   replacement:
-                    description: Of a replacement.
+                    description: The details of a replacement.
                     properties:
                       baseLayoutVersion:
-                        description: The version before.
+                        description: The layout version before the replacement.
                         format: int64
                         minimum: 0.0
                         type: integer
                       completedAt:
-                        description: When it was done.
+                        description: When the replacement completed.
                         format: date-time
                         type: string
                       layoutVersion:
-                        description: The version after.
+                        description: The layout version that applies the replacement.
                         format: int64
                         minimum: 0.0
                         type: integer
                       newNodeId:
-                        description: The identity that comes.
+                        description: The new identity.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       oldNodeId:
-                        description: The identity that goes.
+                        description: The identity that is being replaced.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       skippedAt:
@@ -7683,30 +7681,30 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   returnedAs:
-                    description: The other identity that its process came up with, on a disk that is not its own.
+                    description: The different identity that the member started with, on a disk that is not its own.
                     pattern: '^[0-9a-f]{64}$'
                     type: string
                   returnedAt:
-                    description: Since when every node has seen the returned identity up.
+                    description: Since when every node has reported the returned member as up.
                     format: date-time
                     type: string
                   safeSince:
-                    description: Since when the disk may be touched.
+                    description: When the disk became safe to touch.
                     format: date-time
                     type: string
                   startedAt:
-                    description: When it was accepted.
+                    description: When the request was accepted.
                     format: date-time
                     type: string
                   successorNode:
-                    description: The Kubernetes Node of the same pool whose member takes the role over, where the pair's own Node is gone.
+                    description: The Kubernetes Node of the same pool that takes over the role, if the member's own Node is gone.
                     type: string
                   terminationUnconfirmedSince:
                     description: When the Pod was first seen gone while its Node was not Ready.
                     format: date-time
                     type: string
                   unverified:
-                    description: Whether it was begun on an acknowledgement, without a proof.
+                    description: Whether the hold began with an acknowledgement instead of a proof.
                     type: boolean
                 required:
                 - kubernetesNode
@@ -7722,28 +7720,28 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               observedGeneration:
-                description: The generation that this status is about.
+                description: The generation that this status describes.
                 format: int64
                 type: integer
               phase:
                 description: '`Pending`, `Creating`, `Running`, `Ready`, `Degraded`, `Updating`, `Deleting`, `Failed` or `Unknown`.'
                 type: string
               readyReplicas:
-                description: Of these, ready.
+                description: The number of ready nodes in all tiers.
                 format: int32
                 type: integer
               redundancy:
                 description: The proof that every object is on every node that should hold it.
                 properties:
                   coordination:
-                    description: Federated sites only.
+                    description: Repairs observed on other sites. Set only on federated sites.
                     properties:
                       lastRemoteRepairAt:
-                        description: Last activity of another site's proof; moves in steps of 60 s.
+                        description: When another site's proof was last active. Updated at most every 60 seconds.
                         format: date-time
                         type: string
                       lastRemoteRepairNodeId:
-                        description: Where it was seen.
+                        description: The node on which that activity was observed.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       remoteRepairWorkerIds:
@@ -7766,7 +7764,7 @@ spec:
                           minimum: 0.0
                           type: integer
                         intact:
-                          description: The database. Absent if it was never seen intact.
+                          description: The last intact state of the database. Unset if it was never observed intact.
                           properties:
                             blockRefs:
                               description: References to blocks, including those deleted within the last day.
@@ -7774,7 +7772,7 @@ spec:
                               minimum: 0.0
                               type: integer
                             blocks:
-                              description: Blocks that it knows of.
+                              description: The number of blocks that the database knows.
                               format: int64
                               minimum: 0.0
                               type: integer
@@ -7792,7 +7790,7 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         nodeId:
-                          description: The node.
+                          description: The node's identity.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                         suspectedLoss:
@@ -7807,7 +7805,7 @@ spec:
                                   minimum: 0.0
                                   type: integer
                                 blocks:
-                                  description: Blocks that it knows of.
+                                  description: The number of blocks that the database knows.
                                   format: int64
                                   minimum: 0.0
                                   type: integer
@@ -7825,7 +7823,7 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             sign:
-                              description: What shows it.
+                              description: The evidence of the loss.
                               enum:
                               - EngineChanged
                               - Shrunk
@@ -7833,7 +7831,7 @@ spec:
                               - NoBuckets
                               type: string
                             since:
-                              description: When it was first seen.
+                              description: When the loss was first suspected.
                               format: date-time
                               type: string
                           required:
@@ -7852,27 +7850,27 @@ spec:
                     - nodeId
                     x-kubernetes-list-type: map
                   deferredNodes:
-                    description: Nodes whose turn is put off.
+                    description: Nodes that the proof has deferred.
                     items:
-                      description: A node whose turn is put off.
+                      description: A node that the proof has deferred.
                       properties:
                         nodeId:
-                          description: Which node.
+                          description: The node's identity.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                         reason:
-                          description: Why.
+                          description: Why the node is deferred.
                           enum:
                           - Down
                           - NotReporting
                           - RepairFailed
                           type: string
                         retryAfter:
-                          description: 'Not before. Absent for `RepairFailed`: only a new token retries such a node.'
+                          description: The earliest time of the next attempt. Unset for `RepairFailed`, which only a new token retries.
                           format: date-time
                           type: string
                         since:
-                          description: Since when.
+                          description: When the node was deferred.
                           format: date-time
                           type: string
                       required:
@@ -7887,56 +7885,54 @@ spec:
                     - nodeId
                     x-kubernetes-list-type: map
                   lastProgressAt:
-                    description: Last time remaining work decreased; moves in steps of at least 60 s.
+                    description: When the remaining work last decreased. Updated at most every 60 seconds.
                     format: date-time
                     type: string
                   nodes:
                     description: Progress per node, sorted by node ID.
                     items:
-                      description: '`status.redundancy.nodes[]`. A counter never observed is absent, not 0.'
+                      description: The progress of one node. A counter that was never observed is unset, not 0.
                       properties:
                         blockErrors:
-                          description: Blocks with resync errors there.
+                          description: The number of blocks with resync errors.
                           format: int32
                           minimum: 0.0
                           type: integer
                         blockRepairProgress:
-                          description: Garage's words for the repair that this proof adopted, only while it runs (max 64).
+                          description: The progress that Garage reports for this proof's blocks repair. Set only while the repair runs.
                           maxLength: 64
                           type: string
                         metadataQueueLength:
-                          description: Sum over the five tables' Merkle and insert queues.
+                          description: The total length of the five tables' Merkle and insert queues.
                           format: int64
                           minimum: 0.0
                           type: integer
                         metadataSyncPartitions:
-                          description: Sum over the five tables' sync queues; 0 between passes, and of a site at rest.
+                          description: The total length of the five tables' sync queues. It is 0 between syncs and on an idle site.
                           format: int32
                           minimum: 0.0
                           type: integer
                         missedWrites:
-                          description: Writes that it missed, as this site's nodes have counted them since each started.
+                          description: The number of writes that the node missed, as counted by this site's nodes since each started.
                           format: int64
                           minimum: 0.0
                           type: integer
                         noRoomSeenAt:
-                          description: |-
-                            When this node, of a Garage before 2.3.0, was last seen without room; absent again after a scrub
-                            that completed later.
+                          description: When this node, running Garage older than 2.3.0, was last seen without free space. A later scrub clears it.
                           format: date-time
                           type: string
                         nodeId:
-                          description: Which node.
+                          description: The node's identity.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                         observed:
-                          description: Whether it answered in this pass; if not, its counters keep their previous values.
+                          description: Whether the node responded to the last poll. If not, its counters keep their previous values.
                           type: boolean
                         resyncIdle:
-                          description: Every enabled resync worker is idle.
+                          description: Whether every enabled resync worker is idle.
                           type: boolean
                         resyncQueueLength:
-                          description: Blocks in its resync queue, delayed rechecks included.
+                          description: The number of blocks in the resync queue, including delayed rechecks.
                           format: int64
                           minimum: 0.0
                           type: integer
@@ -7951,7 +7947,7 @@ spec:
                     - nodeId
                     x-kubernetes-list-type: map
                   progressObservedAt:
-                    description: When `nodes` was last rewritten.
+                    description: When `nodes` was last updated.
                     format: date-time
                     type: string
                   scope:
@@ -7964,12 +7960,12 @@ spec:
                     description: Counts of the current layout's storage roles.
                     properties:
                       local:
-                        description: Of these, local.
+                        description: The number of storage roles on this site.
                         format: int32
                         minimum: 0.0
                         type: integer
                       remote:
-                        description: Of these, remote.
+                        description: The number of storage roles on other sites.
                         format: int32
                         minimum: 0.0
                         type: integer
@@ -7979,7 +7975,7 @@ spec:
                         minimum: 0.0
                         type: integer
                       verified:
-                        description: Local nodes finished in the current or last proof.
+                        description: The number of local nodes that the current or last proof has finished.
                         format: int32
                         minimum: 0.0
                         type: integer
@@ -7991,10 +7987,10 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   verification:
-                    description: The proof. Absent under `SiteRoleUnset`.
+                    description: The proof. Unset while the reason is `SiteRoleUnset`.
                     properties:
                       completedNodeIds:
-                        description: Nodes with both turns done.
+                        description: Nodes that have completed both the tables repair and the blocks repair.
                         items:
                           pattern: '^[0-9a-f]{64}$'
                           type: string
@@ -8002,37 +7998,37 @@ spec:
                         type: array
                         x-kubernetes-list-type: set
                       currentNodeId:
-                        description: Whose turn it is.
+                        description: The node that is being repaired.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       evidence:
-                        description: 'What the running proof must remember. Reading it never fails: see [`Evidence::unrecognized`].'
+                        description: The internal state of the running proof. If its format is not recognized, the proof restarts.
                         properties:
                           blockErrorsBaseline:
-                            description: Listed block errors at the begin of the 30-minute window.
+                            description: The number of block errors at the start of the 30-minute window.
                             format: int32
                             type: integer
                           blockErrorsBaselineAt:
-                            description: When that window began.
+                            description: When that window started.
                             format: date-time
                             type: string
                           blocksLaunches:
                             additionalProperties:
                               format: int64
                               type: integer
-                            description: Blocks launches that an interrupted blocks turn has already used.
+                            description: For each node whose blocks repair was interrupted, the number of launches already used.
                             maxProperties: 256
                             type: object
                           idleSince:
-                            description: First of the two clean observations of a tables stage.
+                            description: The time of the first of the two clean observations that end a tables stage.
                             format: date-time
                             type: string
                           incarnations:
                             additionalProperties:
-                              description: What a node was at the end of its turn.
+                              description: The state of a node at the end of its repair.
                               properties:
                                 dataTotal:
-                                  description: Bytes in all of its data partition.
+                                  description: The size of the data file system in bytes.
                                   format: int64
                                   type: integer
                                 highestWorkerId:
@@ -8040,35 +8036,35 @@ spec:
                                   format: int64
                                   type: integer
                                 metadataTotal:
-                                  description: Bytes in all of its metadata partition.
+                                  description: The size of the metadata file system in bytes.
                                   format: int64
                                   type: integer
                                 podUid:
-                                  description: UID of its Pod.
+                                  description: The UID of the node's Pod.
                                   type: string
                                 restartCount:
-                                  description: Restarts of its `garage` container.
+                                  description: The restart count of the `garage` container.
                                   format: int32
                                   type: integer
                                 syncErrors:
-                                  description: "Sum of the five sync workers' errors: they rise only where a node reaches too few others. Absent is unknown."
+                                  description: The total errors of the five sync workers. It rises only when the node reaches too few peers. Unset if unknown.
                                   format: int64
                                   type: integer
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
-                            description: Per finished node, what would show that it went down between two passes.
+                            description: For each finished node, the values that would reveal a restart between two polls.
                             maxProperties: 256
                             type: object
                           launches:
-                            description: Launches of this stage (0..3).
+                            description: How often this stage's repair was launched (0 to 3).
                             format: int32
                             maximum: 3.0
                             minimum: 0.0
                             type: integer
                           missedNodeIds:
                             description: |-
-                              Nodes that may lack items which another node's tables turn should have pushed: their
-                              blocks turn waits until nobody is due a recheck.
+                              Nodes that may have missed items from another node's tables repair. Their blocks repair waits until no node needs a
+                              recheck.
                             items:
                               pattern: '^[0-9a-f]{64}$'
                               type: string
@@ -8077,8 +8073,8 @@ spec:
                             x-kubernetes-list-type: set
                           missedWritesNodeId:
                             description: |-
-                              A local node that missed writes which no tables turn brings any more: the quiet period waits for the comparison of
-                              tables that the nodes make by themselves.
+                              A local node that missed writes which no remaining tables repair delivers. The quiet period waits for Garage's periodic
+                              table sync.
                             pattern: '^[0-9a-f]{64}$'
                             type: string
                           nodeStage:
@@ -8089,37 +8085,37 @@ spec:
                             - Pause
                             type: string
                           passesWithoutWorker:
-                            description: Passes after a blocks launch in which the node reported without a new worker (0..3).
+                            description: The number of polls after a blocks launch in which the node reported no new worker (0 to 3).
                             format: int32
                             type: integer
                           pauseUntil:
-                            description: End of the pause after a blocks turn.
+                            description: When the pause after a blocks repair ends.
                             format: date-time
                             type: string
                           peerDownSeen:
-                            description: A peer was missed in this tables stage.
+                            description: Whether a peer was down during this tables stage.
                             type: boolean
                           quietSince:
-                            description: Begin of the quiet period.
+                            description: When the quiet period started.
                             format: date-time
                             type: string
                           remotePassesSeenAt:
                             description: |-
-                              When, one anti-entropy interval after `quietSince`, the sync workers of all nodes whose own comparison is waited for
-                              were first seen idle together, so that each has ended a whole pass since: those of other sites, and where a local
-                              one missed writes all.
+                              When the awaited sync workers were first observed idle together, at least one anti-entropy interval after `quietSince`.
+                              Each has then completed a full sync. The proof awaits the nodes of other sites, or all nodes if a local node missed
+                              writes.
                             format: date-time
                             type: string
                           repairDoneSeenAt:
-                            description: When the adopted repair was first seen done.
+                            description: When the tracked repair was first observed as complete.
                             format: date-time
                             type: string
                           repairWorkerId:
-                            description: The adopted `Block repair worker`.
+                            description: The ID of the `Block repair worker` that the proof tracks.
                             format: int64
                             type: integer
                           resyncBusyNodeIds:
-                            description: Local nodes whose block resync was busy in every pass since the quiet period was over.
+                            description: Local nodes whose block resync was busy at every poll since the quiet period ended.
                             items:
                               pattern: '^[0-9a-f]{64}$'
                               type: string
@@ -8133,7 +8129,7 @@ spec:
                             description: '`persistentErrors` per `<nodeId>/<workerId>`; kept only in `Settling` with empty lists.'
                             type: object
                           silentSince:
-                            description: Since when the current node, or outside a turn any, is up but missing from the answers.
+                            description: Since when the current node (or, between repairs, any node) has been up but not responding.
                             format: date-time
                             type: string
                           stageLaunchedAt:
@@ -8147,14 +8143,14 @@ spec:
                             description: '`errors` of the five sync workers before the launch, by worker name.'
                             type: object
                           syncMetricsUnread:
-                            description: A tables stage of this proof ended without its counter of failed sync calls being readable.
+                            description: Whether a tables stage of this proof ended while its counter of failed sync calls was unreadable.
                             type: boolean
                           syncRpcErrorBaseline:
-                            description: Failed table-sync calls of the current node before the stage.
+                            description: The number of failed table sync calls of the current node before the stage.
                             format: int64
                             type: integer
                           tablesDoneNodeIds:
-                            description: Nodes with a clean tables turn.
+                            description: Nodes whose tables repair completed without errors.
                             items:
                               pattern: '^[0-9a-f]{64}$'
                               type: string
@@ -8162,7 +8158,7 @@ spec:
                             type: array
                             x-kubernetes-list-type: set
                           tablesRecheckNodeIds:
-                            description: Nodes whose tables turn must be repeated.
+                            description: Nodes whose tables repair must be repeated.
                             items:
                               pattern: '^[0-9a-f]{64}$'
                               type: string
@@ -8170,7 +8166,7 @@ spec:
                             type: array
                             x-kubernetes-list-type: set
                           workerBaseline:
-                            description: Highest worker ID before the launch.
+                            description: The highest worker ID before the repair was launched.
                             format: int64
                             type: integer
                         type: object
@@ -8179,7 +8175,7 @@ spec:
                         description: This proof made no progress for a day, so it starts again when it can continue.
                         type: boolean
                       layoutVersion:
-                        description: Layout version that the proof or baseline is about.
+                        description: The layout version that the proof or baseline applies to.
                         format: int64
                         minimum: 0.0
                         type: integer
@@ -8188,16 +8184,16 @@ spec:
                         format: date-time
                         type: string
                       othersVerifiedAt:
-                        description: Since when all others are proven to have what any of them knows of.
+                        description: When all other members were verified to have all data that any of them references.
                         format: date-time
                         type: string
                       othersWereWhole:
                         description: |-
-                          Whether every storage node was proven when that began, and none of the others was refilled since: then they miss nothing
-                          that only its disk knows of.
+                          Whether every storage node was verified when that maintenance began, and no other member was refilled since. If so, the
+                          others lack nothing that only its disk references.
                         type: boolean
                       phase:
-                        description: Where the proof stands.
+                        description: The current phase of the proof.
                         enum:
                         - Idle
                         - Pending
@@ -8208,23 +8204,25 @@ spec:
                         - Verified
                         type: string
                       phaseStartedAt:
-                        description: When this phase began.
+                        description: When this phase started.
                         format: date-time
                         type: string
                       requestToken:
-                        description: The last handled `verify-redundancy` token (max 253).
+                        description: The last `verify-redundancy` token that the operator handled.
                         maxLength: 253
                         type: string
                       servicedNodeId:
-                        description: The member that was in somebody's hands last.
+                        description: The member that was last under maintenance.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       startedAt:
-                        description: When it started.
+                        description: When the proof started.
                         format: date-time
                         type: string
                       topologyHash:
-                        description: First 32 hex over the storage node IDs, last 32 over ID, zone, capacity and parameters.
+                        description: |-
+                          Two hashes of 32 hex characters: one of the storage node IDs, and one that also covers zones, capacities and layout
+                          parameters.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       trigger:
@@ -8235,14 +8233,14 @@ spec:
                         - LayoutChanged
                         type: string
                       verifiedAt:
-                        description: When a proof last completed; kept across invalidation.
+                        description: When a proof last completed. It is kept when the proof becomes invalid.
                         format: date-time
                         type: string
                       wasWhole:
-                        description: Whether every storage node was proven since the layout changed or one of them was in somebody's hands.
+                        description: Whether every storage node was verified since the last layout change or maintenance.
                         type: boolean
                       withoutNodeId:
-                        description: The member that is out of service and no part of this proof, which is never True therefore.
+                        description: The out-of-service member that this proof excludes. Such a proof never sets `FullyReplicated` to True.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                     required:
@@ -8252,11 +8250,11 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               replicas:
-                description: Nodes of all tiers.
+                description: The number of nodes in all tiers.
                 format: int32
                 type: integer
               resyncQueueLength:
-                description: Blocks in resync queues of the cluster; absent unless every storage node answered.
+                description: The number of blocks in resync queues. Set only if every storage node responded.
                 format: int64
                 type: integer
               runningConfig:
@@ -8281,11 +8279,11 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               scaleReplicas:
-                description: For the scale subresource.
+                description: The replica count for the scale subresource.
                 format: int32
                 type: integer
               scaleSelector:
-                description: For the scale subresource.
+                description: The label selector for the scale subresource.
                 type: string
               scrubStatus:
                 description: 'Deprecated: never populated.'
@@ -8295,23 +8293,25 @@ spec:
                 description: Label selector of the Pods.
                 type: string
               spentRequests:
-                description: Requests whose annotation may stay, and does nothing.
+                description: Requests that have no effect although their annotation may remain.
                 properties:
                   completedReplacement:
-                    description: '`pool/kubernetes-node/old-id` of the replacement that was completed last.'
+                    description: The last completed replacement, as `pool/kubernetes-node/old-id`.
                     type: string
                   outOfService:
                     description: |-
-                      The value of `node-local-out-of-service` that the cluster was created with. Forgotten once the annotation has another
-                      value or is gone.
+                      The value of `node-local-out-of-service` that the cluster was created with. Cleared when the annotation is changed or
+                      removed.
                     type: string
                   replaceIdentity:
-                    description: The value of `node-local-replace-identity` that the cluster was created with. Forgotten in the same way.
+                    description: |-
+                      The value of `node-local-replace-identity` that the cluster was created with. Cleared when the annotation is changed or
+                      removed.
                     type: string
                   replacedIdentities:
                     description: |-
-                      Identities whose role went to a member on another Node. Their disks have an old state, so they get none again by
-                      themselves.
+                      Identities whose role moved to a member on another Node. Their disks are outdated, so they never get a role again
+                      automatically.
                     items:
                       pattern: '^[0-9a-f]{64}$'
                       type: string
@@ -8319,43 +8319,43 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               storageDrain:
-                description: A drain of the full operator; any shape. Read only.
+                description: Another operator's drain. This operator only reads it.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               storageReadyReplicas:
-                description: Of these, ready.
+                description: The number of ready storage nodes.
                 format: int32
                 type: integer
               storageReplicas:
-                description: Nodes of the storage tier.
+                description: The number of storage nodes.
                 format: int32
                 type: integer
               storageRollout:
-                description: A rollout of the full operator; any shape. Read only.
+                description: Another operator's rollout. This operator only reads it.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               storageStats:
-                description: Room.
+                description: Disk usage.
                 properties:
                   availableCapacity:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Bytes left.
+                    description: Free bytes.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   totalCapacity:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Bytes in all.
+                    description: Total bytes.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   usedCapacity:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Bytes used.
+                    description: Used bytes.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                 type: object

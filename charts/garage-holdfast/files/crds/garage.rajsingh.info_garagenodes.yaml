@@ -55,10 +55,10 @@ spec:
           metadata:
             type: object
           spec:
-            description: What a GarageNode asks for.
+            description: The desired state of a GarageNode.
             properties:
               affinity:
-                description: Where it likes to be.
+                description: The Pod's affinity rules.
                 properties:
                   nodeAffinity:
                     properties:
@@ -488,41 +488,41 @@ spec:
                 anyOf:
                 - type: integer
                 - type: string
-                description: Its capacity.
+                description: The capacity of the node's role.
                 pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                 x-kubernetes-int-or-string: true
               clusterRef:
-                description: Which GarageCluster it belongs to.
+                description: The GarageCluster that this node belongs to.
                 properties:
                   kubeConfigSecretRef:
-                    description: Refused by the full operator.
+                    description: Not supported. Do not set it.
                     properties:
                       key:
-                        description: Key in it.
+                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
                         description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether it may be missing.
+                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   name:
-                    description: Its name.
+                    description: The name of the GarageCluster.
                     type: string
                   namespace:
-                    description: Its namespace; only the node's own.
+                    description: The namespace of the GarageCluster. Must be the GarageNode's own namespace.
                     type: string
                 required:
                 - name
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               containerSecurityContext:
-                description: That of the garage container.
+                description: The security context of the garage container.
                 properties:
                   allowPrivilegeEscalation:
                     type: boolean
@@ -599,7 +599,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               env:
-                description: Overrides the cluster's.
+                description: Overrides the cluster's environment variables.
                 items:
                   properties:
                     name:
@@ -683,7 +683,7 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               envFrom:
-                description: Overrides the cluster's.
+                description: Overrides the cluster's sources of environment variables.
                 items:
                   properties:
                     configMapRef:
@@ -712,18 +712,18 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               external:
-                description: A node that runs elsewhere.
+                description: Set for a node that runs outside this Kubernetes cluster.
                 properties:
                   address:
-                    description: Its address.
+                    description: The node's address.
                     type: string
                   port:
                     default: 3901
-                    description: Its RPC port.
+                    description: The node's RPC port.
                     format: int32
                     type: integer
                   remoteClusterRef:
-                    description: Refused by the full operator.
+                    description: Not supported. Do not set it.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 required:
@@ -731,7 +731,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               extraContainers:
-                description: Containers that run beside Garage. They mount extraVolumes alone.
+                description: Sidecar containers. They can mount only extraVolumes.
                 items:
                   properties:
                     name:
@@ -748,7 +748,7 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               extraVolumes:
-                description: Volumes of the two.
+                description: Volumes for initContainers and extraContainers.
                 items:
                   properties:
                     name:
@@ -765,31 +765,31 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               gateway:
-                description: Whether it is a gateway.
+                description: Whether the node is a gateway.
                 type: boolean
               image:
-                description: Overrides the cluster's.
+                description: Overrides the cluster's image.
                 type: string
               imagePullPolicy:
-                description: Overrides the cluster's.
+                description: Overrides the cluster's image pull policy.
                 type: string
               imagePullSecrets:
-                description: Overrides the cluster's.
+                description: Overrides the cluster's image pull secrets.
                 items:
                   description: The name of a Secret in the same namespace.
                   properties:
                     name:
                       default: ''
-                      description: Its name.
+                      description: The name of the Secret.
                       type: string
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               imageRepository:
-                description: Overrides the cluster's.
+                description: Overrides the cluster's image repository.
                 type: string
               initContainers:
-                description: Containers that run before Garage, as Kubernetes has them; with restartPolicy Always beside it.
+                description: Init containers that run before Garage, or beside it with restartPolicy Always.
                 items:
                   properties:
                     name:
@@ -806,69 +806,69 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               kubernetesNodeName:
-                description: The Kubernetes Node of a pool's member.
+                description: The Kubernetes Node of a pool member.
                 type: string
               logging:
-                description: Logs.
+                description: Logging settings.
                 properties:
                   journald:
-                    description: To journald.
+                    description: Whether Garage logs to journald.
                     type: boolean
                   level:
-                    description: '`RUST_LOG`.'
+                    description: The log filter, as in `RUST_LOG`.
                     type: string
                   syslog:
-                    description: To syslog.
+                    description: Whether Garage logs to syslog.
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               maintenance:
-                description: Maintenance.
+                description: Maintenance settings.
                 properties:
                   suspended:
-                    description: Stops every write and launch here.
+                    description: If true, the operator makes no changes and starts no repairs.
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               network:
-                description: How others reach it.
+                description: Network settings of the node.
                 properties:
                   rpcPublicAddr:
-                    description: Address of the `rpc-address:` tag.
+                    description: The address in the `rpc-address:` tag.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               nodeId:
-                description: Its identity; never on a pool's member.
+                description: The node's identity. Never set on a pool member.
                 pattern: '^[0-9a-fA-F]{64}$'
                 type: string
               nodeLocalPoolName:
-                description: The pool of a pool's member.
+                description: The pool of a pool member.
                 type: string
               nodeSelector:
                 additionalProperties:
                   type: string
-                description: Nodes that may run it. Not in a pool.
+                description: The Pod's node selector. Ignored in a pool.
                 type: object
               podAnnotations:
                 additionalProperties:
                   type: string
-                description: Its annotations.
+                description: Annotations of the Pod.
                 type: object
               podLabels:
                 additionalProperties:
                   type: string
-                description: Its labels.
+                description: Labels of the Pod.
                 type: object
               priorityClassName:
-                description: Its priority.
+                description: The Pod's PriorityClass.
                 type: string
               publicEndpoint:
-                description: How other sites reach it.
+                description: The endpoint at which other sites reach the node.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               resources:
-                description: Of the garage container.
+                description: Resources of the garage container.
                 properties:
                   claims:
                     items:
@@ -899,7 +899,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               securityContext:
-                description: Its security context.
+                description: The Pod's security context.
                 properties:
                   appArmorProfile:
                     properties:
@@ -983,7 +983,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               serviceAccountName:
-                description: Overrides the cluster's.
+                description: Overrides the cluster's ServiceAccount.
                 type: string
               storage:
                 description: Volumes of a node that a StatefulSet runs.
@@ -1002,15 +1002,15 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-validations:
-                - message: data and dataPaths exclude each other
+                - message: data and dataPaths are mutually exclusive
                   rule: '!(has(self.data) && has(self.dataPaths))'
               tags:
-                description: User tags of its role.
+                description: User-defined tags of the node's role.
                 items:
                   type: string
                 type: array
               tolerations:
-                description: Taints that it bears.
+                description: The Pod's tolerations.
                 items:
                   properties:
                     effect:
@@ -1028,7 +1028,7 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               topologySpreadConstraints:
-                description: How it spreads.
+                description: The Pod's topology spread constraints.
                 items:
                   properties:
                     labelSelector:
@@ -1082,10 +1082,10 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               zone:
-                description: Its zone.
+                description: The zone of the node's role.
                 type: string
               zoneFrom:
-                description: Its zone from a label of the Kubernetes Node.
+                description: Takes the zone from a label of the Kubernetes Node.
                 properties:
                   nodeLabel:
                     description: Label of the Kubernetes Node that holds the zone.
@@ -1105,17 +1105,17 @@ spec:
             - message: a node that is neither a gateway nor external needs a capacity
               rule: '(has(self.gateway) && self.gateway) || has(self.external) || has(self.capacity)'
           status:
-            description: What is known of a GarageNode.
+            description: The observed state of a GarageNode.
             properties:
               address:
-                description: Address of its RPC.
+                description: The node's RPC address.
                 type: string
               blockErrors:
                 description: 'Deprecated: never populated.'
                 format: int32
                 type: integer
               conditions:
-                description: Conditions.
+                description: The current conditions.
                 items:
                   properties:
                     lastTransitionTime:
@@ -1156,23 +1156,23 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               connected:
-                description: Whether Garage sees it. Always written.
+                description: Whether Garage reports the node as up. Always set.
                 type: boolean
               dataPartition:
-                description: Room for data.
+                description: Usage of the data file system.
                 properties:
                   available:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Bytes left.
+                    description: Free bytes.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   total:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Bytes in all.
+                    description: Total bytes.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   usedPercent:
@@ -1182,21 +1182,21 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               hostname:
-                description: Its host's name.
+                description: The node's host name.
                 type: string
               inLayout:
-                description: Whether it has a role. Always written.
+                description: Whether the node has a role. Always set.
                 type: boolean
               lastSeen:
-                description: When Garage last saw it.
+                description: When Garage last saw the node.
                 format: date-time
                 type: string
               layoutVersion:
-                description: Version of the layout that it was seen in.
+                description: The layout version in which the node was observed.
                 format: int64
                 type: integer
               managedPVCs:
-                description: Written by the full operator.
+                description: Written only by another operator.
                 items:
                   properties:
                     name:
@@ -1218,20 +1218,20 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               metadataPartition:
-                description: Room for metadata.
+                description: Usage of the metadata file system.
                 properties:
                   available:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Bytes left.
+                    description: Free bytes.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   total:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Bytes in all.
+                    description: Total bytes.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   usedPercent:
@@ -1241,69 +1241,69 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               newestVersion:
-                description: The newest Garage that ran on its disks, as Garage writes its version.
+                description: The newest Garage version that has run on the node's disks.
                 type: string
               nodeId:
-                description: Its identity, read from its own process.
+                description: The identity that the node's process reports.
                 type: string
               observedGeneration:
-                description: The generation that this status is about.
+                description: The generation that this status describes.
                 format: int64
                 type: integer
               observedPodUid:
-                description: The Pod that the identity was read from.
+                description: The UID of the Pod that reported the identity.
                 type: string
               parentDeletionRequestGeneration:
-                description: Written by the full operator.
+                description: Written only by another operator.
                 format: int64
                 type: integer
               partitions:
-                description: Partitions of its role.
+                description: The number of partitions that the node stores.
                 format: int64
                 type: integer
               phase:
-                description: '`Pending`, `Ready`, `Failed`, `Deleting`, and others.'
+                description: The phase, such as `Pending`, `Ready`, `Failed` or `Deleting`.
                 type: string
               refill:
-                description: That it lacks many blocks, and which of Garage's settings were changed there until it has them.
+                description: Set while the node lacks many blocks. Records the Garage settings that the operator changed for the refill.
                 properties:
                   nodeId:
-                    description: 'The identity whose settings these are: Garage keeps them on its disk.'
+                    description: The identity that the settings belong to. Garage stores them on its disk.
                     pattern: '^[0-9a-f]{64}$'
                     type: string
                   requestMillis:
-                    description: Milliseconds that a client's request took on average before.
+                    description: The average duration of a client request before the refill, in milliseconds.
                     format: int64
                     minimum: 0.0
                     type: integer
                   since:
-                    description: Since when.
+                    description: When the refill started.
                     format: date-time
                     type: string
                   speed:
-                    description: 'How fast it goes now: slower than asked for while clients suffer.'
+                    description: The current speed. It is lower than requested while clients are slowed down.
                     enum:
                     - 'Off'
                     - Slow
                     - Fast
                     type: string
                   speedSince:
-                    description: Since when.
+                    description: When the current speed was set.
                     format: date-time
                     type: string
                   workerVariables:
-                    description: What was changed.
+                    description: The worker variables that the operator changed.
                     items:
-                      description: '`refill.workerVariables[]`.'
+                      description: A worker variable that the operator changed.
                       properties:
                         before:
-                          description: Its value before, which comes back.
+                          description: The original value, which the operator restores.
                           type: string
                         name:
-                          description: Garage's name for it.
+                          description: The variable's name in Garage.
                           type: string
                         set:
-                          description: What a refill may have set since. Any other value is somebody else's, and stays.
+                          description: The values that the operator may have set. Any other value was set by another client and is kept.
                           items:
                             type: string
                           maxItems: 8
@@ -1338,7 +1338,7 @@ spec:
                 description: 'Deprecated: never populated.'
                 x-kubernetes-int-or-string: true
               tags:
-                description: Tags of its role.
+                description: The tags of the node's role.
                 items:
                   type: string
                 type: array
@@ -1346,7 +1346,7 @@ spec:
                 description: Garage's version.
                 type: string
               zone:
-                description: Zone of its role.
+                description: The zone of the node's role.
                 type: string
             type: object
             x-kubernetes-preserve-unknown-fields: true
