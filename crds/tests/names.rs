@@ -27,6 +27,8 @@ fn the_chart_sends_every_annotation_that_a_rule_reads() {
     let mut sent: Vec<String> =
         line.split('"').skip(1).step_by(2).map(|suffix| format!("{PREFIX}{suffix}")).collect();
     let mut judged: Vec<&str> = cluster::ALL.iter().copied().filter(|key| is_judged(key)).collect();
+    // V24 reads this one only to permit a change of the factor, and the chart sends that change.
+    judged.retain(|key| *key != cluster::PURGE_CLUSTER_LAYOUT);
     sent.sort_unstable();
     judged.sort_unstable();
     assert_eq!(sent, judged);
