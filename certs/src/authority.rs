@@ -1,4 +1,4 @@
-//! A certificate authority, and the leaves it issues. Pure but for randomness.
+//! A certificate authority and the certificates that it issues. Pure, except for randomness.
 
 use jiff::Timestamp;
 use rcgen::{

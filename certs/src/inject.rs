@@ -1,15 +1,15 @@
-//! The CA bundle in the two places where the API server looks for it: the
-//! ValidatingWebhookConfiguration and the conversion stanza of the CRD.
+//! Writes the CA bundle to the two places where the API server reads it: the ValidatingWebhookConfiguration and the
+//! conversion stanza of the CRD.
 //!
-//! Both are read by name and written by server-side apply of `caBundle` alone, so that whoever owns
-//! the rest (Helm) never conflicts with us.
+//! Both objects are read by name. Only `caBundle` is written, by server-side apply, so the owner of the other fields
+//! (Helm) never gets a conflict.
 //!
-//! Two hands write them. The leader keeps them exact ([`Wanted::Exactly`]) and so carries a rotation. Any
-//! replica, once when it starts, puts the bundle where the CA of its own certificate is missing
-//! ([`Wanted::Trusting`]), and is not ready before it has read it back: where `helm install --wait` ends, the
-//! API server trusts the webhooks. A replica that read the Secret just before the leader changed it may so
-//! write a bundle that is one step old; the leader's next look repairs it, and leaves are switched only after
-//! the newer bundle was read back and had its time to spread.
+//! There are two writers. The leader keeps the bundles exact ([`Wanted::Exactly`]), which drives a rotation. Each
+//! replica, once at startup, adds the bundle wherever the CA of its own certificate is missing ([`Wanted::Trusting`]),
+//! and is not ready until it has read the bundle back. The API server therefore trusts the webhooks when `helm install
+//! --wait` returns. A replica that read the Secret just before the leader changed it may write a bundle that is one
+//! step old. The leader's next poll fixes that, and certificates are switched only after the newer bundle has been read
+//! back and has had time to propagate.
 
 use std::time::Duration;
 

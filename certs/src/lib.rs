@@ -1,10 +1,10 @@
-//! Certificates of the webhooks, in three parts that know nothing of each other:
+//! Certificates of the webhooks, in three independent parts:
 //!
 //! - [`authority`]: a CA and the leaves it issues; [`state`]: how the replicas share it in one Secret;
 //! - [`serving`]: the certificate that this replica serves with, from an authority or from files;
-//! - [`inject`]: the bundle in the two places where the API server looks for it.
+//! - [`inject`]: the bundle in the two places where the API server reads it.
 //!
-//! [`phase`] decides, purely, what a rotation does next; [`manage`] is the loop around all of them.
+//! [`phase`] is the pure function that chooses the next step of a rotation; [`manage`] is the loop around all of them.
 //! Order of a rotation: publish old and new together, read both bundles back, switch the leaves, retire the old one
 //! after its last leaf expired.
 
@@ -21,7 +21,7 @@ pub mod state;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A key or certificate could not be made.
-    #[error("could not make a certificate: {0}")]
+    #[error("could not generate a certificate: {0}")]
     Generate(#[from] rcgen::Error),
     /// A certificate or key that we were given does not parse or does not fit.
     #[error("{place}: {what}")]
@@ -56,10 +56,10 @@ pub enum Error {
 fn refusal(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) if status.code == 403 => {
-            format!("not permitted (RBAC): the chart's roles are not in place ({})", status.message)
+            format!("not permitted (RBAC): install the chart's roles ({})", status.message)
         }
         kube::Error::Api(status) => format!("{} ({})", status.message, status.code),
-        kube::Error::Service(_) | kube::Error::HyperError(_) => "the API server was not reached".to_owned(),
+        kube::Error::Service(_) | kube::Error::HyperError(_) => "the API server is unreachable".to_owned(),
         other => other.to_string(),
     }
 }

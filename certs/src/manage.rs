@@ -1,8 +1,8 @@
-//! The loop around the pure parts: every replica keeps a leaf of its own, and sees to it once, when it
-//! starts, that the API server trusts it; the leader rotates, and keeps the bundles as they must be.
+//! The loop around the pure parts. Each replica maintains its own serving certificate and checks at startup that the
+//! API server trusts it. The leader rotates the CA and keeps the bundles up to date.
 //!
-//! It polls by name rather than watching: that needs no permission beyond `get` on three named
-//! objects, and nothing can be missed by a cut watch.
+//! The loop polls by name instead of watching. That needs only `get` on three named objects, and no change can be lost
+//! to an interrupted watch.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -69,7 +69,8 @@ pub struct Trust(Arc<AtomicBool>);
 impl Trust {
     /// What is missing, for a probe's answer; `None` when nothing is.
     pub fn missing(&self) -> Option<&'static str> {
-        const MISSING: &str = "the CA of the serving certificate was not yet read back from the ValidatingWebhookConfiguration and the CRD";
+        const MISSING: &str = "the CA of the serving certificate is not yet confirmed in the ValidatingWebhookConfiguration \
+             and the CRD";
         (!self.is_given()).then_some(MISSING)
     }
 
@@ -252,7 +253,11 @@ impl SelfSigned {
             return Ok(());
         }
         let new = state.current.issue(&self.dns_names, now, self.policy.leaf_lifetime)?;
-        self.slot.store(Some(Arc::new(certified_key(&new.cert_pem, &new.key_pem, "the new leaf")?)));
+        self.slot.store(Some(Arc::new(certified_key(
+            &new.cert_pem,
+            &new.key_pem,
+            "the new serving certificate",
+        )?)));
         self.expiry.set(new.not_after);
         tracing::info!(not_after = %new.not_after, "serving certificate issued");
         *leaf = Some(new);

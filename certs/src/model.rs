@@ -1,8 +1,9 @@
-//! Model checking of a rotation: two replicas, the Secret, the two places of the bundle, and an API server that reads
-//! them through a cache. Every call is a step of its own, so a turn may fail, die, or be overtaken between any two.
+//! Model checking of a rotation: two replicas, the Secret, the two copies of the bundle, and an API server that reads
+//! them through a cache. Each call is a separate step, so an iteration may fail, crash or be overtaken between any two
+//! calls.
 //!
-//! What is decided, stored, published, injected and served is the product's own code; the model's state keeps numbers
-//! instead of certificates and gives the real ones back to it.
+//! The operator's own code decides, stores, publishes, injects and serves. The model's state holds numbers instead of
+//! certificates, and passes the real certificates to that code.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -1,4 +1,4 @@
-//! What a rotation does next: a pure function over what is stored, what the API server has, and a time.
+//! The next step of a rotation: a pure function of the stored state, the API server's bundles and the time.
 
 use jiff::Timestamp;
 

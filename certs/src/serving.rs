@@ -28,7 +28,7 @@ pub fn certified_key(cert_pem: &str, key_pem: &str, place: &str) -> Result<Certi
     let key = PrivateKeyDer::from_pem_slice(key_pem.as_bytes())
         .map_err(|_| malformed("the key is not a PEM private key"))?;
     let key = any_supported_type(&key)
-        .map_err(|_| malformed("the key is of a kind that is not supported (use ECDSA, Ed25519 or RSA)"))?;
+        .map_err(|_| malformed("the key type is not supported (use ECDSA, Ed25519 or RSA)"))?;
     let certified = CertifiedKey::new(chain, key);
     certified.keys_match().map_err(|_| malformed("the key does not belong to the certificate"))?;
     Ok(certified)

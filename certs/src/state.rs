@@ -40,14 +40,14 @@ fn text<'a>(data: &'a Data, key: &str) -> Result<Option<&'a str>, Error> {
 fn malformed(key: &str, what: &str) -> Error {
     Error::Malformed {
         place: format!("key {key} of the CA Secret"),
-        what: format!("{what}; delete the Secret: it comes back whole, and its CA is replaced in order"),
+        what: format!("{what}; delete the Secret: the operator recreates it and rotates the CA"),
     }
 }
 
 fn time(data: &Data, key: &str) -> Result<Timestamp, Error> {
     text(data, key)?
         .and_then(|t| t.parse().ok())
-        .ok_or_else(|| malformed(key, "it is missing or no RFC 3339 time"))
+        .ok_or_else(|| malformed(key, "it is missing or is not an RFC 3339 time"))
 }
 
 impl State {
@@ -69,7 +69,7 @@ impl State {
                 (Some(c), Some(k)) => {
                     Authority::parse(c, k, &format!("keys {cert} and {key} of the CA Secret")).map(Some)
                 }
-                _ => Err(malformed(cert, "certificate and key do not stand together")),
+                _ => Err(malformed(cert, "the certificate or its key is missing")),
             }
         };
         let current = pair("ca.crt", "ca.key")?.ok_or_else(|| malformed("ca.crt", "it is missing"))?;
@@ -79,7 +79,7 @@ impl State {
         let previous = text(data, "previous.crt")?
             .map(|cert| match crate::authority::not_after(cert) {
                 Some(_) => time(data, "switched-at").map(|t| (cert.to_owned(), t)),
-                None => Err(malformed("previous.crt", "it is no certificate")),
+                None => Err(malformed("previous.crt", "it is not a certificate")),
             })
             .transpose()?;
         Ok(Self { current, next, previous, handled: text(data, "handled-rotation")?.map(str::to_owned) })

@@ -1,6 +1,6 @@
-//! The main paths, each so many times over, for `tests/instructions.sh` to count instructions of.
+//! Runs each main code path a fixed number of times, so that `tests/instructions.sh` can count its instructions.
 //!
-//! `instructions NAME TIMES`; without arguments it lists the names. Nothing is timed here.
+//! Usage: `instructions NAME TIMES`. Without arguments, it lists the names. Nothing is timed here.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 #[path = "../../crds/benches/common/mod.rs"]

@@ -1,8 +1,8 @@
-//! What one decision of the proof costs at three sizes of a site, in processor time, and where the time of a whole proof
-//! goes (`make bench`).
+//! The CPU time of one proof decision at three site sizes, and a breakdown of the duration of a whole proof (`make
+//! bench`).
 //!
-//! The site is the executable model of Garage in the middle of its blocks stage; a step is what a pass decides from one
-//! observation.
+//! The site is the Garage model in the middle of its blocks stage. A step is the decision that one reconciliation makes
+//! from one observation.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 #[path = "../../crds/benches/common/clock.rs"]

@@ -1,7 +1,7 @@
-//! What a pass may do, as data; [`perform`] is the only place that writes.
+//! The actions of a reconciliation, as data. [`perform`] is the only function that writes.
 //!
-//! Every action can be repeated: a process killed between any two goes on from what it finds. An
-//! [`Outcome`] tells apart what certainly did not happen, what happened, and what may have.
+//! Every action is safe to repeat, so a process that is killed between two actions resumes from what it observes. An
+//! [`Outcome`] says whether an action certainly did not happen, happened, or may have happened.
 
 mod endpoints;
 mod garage;
@@ -240,7 +240,7 @@ pub enum Refusal {
         message: String,
     },
     /// The API server took no request at that moment, or not with this login: it says nothing of the content.
-    #[error("{0} could not be written now: the API server asks to come back later")]
+    #[error("{0} could not be written: the API server asked to retry later")]
     Later(String),
     /// The object does not exist.
     #[error("{0} does not exist")]
@@ -252,7 +252,7 @@ pub enum Refusal {
     #[error("Garage refused: {0}")]
     Garage(String),
     /// What is staged or current in the layout is not what the decision rests on.
-    #[error("the layout is not what this change rests on: {0}")]
+    #[error("the layout is not in the state that this change requires: {0}")]
     Layout(String),
 }
 

@@ -1,7 +1,7 @@
-//! Watches: they fill the caches, and say which GarageCluster is worth a pass.
+//! Watches that fill the caches and trigger reconciliations.
 //!
-//! A change wakes a cluster only if a pass could see it: a status write of our own (same generation,
-//! same annotations) does not, nor does a heartbeat of a Node.
+//! A change triggers a reconciliation only if it could affect one. The operator's own status writes (same generation
+//! and annotations) and Node heartbeats do not.
 
 use std::borrow::Cow;
 use std::fmt::Debug;
@@ -192,7 +192,7 @@ fn face_of_garage_node(node: &DeserializeGuard<GarageNode>) -> Option<(Wake, u64
         tracing::error!(
             object,
             error = invalid.error,
-            "a GarageNode does not parse; its clusters count as not observed"
+            "cannot parse a GarageNode; its clusters count as not observed"
         );
     }
     let mut cluster = ObjectRef::new(&readable.ok()?.spec.cluster_ref.name);
@@ -306,7 +306,7 @@ where
             Ok(event) => {
                 // Every attempt begins with `Init`, also one that fails.
                 if !matches!(event, watcher::Event::Init) && std::mem::take(&mut failing) {
-                    tracing::info!(kind, "watch goes on");
+                    tracing::info!(kind, "watch resumed");
                 }
                 match event {
                     watcher::Event::Apply(object) | watcher::Event::InitApply(object) => {
@@ -319,7 +319,7 @@ where
             Err(error) => {
                 // Once for each outage; the watch itself backs off and tries again.
                 if !std::mem::replace(&mut failing, true) {
-                    tracing::warn!(kind, error = explain(&error), "watch failed; it is tried again");
+                    tracing::warn!(kind, error = explain(&error), "watch failed; retrying");
                 }
                 None
             }
@@ -343,20 +343,22 @@ fn explain(error: &watcher::Error) -> &'static str {
         | watcher::Error::WatchStartFailed(e)
         | watcher::Error::WatchFailed(e) => e,
         watcher::Error::WatchError(status) if status.code == 410 => return "the watch expired",
-        _ => return "the watch was cut",
+        _ => return "the watch was interrupted",
     };
     match source {
         kube::Error::Api(status) if status.is_forbidden() => {
-            "not permitted (RBAC): the chart's roles are not in place"
+            "not permitted (RBAC): install the chart's roles"
         }
         // An unknown path is answered without a Status.
         kube::Error::Api(status) if status.code == 404 => {
             "the API server does not know this kind: install the CRDs"
         }
-        kube::Error::Api(status) if status.code == 401 => "the API server does not accept our credentials",
-        kube::Error::Api(_) => "the API server refused",
-        kube::Error::SerdeError(_) => "the API server sent an object that does not parse",
-        _ => "the API server was not reached",
+        kube::Error::Api(status) if status.code == 401 => {
+            "the API server rejected the operator's credentials"
+        }
+        kube::Error::Api(_) => "the API server refused the request",
+        kube::Error::SerdeError(_) => "the API server sent an object that cannot be parsed",
+        _ => "the API server is unreachable",
     }
 }
 

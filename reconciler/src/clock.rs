@@ -1,5 +1,5 @@
-//! Whether this process' clock can be believed. Waits that end in "safe" are counted by it, and it may stand
-//! wrong on one machine only, or jump: a synchronization, a virtual machine that was asleep.
+//! Checks whether this process's clock can be trusted. It times the waits that end in "safe", and it can be wrong on
+//! one machine or jump, for example after a time synchronization or when a virtual machine resumes.
 
 use std::time::Instant;
 
@@ -29,7 +29,7 @@ impl Clock {
         let last = self.last.replace((moment, now));
         let Some(server) = server else {
             return Err(
-                "the API server's answers have no date, so that nothing vouches for the clock of this replica",
+                "the API server's responses have no Date header, so this replica cannot check its clock",
             );
         };
         if (now.as_second() - server.as_second()).abs() > TOLERANCE {
@@ -42,7 +42,7 @@ impl Clock {
             let passed = i64::try_from(moment.saturating_duration_since(then).as_secs()).unwrap_or(i64::MAX);
             (now.as_second() - showed.as_second()).abs_diff(passed) > TOLERANCE.unsigned_abs()
         });
-        if jumped { Err("the clock of this replica jumped since its last pass") } else { Ok(()) }
+        if jumped { Err("the clock of this replica jumped since the last reconciliation") } else { Ok(()) }
     }
 }
 
@@ -63,7 +63,7 @@ mod tests {
     #[case::a_little_ahead(120, Some(100), Ok(()))]
     #[case::ahead(121, Some(100), Err("more than 20 s apart"))]
     #[case::behind(79, Some(100), Err("more than 20 s apart"))]
-    #[case::no_date(100, None, Err("no date"))]
+    #[case::no_date(100, None, Err("no Date header"))]
     fn a_clock_is_compared_with_that_of_the_api_server(
         #[case] now: i64,
         #[case] server: Option<i64>,

@@ -1,4 +1,4 @@
-//! What the proof needs to know of a cluster, and who else works on it now. Pure.
+//! What the proof needs to know about a cluster, and which other operations are in progress on it. Pure.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -111,8 +111,8 @@ fn busy(view: &KubernetesView) -> Option<Busy> {
 /// What is taken out of a queue in Fjall goes on counting, so that one which ever had something never reads empty.
 fn uncounted(cluster: &GarageCluster) -> Option<Busy> {
     let engine = cluster.spec.database.as_ref()?.engine?;
-    let what = "spec.database.engine is fjall, with which Garage does not tell when its queues are empty: convert the nodes \
-                to lmdb or sqlite";
+    let what = "spec.database.engine is fjall, with which Garage does not report when its queues are empty: \
+         convert the nodes to lmdb or sqlite";
     (engine == spec::DatabaseEngine::Fjall).then(|| Busy { what: what.to_owned(), moves_data: false })
 }
 
@@ -136,7 +136,10 @@ fn under_service(cluster: &GarageCluster) -> Option<Busy> {
         (format!("{pair} is held out of service"), false)
     } else if service.phase == ServicePhase::Waiting {
         // Somebody says that this member's disk is gone: nothing is True over that until it is settled or withdrawn.
-        return Some(Busy { what: format!("the identity of {pair} is to be replaced"), moves_data: false });
+        return Some(Busy {
+            what: format!("a replacement of the identity of {pair} is pending"),
+            moves_data: false,
+        });
     } else {
         (format!("the identity of {pair} is being replaced"), true)
     };
@@ -151,15 +154,18 @@ pub fn other_hands(view: &KubernetesView) -> Option<Busy> {
         return Some(stays("maintenance.suspended is set".to_owned()));
     }
     if let Some(renewed) = being_renewed(view) {
-        return Some(stays(format!("{renewed} is being renewed by a roll")));
+        return Some(stays(format!("a rollout is restarting {renewed}")));
     }
     if let Some(what) = cluster.layout_in_other_hands() {
         let moves_data = what != "status.storageRollout";
-        return Some(Busy { what: format!("{what} is another operator's work on the layout"), moves_data });
+        return Some(Busy {
+            what: format!("another operator is working on the layout ({what})"),
+            moves_data,
+        });
     }
     for node in view.garage_nodes.iter().flat_map(|nodes| nodes.values()) {
         if let Some(what) = node.in_other_hands() {
-            return Some(stays(format!("GarageNode {} carries {what}", node.name_any())));
+            return Some(stays(format!("GarageNode {} has the {what}", node.name_any())));
         }
         if node.is_suspended() {
             return Some(stays(format!("GarageNode {} is suspended", node.name_any())));
@@ -210,9 +216,15 @@ pub fn named_by_roll(view: &KubernetesView) -> Option<&Arc<Pod>> {
     view.pods.iter().find(stands)
 }
 
-/// The condition as the last pass wrote it.
+/// The condition that the proof wrote last. Under `StatusPruned`, `NotVerified` comes from the controller instead.
 fn previous(cluster: &GarageCluster) -> Option<PreviousCondition> {
-    let condition = cluster.status.as_ref()?.condition(ConditionType::FullyReplicated.as_str())?;
+    let status = cluster.status.as_ref()?;
+    let condition = status.condition(ConditionType::FullyReplicated.as_str())?;
+    if condition.reason == holdfast_crds::conditions::FullyReplicatedReason::NotVerified.as_str()
+        && status.condition(ConditionType::StatusPruned.as_str()).is_some()
+    {
+        return None;
+    }
     Some(PreviousCondition {
         status: condition.status.clone(),
         reason: condition.reason.clone(),
@@ -273,6 +285,25 @@ mod tests {
     }
 
     #[test]
+    fn the_message_about_a_pruned_status_is_not_carried_over_as_that_of_the_proof() {
+        let condition = |kind: &str, reason: &str| {
+            json!({
+                "type": kind, "status": "Unknown", "reason": reason, "message": "any",
+                "lastTransitionTime": "2026-01-01T00:00:00Z",
+            })
+        };
+        let previous_of = |conditions: Value| {
+            previous(&read::<GarageCluster>(json!({
+                "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
+                "metadata": {"name": "site"}, "spec": {"storage": {}}, "status": {"conditions": conditions},
+            })))
+        };
+        let proof = condition("FullyReplicated", "NotVerified");
+        assert!(previous_of(json!([proof])).is_some());
+        assert!(previous_of(json!([proof, condition("StatusPruned", "FieldNotStored")])).is_none());
+    }
+
+    #[test]
     fn an_identity_whose_place_runs_another_one_or_does_not_say_has_the_run_of_that_place() {
         let [old, new] = ["0a", "0b"].map(|half| half.repeat(32).parse::<NodeId>().unwrap());
         let view = view(old);
@@ -293,7 +324,7 @@ mod tests {
         let id = "0a".repeat(32).parse::<NodeId>().unwrap();
         let mut view = view(id);
         for (operation, phase, what) in [
-            ("ReplaceIdentity", "Waiting", Some("the identity of fast/kn-1 is to be replaced")),
+            ("ReplaceIdentity", "Waiting", Some("a replacement of the identity of fast/kn-1 is pending")),
             ("ReplaceIdentity", "Applying", Some("the identity of fast/kn-1 is being replaced")),
             ("ReplaceIdentity", "Completed", None),
             ("OutOfService", "Waiting", None),
@@ -333,7 +364,7 @@ mod tests {
                 },
             }});
             view.cluster = read(cluster);
-            let what = is_busy.then_some("fast/kn-1 is being renewed by a roll");
+            let what = is_busy.then_some("a rollout is restarting fast/kn-1");
             assert_eq!(other_hands(&view).map(|busy| busy.what).as_deref(), what, "{phase} {is_cached}");
         }
     }

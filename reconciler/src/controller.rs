@@ -1,8 +1,8 @@
-//! The loop: which cluster gets a pass when, and what one pass does in which order.
+//! The controller loop: when each cluster is reconciled, and the order of work in a reconciliation.
 //!
-//! A pass reads (the cluster live, the rest from caches, Garage through one live endpoint), lets the pure
-//! steps decide, writes the status once, and performs the actions. What must not be lost is in the status
-//! before an action rests on it; a pass that could not write it performs nothing.
+//! A reconciliation reads its inputs (the cluster live, other objects from caches, Garage through one live endpoint),
+//! calls the pure steps, writes the status once, and performs the actions. Anything that must survive a crash is in the
+//! status before an action depends on it. If the status write fails, no action is performed.
 
 use std::collections::{HashMap, HashSet};
 use std::convert::Infallible;
@@ -74,7 +74,7 @@ pub enum Error {
     #[error("the status could not be written: {0}")]
     Status(String),
     /// Leadership ran out in the middle; nothing more was written.
-    #[error("leadership is running out")]
+    #[error("the leader lease is about to expire")]
     NotLeading,
 }
 
@@ -130,7 +130,7 @@ pub async fn run(
 ) -> String {
     let http = match Http::new(Deadlines::default()) {
         Ok(http) => http,
-        Err(error) => return format!("the Admin API client could not be made: {error}"),
+        Err(error) => return format!("could not create the Admin API client: {error}"),
     };
     leadership.gained().await;
     let mut watches = JoinSet::new();
@@ -138,7 +138,10 @@ pub async fn run(
     let (clusters, stores, mut wakes) = caches::start(&client, namespace.as_deref(), &kinds, &mut watches);
     while let Err(kind) = caches::filled(&clusters, &stores, &mut wakes, Duration::from_secs(30)).await {
         // The watches say why; this says what waits for them.
-        tracing::error!(kind, "no pass yet: these could not be listed; see the watch's own message");
+        tracing::error!(
+            kind,
+            "cannot reconcile yet: this kind could not be listed; see the error of its watch"
+        );
     }
     let shared =
         Arc::new(Shared { client, http, stores, settings, leadership, metrics, memories: Mutex::default() });
@@ -155,7 +158,7 @@ pub async fn run(
                 }
                 // An error was already logged.
                 Some(_) => {}
-                None => return "the queue of passes ended".to_owned(),
+                None => return "the reconcile queue ended".to_owned(),
             },
             watch = watches.join_next() => return match watch {
                 Some(Ok(kind)) => format!("the watch of {kind} ended"),

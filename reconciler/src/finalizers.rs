@@ -1,4 +1,4 @@
-//! What an object that is being deleted waits for. This product sets no finalizer, so whoever set one has to take it away.
+//! Explains what a deleted object is waiting for. The operator sets no finalizer, so whoever set one must remove it.
 
 /// Kubernetes' own ends by itself.
 const OF_KUBERNETES: [&str; 2] = ["foregroundDeletion", "orphan"];
@@ -7,8 +7,9 @@ const OF_KUBERNETES: [&str; 2] = ["foregroundDeletion", "orphan"];
 pub fn waits_for(kind: &str, namespace: &str, name: &str, finalizers: &[String]) -> Option<String> {
     let first = finalizers.iter().find(|finalizer| !OF_KUBERNETES.contains(&finalizer.as_str()))?;
     Some(format!(
-        "its deletion waits for {first}, which the operator that set it takes away; where that one is gone for good: \
-         kubectl patch {kind} {name} -n {namespace} --type=merge -p '{{\"metadata\":{{\"finalizers\":null}}}}'"
+        "its deletion waits for the finalizer {first}, which the operator that set it must remove. If that \
+         operator is permanently gone, run: kubectl patch {kind} {name} -n {namespace} --type=merge -p \
+         '{{\"metadata\":{{\"finalizers\":null}}}}'"
     ))
 }
 
@@ -22,7 +23,7 @@ mod tests {
             waits_for("garagenode", "objects", "n", &all.iter().map(ToString::to_string).collect::<Vec<_>>())
         };
         let said = of(&["foregroundDeletion", "garage.rajsingh.info/finalizer"]).unwrap_or_default();
-        assert!(said.contains("waits for garage.rajsingh.info/finalizer"), "{said}");
+        assert!(said.contains("waits for the finalizer garage.rajsingh.info/finalizer"), "{said}");
         assert!(
             said.ends_with(
                 "kubectl patch garagenode n -n objects --type=merge -p '{\"metadata\":{\"finalizers\":null}}'"

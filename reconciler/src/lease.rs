@@ -1,13 +1,12 @@
 //! Leader election over a `coordination.k8s.io` Lease.
 //!
-//! [`decide`] is pure; [`run`] is the thin writer around it. Two guarantees: an expired lease is not leadership, and
-//! whoever loses it has stopped writing before another can begin.
+//! [`decide`] is pure, and [`run`] performs its writes. There are two guarantees: an expired lease is not leadership,
+//! and a replica that loses the lease stops writing before another can start.
 //!
-//! How the second one holds: a holder may write until [`Timing::duration`] after the *start* of its
-//! last successful renewal, less the deadline of the write itself ([`Leadership::may_write`]). A
-//! rival takes the lease over only after it has seen it unchanged for the whole duration by its own
-//! clock, which begins when the renewal had already reached the API server. The clocks of two
-//! machines are never compared.
+//! A holder may write until [`Timing::duration`] after the *start* of its last successful renewal, minus the deadline
+//! of the write itself ([`Leadership::may_write`]). Another replica takes the lease only after it has seen the lease
+//! unchanged for the whole duration on its own clock, and that period starts after the renewal reached the API server.
+//! The clocks of two machines are never compared.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -298,10 +297,10 @@ impl Election {
         match tokio::time::timeout(self.timing.call, call).await {
             Ok(Ok(value)) => Ok(value),
             Ok(Err(kube::Error::Api(status))) if status.is_conflict() || status.is_already_exists() => {
-                Err("somebody else wrote it first")
+                Err("another replica wrote it first")
             }
             Ok(Err(kube::Error::Api(status))) if status.is_forbidden() => Err("not permitted (RBAC)"),
-            Ok(Err(_)) => Err("the API server refused or was not reached"),
+            Ok(Err(_)) => Err("the API server refused the request or is unreachable"),
             Err(_) => Err("the API server did not answer in time"),
         }
     }

@@ -1,37 +1,37 @@
-//! Observe, plan, act: pools, proof, hold and refill of a Garage site.
+//! The reconciler of a Garage site: pools, proofs, holds, replacements and rollouts.
 //!
-//! One pass over one GarageCluster, from top to bottom (`controller/pass.rs`):
+//! One reconciliation of a GarageCluster, from top to bottom (`controller/pass.rs`):
 //!
 //! ```text
-//! wake     a GarageCluster, a GarageNode, Pods, DaemonSets,     caches      which change is news, and whose
-//!          ConfigMaps, Services or budgets of it; any Node;     controller  passes one at a time for each cluster
-//!          or 60 s passed, 5 s while something is under way     lease       only the leader gets this far
+//! trigger  a change to a GarageCluster, its GarageNodes, Pods,  caches      maps relevant changes to clusters
+//!          DaemonSets, ConfigMaps, Services or budgets, or to   controller  one reconciliation per cluster at a time
+//!          any Node; every 60 s, or 5 s during an operation     lease       only the leader continues
 //!            |
 //! read     the GarageCluster, live                              controller  `controller/read.rs`
-//!          the other objects, from the caches                   reading     who runs where, and answers as whom
-//!          what a pass saw, as data                             observe     and what follows from it at once
-//!          the serviced member's Node and Pods, live            serviced    what a hold and a refill both look at
-//!          Garage, through one endpoint that is believed        garage      its Admin API
+//!          the other objects, from the caches                   reading     each Pod's Node and identity
+//!          the observation, as data                             observe     and the facts derived from it
+//!          Node and Pods of the member under maintenance, live  serviced    inputs of a hold and a replacement
+//!          Garage, through one trusted endpoint                 garage      the Admin API client
 //!            |
-//! decide   what the site's members lack                         pool        workloads, identities, layout
+//! decide   what the site's members need                         pool        workloads, identities, layout
 //!          what is proven, and which repair comes next          proof       `FullyReplicated`
-//!          whose disk may be touched                            service     hold, or refill: one member at a time
-//!          whether one more machine may go away                 disruption  `DisruptionAllowed`
-//!          whose Pod is renewed after a change of the spec      rollout     one member at a time
+//!          whose disk may be touched                            service     one hold or replacement at a time
+//!          whether one more node may go down                    disruption  `DisruptionAllowed`
+//!          which Pod restarts after a spec change               rollout     one member at a time
 //!            |
-//! write    all of it as one status write, before any action     status      conditions, messages with places
+//! write    one status write, before any action                  status      conditions and their messages
 //!            |
-//! act      service, rollout, pools, then one repair              act         actions are data, performed in one place
+//! act      service, rollout, pools, then one repair             act         actions are data, performed in one place
 //! ```
 //!
-//! Who asks for something by an annotation was judged before: `webhook/src/admission.rs` asks `crds/src/validate` when it is applied.
-//! `node-local-out-of-service` is served by [`hold`], `node-local-replace-identity` by [`refill`]. Each writes what it is about to do in
-//! one pass and does it in a later one, on facts that were read anew.
+//! The admission webhook has already validated request annotations: `webhook/src/admission.rs` calls `crds/src/validate`.
+//! [`hold`] handles `node-local-out-of-service`, and [`refill`] handles `node-local-replace-identity`. Each records its
+//! intent in one reconciliation and acts in a later one, on fresh facts.
 //!
-//! Which room may use which stands in `tests/tests/architecture.rs` (`FLOORS`).
+//! `FLOORS` in `tests/tests/architecture.rs` lists which module may use which.
 //!
-//! Every decision is a pure function over an [`observe::Observation`], the object's status and a time. What an action
-//! did is not remembered but seen by the next pass, so that a process killed at any point goes on.
+//! Every decision is a pure function of an [`observe::Observation`], the object's status and the time. The effect of an
+//! action is observed by the next reconciliation instead of remembered, so a process that is killed at any point resumes.
 
 pub mod act;
 pub mod caches;

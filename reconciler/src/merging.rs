@@ -1,4 +1,4 @@
-//! How a status is brought up to date: what stays, what goes, and since when a condition is as it is.
+//! Merges a new status into the stored one: which fields are kept or removed, and each condition's transition time.
 
 use holdfast_crds::conditions::{Condition, cut_message};
 use jiff::Timestamp;

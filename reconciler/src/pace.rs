@@ -1,4 +1,5 @@
-//! How long after a pass the next one comes while something is under way: in the controller, without Kubernetes and in the model alike.
+//! The requeue intervals while an operation is in progress. The controller, the standalone CLI and the model share
+//! them.
 
 use std::time::Duration;
 

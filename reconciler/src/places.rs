@@ -1,7 +1,9 @@
-//! Where an identity runs. A person walks to a Kubernetes Node, not to the hash of a key.
+//! Adds the member to each identity in a message, because an administrator needs a Node's name to find a machine.
 //!
-//! Sentences name an identity wherever they are made, mostly far from whoever knows its Node. So the Nodes are put in
-//! where a message leaves the pass: one place, which the next sentence that names an identity cannot forget.
+//! Most code that builds a message does not know an identity's member, so members are added in one place, just before a
+//! message is published. Only the identity token matters, never the words around it: a bare `1a2b3c4d5e6f7a8b` becomes
+//! `fast/kn-2 (1a2b3c4d5e6f7a8b)`. A message that names the member itself puts the identity in parentheses, and is left
+//! unchanged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +21,7 @@ mod tests;
 /// Length of an identity in a message.
 const SHORT: usize = 16;
 
-/// The place of each identity, by its short form: `pool/node`, or `Node node` of one that is in no pool.
+/// The place of each identity, by its short form: `pool/node`, or the Node's name for an identity in no pool.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Places(BTreeMap<String, String>);
 
@@ -58,26 +60,27 @@ impl Places {
         Self(places.into_iter().filter_map(only).collect())
     }
 
-    /// The message with the place of each identity behind its first mention, unless that sentence names it already.
+    /// The message with the first mention of each known identity written as `member (identity)`.
     ///
-    /// Naming twice changes nothing: a message that is kept from pass to pass stays as it is. What would make it too
-    /// long is left out, since the end of a message is its next step.
+    /// An identity that is already in parentheses stays as it is, so naming twice changes nothing. Members that would
+    /// make the message too long are left out, because the end of a message is its next step.
     pub fn name(&self, message: &str) -> String {
         let mut out = String::with_capacity(message.len());
         let mut seen = BTreeSet::new();
         let mut copied = 0;
         for (start, word) in words(message) {
             let Some(place) = self.0.get(word) else { continue };
-            if !seen.insert(word) || holdfast_crds::ids::is_named_in(clause(message, start), place) {
+            let end = start + word.len();
+            let is_attributed = message[..start].ends_with('(') && message[end..].starts_with(')');
+            if !seen.insert(word) || is_attributed {
                 continue;
             }
-            let end = start + word.len();
-            let of = format!(" of {place}");
-            if out.len() + message.len() - copied + of.len() > MESSAGE_MAX {
+            let named = format!("{place} ({word})");
+            if out.len() + message.len() - copied + named.len() - word.len() > MESSAGE_MAX {
                 break;
             }
-            out.push_str(&message[copied..end]);
-            out.push_str(&of);
+            out.push_str(&message[copied..start]);
+            out.push_str(&named);
             copied = end;
         }
         out.push_str(&message[copied..]);
@@ -120,7 +123,7 @@ fn of_pods(kubernetes: &KubernetesView, memory: &pool::Memory) -> impl Iterator<
         let node = pod.spec.as_ref()?.node_name.as_ref()?;
         let place = match pod.labels().get(label::NODE_LOCAL_POOL) {
             Some(pool) => format!("{pool}/{node}"),
-            None => format!("Node {node}"),
+            None => node.clone(),
         };
         Some((*id, place))
     })
@@ -150,12 +153,4 @@ fn words(message: &str) -> impl Iterator<Item = (usize, &str)> {
             (start, part.trim_end_matches(apart))
         })
         .filter(|(_, word)| word.len() == SHORT)
-}
-
-/// The part of a message around a place that stands for itself.
-fn clause(message: &str, at: usize) -> &str {
-    const ENDS: [&str; 2] = [": ", "; "];
-    let start = ENDS.iter().filter_map(|end| message[..at].rfind(end)).max().unwrap_or(0);
-    let end = ENDS.iter().filter_map(|end| message[at..].find(end)).min();
-    &message[start..end.map_or(message.len(), |end| at + end)]
 }

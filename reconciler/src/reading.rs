@@ -1,4 +1,4 @@
-//! Reads what a pass needs of Kubernetes, and asks each new process who it is.
+//! Reads the Kubernetes objects that a reconciliation needs, and asks each new Garage process for its identity.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -110,7 +110,7 @@ where
         let why = match tokio::time::timeout(SECRET_DEADLINE, api.get_opt(&name)).await {
             Ok(Ok(found)) => return Ok(found.map(|found| (name, Arc::new(found)))),
             Ok(Err(kube::Error::Api(status))) => status.message.clone(),
-            Ok(Err(_)) => "the connection to the API server broke".to_owned(),
+            Ok(Err(_)) => "the connection to the API server failed".to_owned(),
             Err(_) => "the API server did not answer in time".to_owned(),
         };
         Err(format!("{} {name} could not be read: {why}", K::KIND))

@@ -1,5 +1,5 @@
-//! Spans of a pass and of its Admin API calls, for a collector of traces. Without one
-//! their callsites are off, and none is made. No names but those of the namespace and the cluster.
+//! Tracing spans of a reconciliation and its Admin API calls. Without a trace collector their callsites are disabled
+//! and no span is created. Spans contain no names other than the namespace and the cluster.
 
 use tracing::Span;
 use tracing::field::Empty;

@@ -1,6 +1,6 @@
-//! One status write a pass: merge the parts, write only what changed, compare-and-swap, read back.
+//! One status write per reconciliation: merge the parts, write only what changed, compare-and-swap, and read back.
 //!
-//! Conditions come here in [`Parts`], which `controller/pass.rs` (`decide`) fills.
+//! Conditions arrive in [`Parts`], which `controller/pass.rs` (`decide`) fills.
 
 use std::collections::BTreeMap;
 

@@ -352,7 +352,7 @@ async fn with_an_address_too_few_nothing_is_proven_and_the_node_is_named() -> Re
     let (code, said, log) = end(program).await?;
     assert_eq!(code, Some(6), "{said}{log}");
     let unasked = nodes[2].id.short();
-    assert!(log.contains(&format!("not proven: nobody asked {unasked}")), "{log}");
+    assert!(log.contains(&format!("not proven: {unasked} could not be queried directly")), "{log}");
     let outcome: Value = serde_json::from_str(&said)?;
     assert_eq!(
         (&outcome["proven"], &outcome["reason"]),

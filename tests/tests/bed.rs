@@ -124,7 +124,7 @@ async fn serve_names_what_is_missing_at_its_start(bed: Arc<Bed>) -> TestResult {
     let (code, said) = run(18_443, None, 10).await?;
     assert_eq!(code, None, "it waits for the CRDs: {said}");
     assert!(said.contains("the API server does not know this kind: install the CRDs"), "{said}");
-    assert!(!said.contains("watch goes on"), "no watch goes on without its kind: {said}");
+    assert!(!said.contains("watch resumed"), "no watch resumes without its kind: {said}");
 
     let token = bed.kubectl(&["-n", "start", "create", "token", "nobody"]).await?;
     let nobody = bed.root.join("nobody-kubeconfig");

@@ -307,7 +307,7 @@ async fn a_hold_waits_while_two_others_cannot_reach_each_other(bed: Arc<Bed>) ->
     let message = said?["message"].as_str().unwrap_or_default().to_owned();
     for node in ["kn-1", "kn-2"] {
         let id = site.identity(&bed, node).await?;
-        let named = format!("{} of fast/{node}", &id[..16]);
+        let named = format!("fast/{node} ({})", &id[..16]);
         assert!(message.contains(&named), "{node} ({id}) is not named: {message}");
     }
     assert!(active.is_some(), "kn-3 was touched");

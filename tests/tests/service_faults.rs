@@ -67,7 +67,7 @@ async fn said(bed: &Bed, site: &Site, kind: &str, reason: &str, named: &[&str]) 
     Ok(())
 }
 
-/// Waits until nobody can say that the Pod's process has ended, with its Pod there ("is to end") or not ("vanished").
+/// Waits until nobody can say that the Pod's process has ended, with its Pod there ("is terminating, but") or not ("disappeared").
 async fn unconfirmed(bed: &Bed, site: &Site, pod: &str) -> TestResult {
     let ways_out = ["bring the Node back to Ready", OFF];
     site.wait(bed, &format!("an unconfirmed end of a Pod that {pod}"), STEP, |object| {
@@ -119,7 +119,7 @@ async fn a_machine_that_lost_its_power_in_a_hold_is_safe_only_when_its_end_is_ce
         assert!(Instant::now() < deadline, "kn-3 stays Ready without power");
         sleep(Duration::from_secs(1)).await;
     }
-    unconfirmed(&bed, &site, "is to end").await?;
+    unconfirmed(&bed, &site, "is terminating, but").await?;
     bed.kubectl(&[
         "-n",
         namespace,
@@ -133,7 +133,7 @@ async fn a_machine_that_lost_its_power_in_a_hold_is_safe_only_when_its_end_is_ce
     .await?;
     let drop = finalizers("null");
     bed.kubectl(&["-n", namespace, "patch", "pod", &held.pod, "--type=merge", "-p", &drop]).await?;
-    unconfirmed(&bed, &site, "vanished").await?;
+    unconfirmed(&bed, &site, "disappeared").await?;
     // The administrator looked: the machine is off.
     bed.kubectl(&["taint", "node", "kn-3", &format!("{OFF}=nodeshutdown:NoExecute")]).await?;
     said(&bed, &site, OUT_OF_SERVICE, "SafeToService", &["kn-3"]).await?;

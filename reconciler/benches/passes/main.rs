@@ -1,8 +1,8 @@
-//! What whole passes cost while nothing changes: `make bench`.
+//! The cost of reconciling idle sites: `make bench`.
 //!
-//! One process has the sites (an API server and Admin APIs over TCP), another one the reconciler, whose processor time
-//! and memory are looked at. A pass is what the loop makes of a cluster: it reads Kubernetes and Garage, decides, and
-//! compares the status; eight at once, as in the loop. Without `--bench` it is one short round that must only be right.
+//! One process serves the sites (an API server and Admin APIs over TCP). A second one runs the reconciler, whose CPU
+//! time and memory are measured. Each reconciliation reads Kubernetes and Garage, decides, and compares the status.
+//! Eight run at once, as in the controller. Without `--bench`, one short round checks correctness only.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::cast_precision_loss, missing_docs)]
 
 #[path = "../../../crds/benches/common/clock.rs"]

@@ -1,5 +1,5 @@
-//! Settled sites in a process of their own: their objects behind an API server that lists, reads and patches, and their
-//! Garage processes behind an Admin API, each at a loopback address of its own.
+//! Settled sites in a separate process: an API server that lists, reads and patches their objects, and an Admin API for
+//! each Garage process, each on its own loopback address.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io::{BufRead, BufReader, Read, Write};

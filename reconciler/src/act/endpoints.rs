@@ -1,4 +1,4 @@
-//! The Garage processes of a site, as the place where changes go.
+//! Routes changes to the Garage processes of a site.
 
 use std::net::SocketAddr;
 

@@ -120,19 +120,19 @@ async fn update<G: GarageCalls>(
         return Outcome::NotExecuted(Refusal::Garage("the layout could not be read".to_owned()));
     };
     if before.version != base {
-        return refuse(format!("version {} instead of {base}", before.version));
+        return refuse(format!("the layout is at version {} instead of {base}", before.version));
     }
     if before.staged_parameters.is_some()
         || before.staged.iter().any(|have| !staged.iter().any(|own| same_change(own, have)))
     {
-        return refuse("changes that are not ours are staged".to_owned());
+        return refuse("another client has staged changes".to_owned());
     }
     if changes.iter().all(|change| before.staged.iter().any(|have| same_change(have, change))) {
         return Outcome::Executed(Answer::Layout(before));
     }
     match garage.update_layout(at, changes).await {
         Ok(after) if is_exactly_staged(&after, staged) => Outcome::Executed(Answer::Layout(after)),
-        Ok(_) => refuse("changes that are not ours were staged at the same time".to_owned()),
+        Ok(_) => refuse("another client staged changes at the same time".to_owned()),
         Err(failure) => failure.into(),
     }
 }
@@ -151,25 +151,25 @@ async fn apply<G: GarageCalls>(
         return if before.version == version && roles_hold(&before, staged) {
             Outcome::Executed(Answer::Layout(before))
         } else {
-            refuse(format!("version {} does not come before {version}", before.version))
+            refuse(format!("version {} does not directly precede {version}", before.version))
         };
     }
     // An apply with nothing staged succeeds and makes a version.
     if staged.is_empty() || !is_exactly_staged(&before, staged) {
-        return refuse("what is staged is not exactly ours".to_owned());
+        return refuse("the staged changes differ from the planned ones".to_owned());
     }
     // What would come of it. A preview changes nothing, so that its failure is certain.
     match garage.preview_layout(at).await {
         Ok(Some(preview)) if roles_hold(&preview, staged) => {}
-        Ok(Some(_)) => return refuse("the preview does not hold the roles that are staged".to_owned()),
-        Ok(None) => return refuse("Garage would refuse it (preview)".to_owned()),
+        Ok(Some(_)) => return refuse("the preview does not contain the staged roles".to_owned()),
+        Ok(None) => return refuse("Garage rejected the preview".to_owned()),
         Err(_) => {
             return Outcome::NotExecuted(Refusal::Garage("the layout could not be previewed".to_owned()));
         }
     }
     match garage.apply_layout(at, version).await {
         Ok(after) if roles_hold(&after, staged) => Outcome::Executed(Answer::Layout(after)),
-        Ok(_) => Outcome::Unknown("the applied layout does not hold the roles that were staged".to_owned()),
+        Ok(_) => Outcome::Unknown("the applied layout does not contain the staged roles".to_owned()),
         Err(failure) => failure.into(),
     }
 }

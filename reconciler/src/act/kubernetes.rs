@@ -71,7 +71,7 @@ fn failure(target: &Target, error: &Error) -> Outcome {
             target: target.to_string(),
             message: "the request could not be built".to_owned(),
         }),
-        _ => Outcome::Unknown("the connection to the API server broke".to_owned()),
+        _ => Outcome::Unknown("the connection to the API server failed".to_owned()),
     }
 }
 

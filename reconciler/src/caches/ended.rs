@@ -1,5 +1,6 @@
-//! Pods whose end was seen. A kubelet reports that every container has ended and takes the object away right after; who
-//! deletes a Pod by force leaves no such report. A pass comes too late to see the object, so the watch remembers.
+//! Records the Pods that were seen to terminate. A kubelet reports that every container has exited and then removes the
+//! Pod at once, whereas a force deletion leaves no such report. A reconciliation would run too late to see the report,
+//! so the watch records it.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, PoisonError, RwLock};

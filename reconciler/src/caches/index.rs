@@ -1,4 +1,4 @@
-//! What the watches have filled, by cluster: a pass takes its own objects and does not look at those of all others.
+//! Indexes the cached objects by cluster, so that a reconciliation reads only those of its own cluster.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, PoisonError, RwLock};

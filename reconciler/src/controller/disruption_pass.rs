@@ -1,4 +1,4 @@
-//! The shell of `DisruptionAllowed`: what is read for it, and what is written of it.
+//! Reads the inputs of `DisruptionAllowed` and writes the result.
 
 use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::status::{NodeLocalService, Phase, Time};

@@ -1,5 +1,5 @@
-//! What is shown of each site when the metrics are scraped: the status as this process last wrote it, so that a
-//! series ends with its site and never shows two phases at once.
+//! The per-site metrics. They are computed at scrape time from the status that this process last wrote, so a series
+//! ends with its site and never shows two phases at once.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -76,7 +76,8 @@ impl Collector for Sites {
 
         let mut metric = encoder.encode_descriptor(
             "storage_nodes",
-            "storage nodes of the layout, by state: total, local, remote, verified, deferred, repair_failed, silent, without_room",
+            "Storage nodes in the layout, by state: total, local, remote, verified, deferred, \
+             repair_failed, silent, without_room",
             None,
             MetricType::Gauge,
         )?;
@@ -88,7 +89,7 @@ impl Collector for Sites {
 
         let mut metric = encoder.encode_descriptor(
             "service_phase",
-            "1 for the phase of a hold or a refill",
+            "1 for the current phase of a hold or a replacement",
             None,
             MetricType::Gauge,
         )?;
@@ -102,7 +103,7 @@ impl Collector for Sites {
 
         let mut metric = encoder.encode_descriptor(
             "condition",
-            "1 for the status and reason that a condition has",
+            "1 for the current status and reason of a condition",
             None,
             MetricType::Gauge,
         )?;
@@ -123,61 +124,69 @@ type Read = fn(&Figures) -> Option<i64>;
 const PER_SITE: &[(&str, &str, Read)] = &[
     (
         "fully_replicated",
-        "FullyReplicated of a site: 1 True, 0 False, -1 Unknown; absent until it is set",
+        "The FullyReplicated condition of a site: 1 True, 0 False, -1 Unknown; absent until it is set",
         |f| status_of(f, "FullyReplicated"),
     ),
     (
         "disruption_allowed",
-        "DisruptionAllowed of a site, whether one more machine may go away: 1 True, 0 False, -1 Unknown; absent until it is set",
+        "The DisruptionAllowed condition of a site (whether one more node may go down): 1 True, 0 False, \
+         -1 Unknown; absent until it is set",
         |f| status_of(f, "DisruptionAllowed"),
     ),
-    ("proof_phase_start_timestamp_seconds", "begin of the proof's phase, seconds since the epoch", |f| {
-        seconds(f.redundancy.as_ref()?.verification.as_ref()?.phase_started_at)
-    }),
+    (
+        "proof_phase_start_timestamp_seconds",
+        "Start of the proof's current phase, in seconds since the epoch",
+        |f| seconds(f.redundancy.as_ref()?.verification.as_ref()?.phase_started_at),
+    ),
     (
         "proof_last_progress_timestamp_seconds",
-        "last time remaining work decreased, seconds since the epoch; moves in steps of 60 s",
+        "Last time that the remaining work decreased, in seconds since the epoch; advances in steps of 60 s",
         |f| seconds(f.redundancy.as_ref()?.last_progress_at),
     ),
     (
         "verified_timestamp_seconds",
-        "end of the last completed proof, seconds since the epoch; kept when it is void; 0 before the first",
+        "End of the last completed proof, in seconds since the epoch; kept after the proof becomes \
+         invalid; 0 before the first proof",
         |f| Some(f.redundancy.as_ref()?.verification.as_ref()?.verified_at.map_or(0, Time::as_second)),
     ),
-    ("proof_stage_launches", "launches of the running stage; at most 3", |f| {
+    ("proof_stage_launches", "Repairs launched for the current stage; at most 3", |f| {
         Some(f.redundancy.as_ref()?.verification.as_ref()?.evidence.as_ref()?.launches.unwrap_or(0).into())
     }),
     (
         "deferred_since_timestamp_seconds",
-        "since when the longest deferred node waits, seconds since the epoch; absent without one",
+        "Time at which the longest-waiting node was deferred, in seconds since the epoch; absent if no \
+         node is deferred",
         |f| seconds(f.redundancy.as_ref()?.deferred_nodes.iter().map(|d| d.since).min()),
     ),
     (
         "resync_queue_blocks",
-        "blocks in the resync queues of all storage nodes, delayed rechecks included",
+        "Blocks in the resync queues of all storage nodes, including delayed rechecks",
         |f| sum(f.redundancy.as_ref()?.nodes.iter().map(|n| n.resync_queue_length)),
     ),
-    ("metadata_queue_items", "entries in the Merkle and insert queues of all storage nodes", |f| {
+    ("metadata_queue_items", "Entries in the Merkle and insert queues of all storage nodes", |f| {
         sum(f.redundancy.as_ref()?.nodes.iter().map(|n| n.metadata_queue_length))
     }),
     (
         "block_errors",
-        "blocks with resync errors, summed over nodes: one block counts on each node that misses it",
+        "Blocks with resync errors, summed over nodes; a block counts once for each node that is missing it",
         |f| sum(f.redundancy.as_ref()?.nodes.iter().map(|n| n.block_errors.map(i64::from))),
     ),
     (
         "service_phase_start_timestamp_seconds",
-        "begin of the phase of a hold or a refill, seconds since the epoch",
+        "Start of the current phase of a hold or a replacement, in seconds since the epoch",
         |f| seconds(f.service.as_ref()?.phase_started_at),
     ),
     (
         "member_rollout_since_timestamp_seconds",
-        "since when a roll has renewed no further member, seconds since the epoch; absent without a roll",
+        "Last time that the rollout made progress, in seconds since the epoch; absent if there is no \
+         rollout",
         |f| seconds(f.rollout.as_ref()?.since),
     ),
-    ("service_start_timestamp_seconds", "begin of a hold or a refill, seconds since the epoch", |f| {
-        seconds(f.service.as_ref()?.started_at)
-    }),
+    (
+        "service_start_timestamp_seconds",
+        "Start of a hold or a replacement, in seconds since the epoch",
+        |f| seconds(f.service.as_ref()?.started_at),
+    ),
 ];
 
 fn status_of(figures: &Figures, condition: &str) -> Option<i64> {
@@ -211,7 +220,7 @@ const PHASES: [Phase; 7] = [
 ];
 
 fn phases(encoder: &mut DescriptorEncoder<'_>, sites: &BTreeMap<Cluster, Figures>) -> std::fmt::Result {
-    let help = "1 for the phase of the proof, 0 for the others";
+    let help = "1 for the current phase of the proof, 0 for the other phases";
     let mut metric = encoder.encode_descriptor("proof_phase", help, None, MetricType::Gauge)?;
     for (site, figures) in sites {
         let Some(verification) = figures.redundancy.as_ref().and_then(|r| r.verification.as_ref()) else {

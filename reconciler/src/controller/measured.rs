@@ -1,4 +1,4 @@
-//! Passes one by one, as the loop makes them but without its queue: for the benchmarks.
+//! Runs single reconciliations without the controller's queue, for the benchmarks.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Figures of the passes and of the sites. No object names beyond namespace and cluster.
+//! Metrics of reconciliations and sites. Labels contain no object names other than the namespace and the cluster.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -65,27 +65,27 @@ impl Metrics {
             actions: Family::default(),
             sites: Arc::default(),
         };
-        registry.register("passes", "passes over a GarageCluster, by result", metrics.passes.clone());
+        registry.register("passes", "Reconciliations of a GarageCluster, by result", metrics.passes.clone());
         registry.register_with_unit(
             "pass_duration",
-            "time of one pass",
+            "Duration of one reconciliation",
             Unit::Seconds,
             metrics.duration.clone(),
         );
-        registry.register("admin_calls", "Admin API calls of the passes", metrics.calls.clone());
+        registry.register("admin_calls", "Admin API calls made by reconciliations", metrics.calls.clone());
         registry.register(
             "admin_errors",
-            "Admin API answers that a pass missed, by node or for the whole site",
+            "Admin API responses that a reconciliation did not get, by node or for the whole site",
             metrics.errors.clone(),
         );
         registry.register(
             "garage_observed",
-            "1 while Garage could be observed in the last pass",
+            "1 if the last reconciliation could observe Garage",
             metrics.observed.clone(),
         );
         registry.register(
             "actions",
-            "writes to Kubernetes and Garage, by kind and result",
+            "Writes to Kubernetes and Garage, by kind and result",
             metrics.actions.clone(),
         );
         registry.register_collector(Box::new(Sites(metrics.sites.clone())));

@@ -1,4 +1,4 @@
-//! One pass over one cluster.
+//! One reconciliation of one cluster.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -264,7 +264,8 @@ impl Memory {
     fn notice_another_hand(&mut self, raw: &Value, now: Timestamp) {
         if status::was_changed_by_another(self.last.as_ref(), &raw["status"]) {
             tracing::warn!(
-                "status.redundancy.verification or status.nodeLocalService was changed by another writer; acting stops"
+                "another writer changed status.redundancy.verification or status.nodeLocalService; pausing \
+                 all actions"
             );
             self.contested_until = now.as_second() + CONTESTED;
         }
@@ -280,7 +281,7 @@ impl Memory {
         let what = if self.contested_until > now.as_second() {
             "another controller changed this status within the last 10 minutes (see the condition AnotherController)"
         } else if self.pruned.is_some() {
-            "the installed CustomResourceDefinition cuts status fields of the proof"
+            "the installed CustomResourceDefinition prunes status fields of the proof"
         } else {
             return None;
         };
@@ -293,9 +294,10 @@ impl Memory {
         let contested = contested.then(|| {
             Condition::yes(
                 AnotherControllerReason::StatusContested,
-                "status.redundancy.verification or status.nodeLocalService was changed by another controller; launching and acting \
-                 stop here until it leaves them alone for 10 minutes: run one controller for these, see the documentation on \
-                 running beside another operator"
+                "another controller changed status.redundancy.verification or status.nodeLocalService. The \
+                 operator launches no repair and takes no action until that controller has left them \
+                 unchanged for 10 minutes. Run only one controller for these fields; see 'Beside another \
+                 operator' in the manual"
                     .to_owned(),
             )
         });
@@ -305,8 +307,9 @@ impl Memory {
             Condition::yes(
                 StatusPrunedReason::FieldNotStored,
                 format!(
-                    "the API server does not keep {}: the installed CustomResourceDefinition is older than this release; \
-                     install the CRDs of this release; nothing is launched until then",
+                    "the API server does not store {}: the installed CustomResourceDefinition is older \
+                     than this release. The operator launches no repair until you install the CRDs of this \
+                     release",
                     fields.join(", ")
                 ),
             )
@@ -317,7 +320,8 @@ impl Memory {
                 ConditionType::FullyReplicated,
                 Condition::unknown(
                     FullyReplicatedReason::NotVerified,
-                    "the status fields of the proof do not survive a write; install the CRDs of this release"
+                    "the API server does not store the status fields of the proof; install the CRDs of \
+                     this release"
                         .to_owned(),
                 ),
             );
@@ -326,7 +330,8 @@ impl Memory {
                     ConditionType::DisruptionAllowed,
                     Condition::unknown(
                         DisruptionReason::NotObserved,
-                        "the status fields that it rests on do not survive a write; install the CRDs of this release"
+                        "the API server does not store the status fields that this condition needs; \
+                         install the CRDs of this release"
                             .to_owned(),
                     ),
                 );
@@ -404,12 +409,12 @@ fn unwatched(status: &Value, why: &str) -> Parts {
     unknown(
         ConditionType::FullyReplicated,
         FullyReplicatedReason::NotObserved.as_str(),
-        format!("redundancy is not observed: {why}"),
+        format!("redundancy cannot be observed: {why}"),
     );
     unknown(
         ConditionType::DisruptionAllowed,
         DisruptionReason::NotObserved.as_str(),
-        format!("it is not known whether one more node may go away: {why}"),
+        format!("do not take a node down, because the state of the site is unknown: {why}"),
     );
     let service = &status["nodeLocalService"];
     let member = match (service["pool"].as_str(), service["kubernetesNode"].as_str()) {
@@ -419,7 +424,7 @@ fn unwatched(status: &Value, why: &str) -> Parts {
     unknown(
         ConditionType::NodeLocalOutOfService,
         OutOfServiceReason::NotObserved.as_str(),
-        format!("do not touch the disk of {member}, it is not known whether it may be: {why}"),
+        format!("do not touch the disk of {member}, because its state is unknown: {why}"),
     );
     parts
 }
@@ -515,7 +520,7 @@ async fn write_once(
             memory.last = None;
             Err(Error::Status(match unclear {
                 Outcome::Unknown(why) => why,
-                _ => "the API server answered without the object".to_owned(),
+                _ => "the API server's response did not contain the object".to_owned(),
             }))
         }
     }
@@ -539,7 +544,7 @@ async fn keep(
             warning: true,
             reason: ConditionType::StatusPruned.as_str().to_owned(),
             note: format!(
-                "the API server does not keep {}; install the CRDs of this release",
+                "the API server does not store {}; install the CRDs of this release",
                 fields.join(", ")
             ),
         };
@@ -592,7 +597,7 @@ async fn act(
         } else {
             proof::LaunchOutcome::NotExecuted
         };
-        tracing::info!(cluster = %live.cluster.name_any(), ?launch, ?outcome, "repair asked for");
+        tracing::info!(cluster = %live.cluster.name_any(), ?launch, ?outcome, "repair requested");
         record_launch(shared, live, redundancy, launch, outcome, memory).await?;
     }
     Ok(pools.changes_anything() || !launches.is_empty())
@@ -653,11 +658,11 @@ pub(super) async fn perform(
             shared.metrics.action(&action, "executed");
         }
         Outcome::NotExecuted(refusal) => {
-            tracing::info!(action, %refusal, "not done");
+            tracing::info!(action, %refusal, "action not performed");
             shared.metrics.action(&action, "refused");
         }
         Outcome::Unknown(why) => {
-            tracing::warn!(action, why, "outcome unknown; the next pass looks");
+            tracing::warn!(action, why, "outcome unknown; the next reconciliation checks it");
             shared.metrics.action(&action, "unknown");
         }
     }

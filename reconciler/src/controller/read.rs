@@ -1,4 +1,4 @@
-//! The cluster as it is stored now: caches may lag behind our own last write.
+//! Reads the cluster live, because the caches may lag behind the operator's last write.
 
 use std::sync::Arc;
 
@@ -48,7 +48,8 @@ pub async fn live(client: &Client, namespace: &str, name: &str) -> Result<Option
 /// What is wrong with one that cannot be read, and what to do.
 pub fn unreadable(field: &str) -> String {
     format!(
-        "this release does not know the value of the field {field}: install a release that does, or change the field"
+        "this release does not support the value of the field {field}: install a release that does, or \
+         change the field"
     )
 }
 

@@ -1,4 +1,4 @@
-//! The shell of a roll: what it decides from, what is written of it, and what is done.
+//! The I/O of a rollout: gathers its inputs, writes its status and performs its actions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -92,17 +92,17 @@ fn first(cluster: &GarageCluster, service: Option<&NodeLocalService>, proof: &pr
     if let Some(service) = service.filter(|service| service.is_under_way()) {
         let returns = !service.is_hold() || service.phase == ServicePhase::Restoring;
         return Some(First {
-            what: format!("{} is being serviced", service.member()),
+            what: format!("{} is under maintenance", service.member()),
             is_under_way: true,
             waits_for: service.successor().or_else(|| service.pair()).filter(|_| returns),
         });
     }
     let asked = |what| First { what, is_under_way: false, waits_for: None };
     if let Some(pair) = service::subject(cluster) {
-        return Some(asked(format!("{pair} is asked out of service, or its identity is to be replaced")));
+        return Some(asked(format!("a hold or a replacement is requested for {pair}")));
     }
     let verification = proof.redundancy.as_ref().and_then(|redundancy| redundancy.verification.as_ref());
-    verification.is_some_and(|v| v.phase.is_active()).then(|| asked("a proof runs".to_owned()))
+    verification.is_some_and(|v| v.phase.is_active()).then(|| asked("a proof is running".to_owned()))
 }
 
 /// All storage nodes of the layout, where some are no members of these pools: another site may roll as well.
@@ -191,7 +191,7 @@ pub(super) fn add_to_status(live: &Live, step: Option<&Step>, parts: &mut Parts)
     if let Some(next) = next
         && parts.conditions.get(allowed.as_str()).is_some_and(Condition::is_true)
     {
-        let message = format!("{}/{} is the next that a roll renews", next.pool, next.kubernetes_node);
+        let message = format!("the rollout restarts {}/{} next", next.pool, next.kubernetes_node);
         parts.set(allowed, Condition::no(DisruptionReason::PreconditionsNotMet, message));
     }
     Ok(())
@@ -226,12 +226,12 @@ pub(super) async fn act(
         || !is_on_record(step, &fresh)
         || ![OUT_OF_SERVICE, REPLACE_IDENTITY, VERIFY_REDUNDANCY].into_iter().all(same)
     {
-        tracing::info!(cluster = %live.cluster.name_any(), "the spec, a request or the record changed during the pass; the next one judges it");
+        tracing::info!(cluster = %live.cluster.name_any(), "the spec, a request or the rollout status changed during reconciliation; reconciling again");
         return Ok(true);
     }
     let outcome = perform(shared, &action, &kubernetes_only(shared)).await?;
     if let (Some(PodName { name, .. }), Outcome::Executed(_)) = (&step.delete, &outcome) {
-        tracing::info!(cluster = %live.cluster.name_any(), pod = name, "renewed by a roll");
+        tracing::info!(cluster = %live.cluster.name_any(), pod = name, "Pod deleted for a rollout");
     }
     Ok(true)
 }

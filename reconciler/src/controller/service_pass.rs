@@ -1,4 +1,5 @@
-//! The shell of a hold or a refill: what is written, said and done of a [`ServiceStep`].
+//! The I/O of a hold or a replacement: writes the status, publishes the Events and performs the actions of a
+//! [`ServiceStep`].
 
 use holdfast_crds::conditions::Condition;
 use holdfast_crds::explain::{Urgency, explain};
@@ -40,11 +41,11 @@ pub(super) async fn protect_from_flux(shared: &Shared, mut live: Live) -> Result
         let Some(action) = service::keep(&live.cluster, &live.raw) else { break };
         match perform(shared, &action, &kubernetes_only(shared)).await? {
             Outcome::Executed(_) => {
-                tracing::info!(cluster = %name, "a request that plain kubectl set is kept: Flux would take it back");
+                tracing::info!(cluster = %name, "protected a request set with plain kubectl from removal by Flux");
             }
             Outcome::NotExecuted(Refusal::Conflict(_)) => {}
             outcome => {
-                tracing::warn!(cluster = %name, ?outcome, "a request that plain kubectl set could not be kept from Flux");
+                tracing::warn!(cluster = %name, ?outcome, "could not protect a request set with plain kubectl from removal by Flux");
                 break;
             }
         }
@@ -91,7 +92,7 @@ pub(super) async fn publish(
             member,
             condition = kind.as_str(),
             reason,
-            "a member's service"
+            "member maintenance"
         );
         let event = Event {
             regarding: target(&live.cluster),
@@ -129,7 +130,7 @@ pub(super) async fn act(
     if fresh.cluster.metadata.uid != live.cluster.metadata.uid
         || ![OUT_OF_SERVICE, ACKNOWLEDGE_UNVERIFIED, REPLACE_IDENTITY].into_iter().all(same)
     {
-        tracing::info!(cluster = %name, "the request changed during the pass; the next one judges it");
+        tracing::info!(cluster = %name, "the request changed during reconciliation; reconciling again");
         return Ok(true);
     }
     let replaced = step.service.as_ref().and_then(|service| service.replacement.as_ref());
@@ -139,7 +140,7 @@ pub(super) async fn act(
             && let Some(other) = acked.iter().find(|id| Some(**id) != replaced.map(|r| r.old_node_id))
         {
             // The layout history is what counts; but somebody else was down at that very moment.
-            tracing::warn!(node = %other.short(), "a skip of dead nodes acknowledged for another node than the replaced one");
+            tracing::warn!(node = %other.short(), "skipping dead nodes also acknowledged the layout for a node other than the replaced one");
         }
         if !outcome.executed() {
             break;

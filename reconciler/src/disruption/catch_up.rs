@@ -1,4 +1,4 @@
-//! Whether every storage node has what was written while one of them was away (N31).
+//! Decides whether every storage node has the writes that were made while one of them was down (N31).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

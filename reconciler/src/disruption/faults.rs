@@ -31,16 +31,16 @@ impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Down => f.write_str("is down"),
-            Self::JustStarted => f.write_str("was started seconds ago"),
-            Self::Full(disk) => write!(f, "has no room in its {disk}"),
-            Self::SpaceUnknown(disk) => write!(f, "does not show the room in its {disk}"),
+            Self::JustStarted => f.write_str("started only seconds ago"),
+            Self::Full(disk) => write!(f, "has no free space in its {disk}"),
+            Self::SpaceUnknown(disk) => write!(f, "does not report the free space in its {disk}"),
             Self::Database(DatabaseFault::Full) => {
                 f.write_str("misses writes because its metadata disk is full")
             }
             Self::Database(DatabaseFault::Damaged) => f.write_str("has a damaged metadata database"),
             Self::Silent => f.write_str("does not report its workers or its block errors"),
-            Self::LacksBlocks(1) => f.write_str("lists a block that it lacks"),
-            Self::LacksBlocks(blocks) => write!(f, "lists {blocks} blocks that it lacks"),
+            Self::LacksBlocks(1) => f.write_str("is missing 1 block"),
+            Self::LacksBlocks(blocks) => write!(f, "is missing {blocks} blocks"),
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Whether one more storage node may go away without clients losing reads or writes: the condition `DisruptionAllowed`.
+//! The condition `DisruptionAllowed`: whether one more storage node may go down without clients losing reads or writes.
 //! Pure. Its rules, N30 and N31, are in `docs/src/rules/pools.md`.
 //!
-//! Whoever reboots machines one after the other waits for it, and so does a roll of the members. It launches nothing: a node
-//! that was away gets what it missed by the comparison of tables that Garage makes by itself.
+//! Rolling reboots and rollouts wait for it. It launches no repair: a node that was down catches up through the table
+//! comparison that Garage runs automatically.
 
 mod catch_up;
 pub mod faults;
@@ -86,7 +86,9 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> Step {
     let facts = match input.facts {
         Ok(facts) => facts,
         Err(what) => {
-            let message = format!("it is not known whether one more node may go away: no answer from {what}");
+            let message = format!(
+                "do not take a node down, because the state of the site is unknown: no answer from {what}"
+            );
             let condition = Condition::unknown(Reason::NotObserved, message);
             return Step { record: previous.cloned(), condition, wake_after: None };
         }
@@ -103,7 +105,8 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> Step {
     } else if record.phase == Phase::CaughtUp {
         let all = facts.storage.len();
         let message = format!(
-            "all {all} storage nodes are up and have what the others have: one may go away for a while. This is no proof: wipe no disk on it"
+            "you may take one node down temporarily: all {all} storage nodes are up and have caught up. Do \
+             not wipe a disk based on this condition, because it does not verify redundancy"
         );
         Condition::yes(Reason::AllCaughtUp, message)
     } else {
@@ -115,7 +118,8 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> Step {
 /// Who has a member or the layout in hand, or what has to be mended first.
 fn in_hand(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     if let Some(service) = input.service.filter(|service| service.is_under_way()) {
-        let what = if service.is_hold() { "is held out of service" } else { "has its identity replaced" };
+        let what =
+            if service.is_hold() { "is held out of service" } else { "is having its identity replaced" };
         return Some(format!("{} {what}", service.member()));
     }
     if let Some(busy) = &facts.site.busy {
@@ -138,7 +142,7 @@ fn away(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
             return Some(fault.of(*id));
         }
         if facts.local.contains(id) && !facts.site.pods.contains_key(id) {
-            return Some(format!("the Pod of storage node {short} does not run"));
+            return Some(format!("the Pod of storage node {short} is not running"));
         }
         if let Some(machine) = input.machines.get(id).filter(|machine| !machine.is_ready) {
             return Some(format!("Node {} of storage node {short} is not Ready", machine.name));
@@ -152,22 +156,25 @@ fn away(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
 /// A node that did not answer for itself in this pass: it may see less than the others.
 fn unasked(facts: &Facts<'_>) -> Option<String> {
     let id = facts.unasked.first().or_else(|| facts.local.iter().find(|id| !facts.reporting(**id)))?;
-    Some(format!("it is not known whether one more node may go away: no answer from node {}", id.short()))
+    Some(format!(
+        "do not take a node down, because the state of the site is unknown: no answer from node {}",
+        id.short()
+    ))
 }
 
 fn catching_up(record: &Disruption, waits: &catch_up::Waits) -> String {
     let who = match record.node_id {
-        Some(id) => format!("storage node {} was away or missed writes, and gets what it lacks", id.short()),
-        None => "it is not known yet whether every storage node has what was written last".to_owned(),
+        Some(id) => format!("storage node {} was down or missed writes, and is catching up", id.short()),
+        None => "it is not yet known whether every storage node has the latest writes".to_owned(),
     };
     let what = match record.phase {
-        Phase::Away | Phase::Hashing => "each node has yet to hash its tables",
-        Phase::Comparing => "the nodes compare their tables",
-        Phase::Fetching | Phase::CaughtUp => "each node checks its blocks",
+        Phase::Away | Phase::Hashing => "the nodes have not finished hashing their tables",
+        Phase::Comparing => "the nodes are comparing their tables",
+        Phase::Fetching | Phase::CaughtUp => "the nodes are checking their blocks",
     };
     match (waits.until, waits.node) {
-        (Some(until), _) => format!("{who}: {what}, until {until} at the soonest"),
-        (None, Some(id)) => format!("{who}: {what}, and node {} is waited for", id.short()),
+        (Some(until), _) => format!("{who}: {what}, at least until {until}"),
+        (None, Some(id)) => format!("{who}: {what}; waiting for node {}", id.short()),
         (None, None) => format!("{who}: {what}"),
     }
 }

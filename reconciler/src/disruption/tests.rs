@@ -1,5 +1,5 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
-//! On the model of Garage, which knows what each node lacks.
+//! Tests against the Garage model, which knows what each node is missing.
 
 use std::collections::BTreeMap;
 
@@ -110,7 +110,7 @@ fn the_next_machine_may_go_only_when_the_last_one_has_what_it_missed_and_nothing
     let named = site.world.garage.nodes[2].id.short();
     assert!(back.condition.message.contains(&named), "{}", back.condition.message);
     let until = site.pass(240);
-    assert!(until.condition.message.contains("at the soonest"), "{}", until.condition.message);
+    assert!(until.condition.message.contains("at least until"), "{}", until.condition.message);
     let waited = 240 + site.until_allowed();
     let timings = Timings::default();
     assert!(waited >= timings.anti_entropy + timings.quiet_min - 90, "{waited}");

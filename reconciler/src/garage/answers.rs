@@ -1,4 +1,4 @@
-//! What Garage's Admin API says, as data. Absence is never zero.
+//! Responses of Garage's Admin API, as data. A missing value is never treated as zero.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Why a call has no usable answer. Fixed phrases: no URL, no body, no token.
+//! Why a call has no usable response. Messages are fixed phrases that contain no URL, body or token.
 
 use super::answers::Silence;
 
@@ -12,7 +12,7 @@ pub enum Error {
     #[error("no answer in time")]
     Timeout,
     /// The connection ended within the call. What was asked may have been done.
-    #[error("the connection was cut")]
+    #[error("the connection was interrupted")]
     Cut,
     /// An answer other than 2xx.
     #[error("answered HTTP {code} {kind}")]
@@ -23,7 +23,7 @@ pub enum Error {
         kind: StatusKind,
     },
     /// An answer that cannot be read whole: no JSON, a key missing or contradicting another, or too long.
-    #[error("answered something that cannot be read")]
+    #[error("sent a response that cannot be read")]
     Malformed,
     /// The asked endpoint answered, the node that it was asked about did not.
     #[error("{}", silence_phrase(*.0))]

@@ -1,5 +1,5 @@
-//! What is read from a node's metrics page: its calls to other nodes that failed, and so what those may lack; and how its clients
-//! fare.
+//! Reads a node's metrics page: its failed calls to other nodes, which show what those may be missing, and the
+//! statistics of its client requests.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,8 @@
 //! Typed client of Garage's Admin API v2 (2.0.0 and later).
 //!
-//! One [`Client`] talks to one Garage process, each call with a deadline and a bounded answer. What it
-//! returns is plain data; an answer that cannot be read whole is an
-//! error, never a default. Nothing raw of an answer leaves this module except the values it parsed: error
-//! texts of Garage may hold anything.
+//! One [`Client`] talks to one Garage process. Each call has a deadline and a limit on the response size, and returns
+//! plain data. A response that cannot be parsed completely is an error, never a default. Only parsed values leave this
+//! module, because Garage's error texts may contain anything.
 
 mod answers;
 mod client;

@@ -1,7 +1,7 @@
-//! Answers of the Admin API as they are on the wire, and their reading into the observation's data.
+//! The wire format of Admin API responses, and its conversion to observation data.
 //!
-//! Reading is total: any bytes give a value or [`Error::Malformed`]. Keys that we do not know are ignored
-//! (later releases add some), keys that we need and that are missing are not guessed.
+//! Parsing is total: any input gives a value or [`Error::Malformed`]. Unknown keys are ignored, because later releases
+//! add some. Missing required keys are never guessed.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Whether the member's process has ended: a Pod object that is gone does not say it.
+//! Decides whether the member's process has exited. A deleted Pod object does not prove that.
 
 use holdfast_crds::conditions::OutOfServiceReason as Reason;
 use holdfast_crds::status::NodeLocalService;
@@ -9,7 +9,8 @@ use super::{Condition, Facts, NodeFacts, PairPod};
 /// that comes back reports first, and then ends what it finds running without a Pod: within its grace, 30 s.
 const ENDED_FOR: i64 = 60;
 /// What ends the doubt about a process whose Node is not Ready.
-pub(super) const WAYS_OUT: &str = "bring the Node back to Ready, or, once the machine is certainly off, taint it node.kubernetes.io/out-of-service:NoExecute";
+pub(super) const WAYS_OUT: &str = "bring the Node back to Ready, or make sure that the machine is off and then taint the Node with \
+     node.kubernetes.io/out-of-service:NoExecute";
 
 /// Nothing was done to the member yet, or it is back: nothing of it has to end.
 pub(super) fn forget(next: &mut NodeLocalService) {
@@ -62,15 +63,17 @@ pub(super) fn unconfirmed(facts: &Facts, node: &NodeFacts, next: &mut NodeLocalS
             next.boot_id.clone_from(&node.boot_id);
         }
         return said(format!(
-            "the Pod of {} is gone, and nobody saw its process end, which may hang on its disk: restart the machine, Garage stays \
-             off it afterwards; or, once it is certainly off, taint its Node node.kubernetes.io/out-of-service:NoExecute; its disk \
-             must not be touched",
+            "do not touch the disk of {}: its Pod is gone, but the operator did not see the process exit, \
+             and it may be hanging on the disk. Restart the machine (Garage stays stopped afterwards), or \
+             make sure that the machine is off and then taint its Node with \
+             node.kubernetes.io/out-of-service:NoExecute",
             facts.pair
         ));
     }
     if let Some(why) = facts.clock {
         return said(format!(
-            "since when the Node of {} is Ready cannot be told: {why}; its disk must not be touched",
+            "do not touch the disk of {}: the operator cannot tell how long its Node has been Ready, \
+             because {why}",
             facts.pair
         ));
     }
@@ -87,12 +90,14 @@ pub(super) fn unconfirmed(facts: &Facts, node: &NodeFacts, next: &mut NodeLocalS
     next.termination_unconfirmed_since.get_or_insert(facts.now);
     said(if ready_for.is_some() {
         format!(
-            "the Node of {} is Ready again and has yet to end what may run there without a Pod: a minute, and its kubelet's next report, are waited for; its disk must not be touched",
+            "do not touch the disk of {} yet: its Node is Ready again, but Garage may still be running \
+             there without a Pod. The operator waits one minute and then for the kubelet's next report",
             facts.pair
         )
     } else {
         format!(
-            "the Pod of {} vanished while its Node was not Ready, so that its process may still run: {WAYS_OUT}; its disk must not be touched",
+            "do not touch the disk of {}: its Pod disappeared while its Node was not Ready, so the process \
+             may still be running. To continue, {WAYS_OUT}",
             facts.pair
         )
     })

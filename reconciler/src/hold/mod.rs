@@ -1,8 +1,8 @@
-//! Taking one member out of service, and back. Pure. The rules H1 to H19 are in `docs/src/rules/hold.md`.
+//! Takes one member out of service and brings it back. Pure. The rules H1 to H19 are in `docs/src/rules/hold.md`.
 //!
-//! Each pass decides from what it saw and from `status.nodeLocalService`. A phase is written before the action
-//! that it announces: the action goes out in a later pass, on facts that were read anew, so that a process
-//! killed between any two writes goes on, and a gate that closed meanwhile holds.
+//! Each reconciliation decides from its observation and from `status.nodeLocalService`. A phase is written before the
+//! action that it announces, and the action runs in a later reconciliation, on fresh facts. A process that is killed
+//! between two writes therefore resumes, and a precondition that has failed in the meantime still blocks the action.
 
 use std::time::Duration;
 
@@ -290,7 +290,7 @@ fn judge(facts: &Facts) -> Result<(), (Reason, String)> {
 fn waits(facts: &Facts, reason: Reason, why: &str) -> Condition {
     Condition::no(
         reason,
-        format!("{} is not taken out of service yet: {why}; its disk must not be touched", facts.pair),
+        format!("do not touch the disk of {}, which is not out of service yet: {why}", facts.pair),
     )
 }
 
@@ -314,7 +314,8 @@ fn gate(facts: &Facts, next: &mut NodeLocalService) -> Option<Condition> {
         _ if is_unverified => unverified::judge(facts),
         // It may be off by a hold whose record was lost, and its disk in somebody's hands (H10).
         _ if node.is_some() && next.activation_seen.is_none() => {
-            let why = "its activation was off when this was asked for, and stays off while the annotation stands: remove the annotation to bring it back";
+            let why = "its activation label was already missing when the hold was requested, and is not restored \
+                 while the annotation is set: remove the annotation to bring the member back";
             Err((Reason::WaitingForMembers, why.to_owned()))
         }
         Err(_) if on_wrong_disk => Ok(()),
@@ -339,7 +340,7 @@ fn gate(facts: &Facts, next: &mut NodeLocalService) -> Option<Condition> {
     };
     let (Some(pod), Some(identity)) = (pod, facts.identity) else {
         let why = format!(
-            "Pods of it: {}, its identity: {}; wait until it runs as one Pod with a known identity",
+            "it has {} Pods and its identity is {}; wait until it runs as one Pod with a known identity",
             pods.len(),
             facts.identity.map_or_else(|| "unknown".to_owned(), |id| id.short()),
         );
@@ -369,7 +370,7 @@ fn deactivating(facts: &Facts) -> Condition {
     Condition::no(
         Reason::Deactivating,
         format!(
-            "the activation of {} is being removed from its Node; its disk must not be touched",
+            "do not touch the disk of {} yet: the operator is removing the activation label from its Node",
             facts.pair
         ),
     )
@@ -426,7 +427,8 @@ fn deactivate(facts: &Facts, next: &mut NodeLocalService, actions: &mut Vec<Acti
             Some(_) => Condition::no(
                 Reason::ActivationContested,
                 format!(
-                    "the activation of {} was put back by another hand and stays, because {why}; its disk must not be touched",
+                    "do not touch the disk of {}: another client restored its activation label, and the \
+                     operator leaves the label in place because {why}",
                     facts.pair
                 ),
             ),
@@ -455,7 +457,7 @@ fn deactivate(facts: &Facts, next: &mut NodeLocalService, actions: &mut Vec<Acti
 /// H5: what must hold before a label that came back is removed again.
 fn may_remove_returned_label(facts: &Facts) -> Result<(), (Reason, String)> {
     if facts.request != Request::Stands {
-        return Err((Reason::Refused, "the annotation no longer asks for this hold".to_owned()));
+        return Err((Reason::Refused, "the annotation no longer requests this hold".to_owned()));
     }
     let named = |judged: &Judged| judged.clone().map_err(|why| (Reason::QuorumLost, why));
     named(&facts.free)?;
@@ -473,7 +475,8 @@ fn is_away(facts: &Facts) -> bool {
 fn serves_as_another(facts: &Facts) -> Option<(Reason, String)> {
     let (other, own) = (facts.other_identity.filter(|_| facts.other_serves)?, facts.identity?);
     let why = format!(
-        "it serves as {} and its records name {}; bring them up to date first: remove this annotation and set {REPLACE_IDENTITY}={}/{own}",
+        "it is serving with an identity ({}) that differs from its recorded one ({}). Update the records \
+         first: remove this annotation and set {REPLACE_IDENTITY}={}/{own}",
         other.short(),
         own.short(),
         facts.pair,
@@ -485,20 +488,21 @@ fn serves_as_another(facts: &Facts) -> Option<(Reason, String)> {
 fn may_stop_idle_member(facts: &Facts) -> Result<(), (Reason, String)> {
     facts.allowed.clone().map_err(|why| (Reason::Refused, why))?;
     if !is_away(facts) {
-        return Err((Reason::WaitingForProof, "it is up again as itself".to_owned()));
+        return Err((Reason::WaitingForProof, "it is up again with its recorded identity".to_owned()));
     }
     may_remove_returned_label(facts)
 }
 
 fn stays(why: &str) -> String {
-    format!("it is asked for out of service again, and its activation stays, because {why}")
+    format!("a new hold is requested, but the activation label stays in place because {why}")
 }
 
 fn contested(facts: &Facts, returns: i32) -> Condition {
     Condition::no(
         Reason::ActivationContested,
         format!(
-            "the activation of {} came back {returns} times by another hand and is removed again; find who sets the label on its Node; its disk must not be touched",
+            "do not touch the disk of {}: another client restored its activation label {returns} times. \
+             The operator is removing it again. Find and stop that client",
             facts.pair
         ),
     )
@@ -508,7 +512,7 @@ fn terminating(facts: &Facts) -> Condition {
     Condition::no(
         Reason::Terminating,
         format!(
-            "the Pod of {} ends; its disk must not be touched before this condition is True/SafeToService",
+            "do not touch the disk of {} until this condition is True/SafeToService: its Pod is terminating",
             facts.pair
         ),
     )
@@ -517,6 +521,6 @@ fn terminating(facts: &Facts) -> Condition {
 fn unknown(facts: &Facts, why: &str) -> Condition {
     Condition::unknown(
         Reason::NotObserved,
-        format!("it is not known whether the disk of {} may be touched: {why}; do not touch it", facts.pair),
+        format!("do not touch the disk of {}, because its state is unknown: {why}", facts.pair),
     )
 }

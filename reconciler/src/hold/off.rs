@@ -1,4 +1,4 @@
-//! A member that goes down, is off, and stays off: when its disk may be touched.
+//! A member that is stopping or stopped, and when its disk may be touched.
 
 use holdfast_crds::conditions::OutOfServiceReason as Reason;
 use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase};
@@ -32,7 +32,7 @@ fn alive(facts: &Facts) -> Result<Alive, String> {
         // Its Pod ended: what counts as up is a connection that nobody told of it.
         Some(true) if facts.is_silent => Ok(Alive::No),
         Some(true) => Ok(Alive::Up),
-        None => Err("no node answered whether it sees its identity".to_owned()),
+        None => Err("no node reported whether the member is up".to_owned()),
     }
 }
 
@@ -63,7 +63,8 @@ pub(super) fn confirm_end(facts: &Facts, next: &mut NodeLocalService) -> Conditi
         Ok(Alive::Pod(pod)) if !node.ready && !node.out_of_service => Condition::no(
             Reason::TerminationUnconfirmed,
             format!(
-                "Pod {pod} of {} is to end and its Node is not Ready, so that its process may still run: {WAYS_OUT}; its disk must not be touched",
+                "do not touch the disk of {}: Pod {pod} is terminating, but its Node is not Ready, so the \
+                 process may still be running. To continue, {WAYS_OUT}",
                 facts.pair
             ),
         ),
@@ -71,14 +72,17 @@ pub(super) fn confirm_end(facts: &Facts, next: &mut NodeLocalService) -> Conditi
         Ok(Alive::Pod(pod)) if facts.pods.iter().flatten().any(|pod| pod.overdue) => Condition::no(
             Reason::Terminating,
             format!(
-                "Pod {pod} of {} should have ended by now: its process hangs, most probably on its disk. Restart the machine, and do not delete the Pod by force; its disk must not be touched before this condition is True/SafeToService",
+                "do not touch the disk of {} until this condition is True/SafeToService: Pod {pod} should \
+                 have terminated by now, and its process is probably hanging on the disk. Restart the \
+                 machine. Do not force-delete the Pod",
                 facts.pair
             ),
         ),
         Ok(Alive::Pod(pod)) => Condition::no(
             Reason::Terminating,
             format!(
-                "Pod {pod} of {} ends; its disk must not be touched before this condition is True/SafeToService",
+                "do not touch the disk of {} until this condition is True/SafeToService: Pod {pod} is \
+                 terminating",
                 facts.pair
             ),
         ),
@@ -92,7 +96,8 @@ pub(super) fn confirm_end(facts: &Facts, next: &mut NodeLocalService) -> Conditi
             (None, Ok(_)) => Condition::no(
                 Reason::Terminating,
                 format!(
-                    "the Pod of {} is gone and its identity is still seen up; its disk must not be touched before this condition is True/SafeToService",
+                    "do not touch the disk of {} until this condition is True/SafeToService: its Pod is \
+                     gone, but other nodes still see it as up",
                     facts.pair
                 ),
             ),
@@ -104,7 +109,8 @@ fn safe(facts: &Facts) -> Condition {
     Condition::yes(
         Reason::SafeToService,
         format!(
-            "the disk of {} may be touched: its Pod is gone, its activation is off and no node hears from its identity; remove the annotation to bring it back",
+            "you may wipe or replace the disk of {}: its Pod is gone, its activation label is removed and \
+             no node hears from it. Remove the annotation to bring the member back",
             facts.pair
         ),
     )
@@ -139,7 +145,8 @@ fn off(facts: &Facts, next: &mut NodeLocalService) -> Condition {
         return Condition::no(
             Reason::Refused,
             format!(
-                "V6 (one hold at a time): {} is still out of service and the annotation asks for something else; set it back to {}, or remove it and wait until this one is InService",
+                "V6 (one hold at a time): {} is still out of service, but the annotation requests \
+                 something else. Set it back to {}, or remove it and wait until this member is InService",
                 facts.pair, facts.pair
             ),
         );
@@ -148,7 +155,7 @@ fn off(facts: &Facts, next: &mut NodeLocalService) -> Condition {
         next.safe_since = None;
         return Condition::no(
             Reason::Refused,
-            format!("{} is out of service, and its disk must not be touched: {why}", facts.pair),
+            format!("do not touch the disk of {}, although it is out of service: {why}", facts.pair),
         );
     }
     if let Err(why) = &facts.rest {
@@ -156,7 +163,8 @@ fn off(facts: &Facts, next: &mut NodeLocalService) -> Condition {
         return Condition::no(
             Reason::QuorumLost,
             format!(
-                "{} is out of service and {why}: do not touch the disk of {}, it may be needed; mend the others, or remove the annotation to bring it back",
+                "do not touch the disk of {}, because the site may need it: {} is out of service and \
+                 {why}. Fix the other members, or remove the annotation to bring this one back",
                 facts.pair, facts.pair
             ),
         );
@@ -170,7 +178,11 @@ fn off(facts: &Facts, next: &mut NodeLocalService) -> Condition {
         return Condition::no(
             Reason::NotProven,
             format!(
-                "{} is out of service, and the newest objects may lie on its disk alone, since consistencyMode dangerous acknowledges a write with one copy: service the machine, and do not wipe the disk. To free it, remove the annotation, set spec.replication.consistencyMode to consistent, restart each member, and hold it again after a new proof",
+                "do not wipe the disk of {}: it may have the only copy of the newest objects, because \
+                 consistencyMode dangerous acknowledges a write after one copy. The member is out of \
+                 service, so you may work on the machine. Before you wipe the disk, remove the annotation, \
+                 set spec.replication.consistencyMode to consistent, restart each member, run a new proof \
+                 and hold this member again",
                 facts.pair
             ),
         );
@@ -180,7 +192,9 @@ fn off(facts: &Facts, next: &mut NodeLocalService) -> Condition {
         return Condition::no(
             Reason::NotProven,
             format!(
-                "{} is out of service without a proof, so that its own disks may hold what is nowhere else: wipe none of them; put the right one back and remove the annotation, or, if one is lost, replace its identity",
+                "do not wipe any disk of {}: it is out of service without a proof, so its disks may have \
+                 the only copy of some data. Put the correct disk back and remove the annotation or, if a \
+                 disk is lost, replace the member's identity",
                 facts.pair
             ),
         );
@@ -189,7 +203,7 @@ fn off(facts: &Facts, next: &mut NodeLocalService) -> Condition {
         next.safe_since = None;
         return Condition::no(
             Reason::WaitingForCopies,
-            format!("{} is out of service, and its disk must not be touched: {why}", facts.pair),
+            format!("do not touch the disk of {}, although it is out of service: {why}", facts.pair),
         );
     }
     next.safe_since.get_or_insert(facts.now);

@@ -1,5 +1,5 @@
-//! Whether the other members have what was written while this one served. A write that one of them missed is on two disks
-//! only, and this member's is one of them.
+//! Decides whether the other members have everything that was written while this one was serving. A write that one of
+//! them missed is on only two disks, and one of those is this member's.
 
 use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase, Time};
 
@@ -43,12 +43,14 @@ pub(super) fn watch(facts: &Facts, next: &mut NodeLocalService) {
 pub(super) fn may_lack(facts: &Facts, next: &mut NodeLocalService) -> Result<(), String> {
     let others = &facts.others;
     if let Some(what) = &others.lacks {
-        return Err(format!("{what}: mend that node, or remove the annotation to bring this member back"));
+        return Err(format!("{what}: fix that node, or remove the annotation to bring this member back"));
     }
     let untold = match (&others.missed, next.missed_writes) {
         _ if next.safe_since.is_some() => None,
         (Err(who), _) => Some(who.as_str()),
-        (Ok(_), None) => Some("it was not known when this began how many writes the others had missed"),
+        (Ok(_), None) => {
+            Some("the number of writes that the other members had missed was unknown when the hold began")
+        }
         (Ok(_), Some(_)) => None,
     };
     let since = next.missed_at.max(next.phase_started_at.filter(|_| untold.is_some()));
@@ -65,5 +67,7 @@ pub(super) fn may_lack(facts: &Facts, next: &mut NodeLocalService) -> Result<(),
 
 fn told(untold: Option<&str>, end: Time) -> String {
     let why = untold.unwrap_or("another member missed writes");
-    format!("{why}; Garage makes up for what is missing, and that this is done is certain at {end}")
+    format!(
+        "{why}; Garage copies the missing data automatically, and the operator waits for that until {end}"
+    )
 }

@@ -1,4 +1,4 @@
-//! A hold that ends: the member returns, or comes back as somebody else.
+//! The release of a hold: the member returns with the same identity or a different one.
 
 use holdfast_crds::conditions::OutOfServiceReason as Reason;
 use holdfast_crds::ids::Pair;
@@ -23,20 +23,21 @@ pub(super) fn release(facts: &Facts, next: &mut NodeLocalService) -> Condition {
     next.termination_unconfirmed_since = None;
     next.returned_at = None;
     enter(next, Phase::Restoring, facts.now);
-    restoring(facts, "its activation returns to its Node")
+    restoring(facts, "the operator is restoring the activation label on its Node")
 }
 
 /// What is said of a pair whose Node object is gone.
 pub fn no_node(pair: &Pair) -> String {
     format!(
-        "Node {} is not there; let its kubelet register it again, or the machine that takes its place under the same name; for one with \
-         another name see 'The new machine has another name' in the runbook of replacing a disk",
+        "Node {} does not exist; let its kubelet register it again, or register the new machine under the \
+         same name. For a different name, see 'The new machine has another name' in the disk replacement \
+         runbook",
         pair.node
     )
 }
 
 pub(super) fn restoring(facts: &Facts, what: &str) -> Condition {
-    Condition::no(Reason::Restoring, format!("{} returns to service: {what}", facts.pair))
+    Condition::no(Reason::Restoring, format!("{} is returning to service: {what}", facts.pair))
 }
 
 /// A request that comes while the member returns waits for the end of that. On a wrong or a dead disk it never ends:
@@ -51,7 +52,8 @@ pub(super) fn restore(facts: &Facts, next: &mut NodeLocalService, actions: &mut 
     let stopped = if acknowledged {
         unverified::judge(facts).map_err(|(_, why)| why)
     } else if next.proven.is_none() && facts.other_identity.is_none() {
-        let why = "it was in service since its release, and a hold needs a new proof then; if its disk is lost, remove the annotation and replace its identity";
+        let why = "it has been in service since its release, so a hold needs a new proof; if its disk is lost, \
+             remove the annotation and replace its identity";
         Err(why.to_owned())
     } else {
         may_stop_idle_member(facts).map_err(|(_, why)| why)
@@ -75,7 +77,7 @@ pub(super) fn restore(facts: &Facts, next: &mut NodeLocalService, actions: &mut 
 fn bring_back(facts: &Facts, next: &mut NodeLocalService, actions: &mut Vec<Action>) -> Condition {
     let pair = &facts.pair;
     if let Err(why) = &facts.free {
-        return restoring(facts, &format!("nothing is done while {why}"));
+        return restoring(facts, &format!("the operator takes no action while {why}"));
     }
     // What keeps the pools from putting it back says more than what they have not done.
     let token = match &facts.token {
@@ -101,14 +103,17 @@ fn bring_back(facts: &Facts, next: &mut NodeLocalService, actions: &mut Vec<Acti
                 dry_run: false,
             });
         }
-        return restoring(facts, "its activation returns to its Node");
+        return restoring(facts, "the operator is restoring the activation label on its Node");
     }
     if let (Some(other), Some(recorded)) = (facts.other_identity, facts.identity.or(next.garage_node_id)) {
         next.returned_at = None;
         return Condition::no(
             Reason::DifferentIdentity,
             format!(
-                "{pair} came back as {} and is recorded as {}; nothing is inferred from that: if its disk was wiped or replaced on purpose, set the annotation {REPLACE_IDENTITY}={pair}/{recorded}, else hold it again ({OUT_OF_SERVICE}={pair}) and put the right disk back",
+                "{pair} came back with an identity ({}) that differs from its recorded one ({}), and the \
+                 operator does not guess why. If you wiped or replaced its disk on purpose, set the \
+                 annotation {REPLACE_IDENTITY}={pair}/{recorded}. Otherwise, hold it again \
+                 ({OUT_OF_SERVICE}={pair}) and put the correct disk back",
                 other.short(),
                 recorded.short(),
             ),
@@ -125,7 +130,7 @@ fn bring_back(facts: &Facts, next: &mut NodeLocalService, actions: &mut Vec<Acti
     let since = next.returned_at.filter(|since| *since <= facts.now).unwrap_or(facts.now);
     next.returned_at = Some(since);
     if facts.now.seconds_since(since) < BACK_FOR {
-        return restoring(facts, "its identity is up and is watched for 30 s");
+        return restoring(facts, "it is up, and must stay up for 30 s");
     }
     forget(next);
     next.activation_returns = None;
@@ -143,8 +148,6 @@ fn bring_back(facts: &Facts, next: &mut NodeLocalService, actions: &mut Vec<Acti
 pub fn in_service(pair: &Pair) -> Condition {
     Condition::no(
         Reason::InService,
-        format!(
-            "{pair} is back in service with the identity that it had; request a proof before the next hold"
-        ),
+        format!("{pair} is back in service with the same identity; request a proof before the next hold"),
     )
 }

@@ -293,7 +293,7 @@ fn a_pod_that_does_not_end_is_told_with_the_way_out_and_not_to_be_deleted_by_for
     let hangs = step(&facts, &in_phase(Phase::Terminating));
     assert_eq!(reason(&hangs), Reason::Terminating);
     let said = hangs.condition.unwrap().message;
-    assert!(said.contains("Restart the machine") && said.contains("by force"), "{said}");
+    assert!(said.contains("Restart the machine") && said.contains("Do not force-delete"), "{said}");
 }
 
 #[test]
@@ -565,7 +565,7 @@ fn a_member_that_does_not_come_back_is_held_again_only_while_the_others_carry_th
             let stays = step(&worse, before);
             assert_eq!((phase(&stays), reason(&stays)), (Phase::Restoring, Reason::Restoring));
             assert_eq!(stays.actions, []);
-            assert!(stays.condition.unwrap().message.contains("asked for out of service again"));
+            assert!(stays.condition.unwrap().message.contains("a new hold is requested"));
         }
     }
     // One that is back ends its return first: a new hold needs a proof.
@@ -644,7 +644,7 @@ fn a_member_that_runs_on_a_wrong_disk_is_taken_out_of_service_without_a_proof() 
     let stopped = step(&off(), &unproven);
     assert_eq!((phase(&stopped), reason(&stopped)), (Phase::OutOfService, Reason::NotProven));
     let said = stopped.condition.unwrap().message;
-    assert!(said.contains("wipe none"), "{said}");
+    assert!(said.contains("do not wipe any disk"), "{said}");
     // Where the hold before it was proven, and the member did not serve since, the disk may be touched.
     let proven = NodeLocalService { proven: Some(true), ..unproven };
     assert_eq!(reason(&step(&off(), &proven)), Reason::SafeToService);
@@ -855,7 +855,7 @@ fn a_pod_that_is_gone_is_no_sign_for_a_member_that_was_broken() {
     facts.now = at(9000);
     let doubt = step(&facts, &service);
     assert_eq!((phase(&doubt), reason(&doubt)), (Phase::Terminating, Reason::TerminationUnconfirmed));
-    assert!(doubt.condition.unwrap().message.contains("restart the machine"));
+    assert!(doubt.condition.unwrap().message.contains("Restart the machine"));
     let service = doubt.service.unwrap();
     let signs: [Break; 3] = [
         |f| f.process_ended = true,

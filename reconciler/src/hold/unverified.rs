@@ -1,5 +1,5 @@
-//! A member that is broken itself: no proof of the site can end while it is there, so it is stopped on an exact
-//! acknowledgement, and only what the others can vouch for is asked. What its disk holds is not known then.
+//! Holds a member that is itself broken. No proof of the site can complete with it, so it is stopped on an exact
+//! acknowledgement and only the other members are checked. The contents of its disk are then unknown.
 
 use holdfast_crds::conditions::OutOfServiceReason as Reason;
 use holdfast_crds::names::annotation::cluster::ACKNOWLEDGE_UNVERIFIED;
@@ -15,7 +15,7 @@ pub(super) fn is_acknowledged(facts: &Facts) -> bool {
 /// H19: the others alone, and nothing else is relaxed.
 pub(super) fn judge(facts: &Facts) -> Result<(), (Reason, String)> {
     if !is_acknowledged(facts) {
-        return Err((Reason::WaitingForProof, "the acknowledgement for it is gone".to_owned()));
+        return Err((Reason::WaitingForProof, "the acknowledgement for this member was removed".to_owned()));
     }
     let named = |judged: &Result<(), String>, reason| judged.clone().map_err(|why| (reason, why));
     named(&facts.kept, Reason::Refused)?;
@@ -33,8 +33,8 @@ pub(super) fn judge(facts: &Facts) -> Result<(), (Reason, String)> {
 pub(super) fn way_out(facts: &Facts) -> String {
     match (&facts.broken, facts.identity) {
         (Some(why), Some(identity)) if !is_acknowledged(facts) => format!(
-            "; {why}, and no proof can end with it: to stop it all the same run `kubectl holdfast hold --unverified`, or set \
-             {ACKNOWLEDGE_UNVERIFIED}={identity} beside the hold",
+            "; {why}, so no proof can complete. To stop it without a proof, run `kubectl holdfast hold \
+             --unverified`, or set {ACKNOWLEDGE_UNVERIFIED}={identity} in addition to the hold",
         ),
         _ => String::new(),
     }
@@ -44,19 +44,27 @@ pub(super) fn way_out(facts: &Facts) -> String {
 /// something.
 pub(super) fn stopped(facts: &Facts, next: &mut NodeLocalService) -> Option<Condition> {
     let keep = match &facts.rest_proof {
-        _ if facts.one_copy => "with consistencyMode dangerous its disk may hold the only copy of a write".to_owned(),
+        _ if facts.one_copy => {
+            "with consistencyMode dangerous, it may have the only copy of a write".to_owned()
+        }
         Ok(true) => return None,
-        Ok(false) => "the others have all that they know of; they were not all proven since one of them was last serviced or \
-                      refilled, so this disk may know of more"
-            .to_owned(),
-        Err(why) => format!("it was stopped without a proof, so its disk may hold what is nowhere else; {why}"),
+        Ok(false) => {
+            "the other members have all the data that they know of, but no proof has covered every member \
+             since one of them was last held or refilled, so this disk may have more"
+                .to_owned()
+        }
+        Err(why) => format!(
+            "the member was stopped without a proof, so the disk may have the only copy of some data; \
+             {why}"
+        ),
     };
     next.safe_since = None;
     Some(Condition::no(
         Reason::Stopped,
         format!(
-            "{} is out of service: its process has ended, and nothing starts it before the annotation goes. {keep}. Until then \
-             keep the disk as it is: mend the machine, or put a new disk in and keep the old one until the site is proven again",
+            "do not wipe the disk of {}: {keep}. Garage has exited there and stays stopped until you \
+             remove the annotation. You may repair the machine, or install a new disk and keep the old one \
+             unchanged until a proof of the site completes",
             facts.pair
         ),
     ))

@@ -1,10 +1,11 @@
-//! A hold (`hold`, H1 to H6): one member, its Node, Pod and process. Reading, writing the status and acting are steps of
-//! their own, each of which may fail before or after it took effect. The machine may be cut off, its Pod object deleted
-//! by force meanwhile, its label put back by another hand, another member may go down or miss a write, and gossip lags.
+//! A hold (`hold`, H1 to H6): one member with its Node, Pod and process. Reading, writing the status and acting are
+//! separate steps, and each may fail before or after it takes effect. The machine may be cut off, its Pod may be
+//! force-deleted meanwhile, another client may restore its label, another member may go down or miss a write, and
+//! gossip lags.
 //!
-//! What the model takes for granted: a kubelet that is back ends a process without a Pod within its grace; Garage notices
-//! a cut later than Kubernetes (80 s against 50 s); and whoever deletes a Pod by force on a Ready Node does so
-//! while Garage still sees its process.
+//! Assumptions: a kubelet that returns stops a process without a Pod within its grace period; Garage detects a
+//! partition later than Kubernetes (80 s against 50 s); and a Pod on a Ready Node is force-deleted only while Garage
+//! still sees its process.
 
 use holdfast_crds::conditions::OutOfServiceReason;
 use holdfast_crds::ids::{NodeId, Pair};

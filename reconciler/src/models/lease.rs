@@ -1,6 +1,7 @@
-//! The election (`lease.rs`): two replicas and one Lease. Reads, writes and answers are steps of their own, so a write
-//! may fail, take effect unseen, or take effect long after its sender gave up; a process may be slow, killed, or told
-//! to end; and its machine may be paused, so that its clock stands still. Every decision, every observation and every written Lease is the product's.
+//! Leader election (`lease.rs`): two replicas and one Lease. Reads, writes and responses are separate steps, so a write
+//! may fail, take effect unnoticed, or take effect long after its sender gave up. A process may be slow, killed or told
+//! to stop, and its machine may be paused, which stops its clock. The operator's own code makes every decision,
+//! observation and Lease.
 
 use std::time::Duration;
 

@@ -1,22 +1,22 @@
-//! Model checking of the pure steps: every order of passes, writes, answers, crashes and other hands, within bounds.
+//! Model checking of the pure steps: every order of reconciliations, writes, responses, crashes and external changes, within bounds.
 //!
-//! The models call the product's own functions; only what is around them (an API server, Garage, machines) is modelled.
-//! Each bounds the clock and the number of faults, so its states are finite and all of them are looked at. A model that
+//! The models call the operator's own functions; only their environment (an API server, Garage, machines) is modelled.
+//! Each bounds the clock and the number of faults, so its states are finite and all of them are explored. A model that
 //! cannot fail shows nothing, so each has seeded bugs that the checker must find, and fails when it sees fewer states than
 //! it should.
 //!
-//! | model | what is the product's own | what holds in every order of events |
+//! | model | operator code under test | what holds in every order of events |
 //! | --- | --- | --- |
 //! | `lease` | `decide`, `observe`, the written Lease, until when leadership holds | never two leaders, nor two replicas that write; somebody leads soon |
 //! | `turns` | `proof::step` and `after_launch` on `status.redundancy` | never two repairs of one proof; no launch that status does not tell; a proof ends |
 //! | `sites` | `proof::step` of each site of a federation | no block repairs of two sites side by side but for one turn; every proof ends |
 //! | `hold` | `hold::step` on `status.nodeLocalService` | "safe" only while no process of the member runs; it becomes safe, and comes back |
 //! | `refill` | `refill::step` on `status.nodeLocalService` and the layout | never both identities in the layout, never neither; one apply of ours |
-//! | `rolls` | `rollout::step` on `status.memberRollout` | never two members away at once, or lacking what was written; each gets the change |
+//! | `rolls` | `rollout::step` on `status.memberRollout` | never two members down at once, or lacking what was written; each gets the change |
 //! | rotation, in `certs/src/model.rs` | the stored state, its steps, the bundles, whether a certificate still fits | what is served is trusted at every moment; a rotation ends |
 //!
-//! `cargo test --workspace --lib -- model --nocapture` prints how many states each looked at. `HOLDFAST_MODEL_FAULTS` and
-//! `HOLDFAST_MODEL_END` look further than a test has time for. The longest runs need optimized code: `tests/simulation.sh`,
+//! `cargo test --workspace --lib -- model --nocapture` prints how many states each model explored. `HOLDFAST_MODEL_FAULTS` and
+//! `HOLDFAST_MODEL_END` extend the search beyond the time limit of a test. The longest runs need optimized code: `tests/simulation.sh`,
 //! which `make test` runs.
 // States are small and many, and a model says each action on its own.
 #![allow(clippy::large_enum_variant, clippy::match_same_arms, clippy::option_option)]

@@ -1,6 +1,6 @@
-//! A refill (`refill`, R1 to R5): a site of three whose third disk was replaced. Reading, writing the status and each
-//! action are steps of their own, each of which may fail before or after it took effect; an apply may come later. Other
-//! nodes die and return, another hand stages, applies and reverts layout changes, and the request may be taken back.
+//! A replacement (`refill`, R1 to R5): a three-node site whose third disk was replaced. Reading, writing the status and
+//! each action are separate steps, and each may fail before or after it takes effect. An apply may be delayed. Other
+//! nodes die and return, another client stages, applies and reverts layout changes, and the request may be withdrawn.
 
 use std::collections::{BTreeMap, BTreeSet};
 

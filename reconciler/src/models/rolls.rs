@@ -1,6 +1,6 @@
-//! A roll (`rollout`, N32 to N34): three members, a change of the spec, and a person who asks for a hold meanwhile. What a pass
-//! sees of Pods and of Garage may lag for as long as it likes; reading, writing the status and acting are steps of their own, each
-//! of which may fail.
+//! A rollout (`rollout`, N32 to N34): three members, a spec change, and an administrator who requests a hold meanwhile.
+//! Observations of Pods and of Garage may lag indefinitely. Reading, writing the status and acting are separate steps,
+//! and each may fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 

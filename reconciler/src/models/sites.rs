@@ -1,12 +1,13 @@
-//! Turn-taking between the sites of one layout (`proof/federation.rs`, F1 to F5): a Writer and Followers, each with a
-//! reconciler and a status of its own, which see of each other only what their Garages show. Proofs are asked for at any
-//! moment, scans take longer or shorter, passes and launches of the sites come in any order, and a Garage restarts.
+//! Turn-taking between the sites of one layout (`proof/federation.rs`, F1 to F5): a Writer and Followers. Each has its
+//! own reconciler and status, and sees the others only through Garage. Proofs are requested at any time, scans vary in
+//! length, reconciliations and launches come in any order, and a Garage restarts.
 //!
-//! A tick is five minutes, and the waiting times are the real ones in ticks. The passes that a site makes in a tick are one
-//! step, up to a launch; the launch is another, so that two sites can decide before either sees the other's.
+//! A tick is five minutes, and the waiting times are the real ones in ticks. A site's reconciliations within a tick are
+//! one step, up to a launch. The launch is another step, so two sites can both decide before either sees the other's
+//! launch.
 //!
-//! What the model takes for granted: no restart hides a scan before the other sites' next passes. They know of one by a
-//! worker that runs or by its ID, and a restarted Garage forgets the one and gives the other again.
+//! Assumption: no restart hides a scan before the other sites next reconcile. They detect a scan by a running worker or
+//! by its ID, and a restarted Garage forgets the worker and reuses the ID.
 
 use std::sync::LazyLock;
 

@@ -1,14 +1,15 @@
 //! Turn-taking of the proof (`proof/turns.rs`, P6 to P12): two nodes and one reconciler. Reading, writing the status,
-//! launching and recording the launch are steps of their own; each may fail before or after it took effect, a launch
-//! may run later, and the process may be killed between any two. Nodes die and come back, gossip lags, people launch
-//! repairs and ask for new proofs.
+//! launching and recording the launch are separate steps. Each may fail before or after it takes effect, a launch may
+//! be delayed, and the process may be killed between any two. Nodes die and return, gossip lags, and administrators
+//! launch repairs and request new proofs.
 //!
-//! The status is the product's own type, written by [`proof::step`] and [`proof::after_launch`] from what
+//! The status is the operator's own type. [`proof::step`] and [`proof::after_launch`] write it from what
 //! [`observe`](crate::sim::observe::observe) shows of a Garage.
 //!
-//! What it does not exclude costs load, not truth. The first tables repair of a new proof may run beside the last one of a
-//! proof that it replaced, since Garage does not tell a tables repair of ours from its own. So may the next turn beside one that
-//! reached a process which had restarted between the look of a pass and its launch: that node has its turn again.
+//! Two overlaps remain possible. They add load but cannot make a result wrong. The first tables repair of a new proof
+//! may overlap the last one of the proof that it replaced, because Garage does not distinguish a requested tables
+//! repair from its own. The next turn may also overlap a repair that reached a process which restarted between the
+//! observation and the launch; that node gets its turn again.
 
 use std::sync::LazyLock;
 

@@ -1,10 +1,10 @@
-//! Reads one pass's [`GarageView`]: the only I/O of `observe`.
+//! Reads the [`GarageView`] of one reconciliation. This is the only I/O in `observe`.
 //!
-//! Time of a pass ([`Limits`]): a healthy site answers within 0.1 s. Each black hole among the endpoints
-//! costs one read deadline (4 s) before the next is tried, each black hole behind a live endpoint one
-//! `node=*` deadline (4 s) and then one single-node deadline (4 s, all nodes together). 15 s for the whole
-//! holds two of the first and both of the second, and stays below the 30 s that a tables turn wants between two
-//! looks and well below the 60 s between two passes.
+//! Time budget ([`Limits`]): a healthy site answers within 0.1 s. Each unresponsive endpoint costs one read deadline (4
+//! s) before the next is tried. Unresponsive nodes behind a live endpoint cost one `node=*` deadline (4 s) and then one
+//! single-node deadline (4 s for all nodes together). The total of 15 s covers two unresponsive endpoints and both node
+//! deadlines. It is below the 30 s that a tables turn needs between two observations, and well below the 60 s between
+//! two reconciliations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -132,7 +132,7 @@ pub async fn observe_garage(
     {
         // A node shows a newer layout than the endpoint that was believed, so that one is behind.
         view.core = Err(NotObserved {
-            what: format!("an endpoint with a layout version before {newer}, which another node shows"),
+            what: format!("an endpoint with layout version {newer} or later, which another node reports"),
         });
     }
     view.peer_views = peers.map(|seen| believed_peers(seen, view.core.as_ref().ok()));
@@ -305,7 +305,7 @@ fn not_observed(refusals: Vec<Refusal>) -> NotObserved {
         }
         // It has no parameter that could be wrong: what is not known there is the path.
         Some(Refusal::Call("GetClusterHealth", Error::Status { kind: StatusKind::InvalidRequest, .. })) => {
-            "this Garage is older than 2.0.0 and has no Admin API of version 2: run 2.0.0 or newer".to_owned()
+            "this Garage is older than 2.0.0 and has no Admin API v2: run 2.0.0 or newer".to_owned()
         }
         Some(Refusal::Call(call, error)) => format!("{call}: {error}"),
         Some(Refusal::OldLayout(version)) => {

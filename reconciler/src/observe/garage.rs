@@ -1,4 +1,4 @@
-//! The Garage half of an observation: one believed endpoint's view, and what each node answered.
+//! The Garage half of an observation: the view of one trusted endpoint, and each node's responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

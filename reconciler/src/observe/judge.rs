@@ -1,4 +1,4 @@
-//! What an observation says: pure functions, each for one rule.
+//! Evaluates an observation: one pure function for each rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -109,8 +109,9 @@ pub fn way_to_settle(core: &Core, why: &Unsettled) -> String {
     let mut lagging = core.history.trackers.iter().flatten().filter(|(_, tracker)| tracker.sync < current);
     match lagging.find(|(id, _)| is_gone(id)) {
         Some((id, _)) if matches!(why, Unsettled::NotSynced { .. }) => format!(
-            "{why}; node {} has no role any more and is down, so this never ends by itself: if it is gone for good, run \
-             `garage layout skip-dead-nodes --version {current}` while all others are up",
+            "{why}; node {} is down and no longer has a role, so the drain cannot finish automatically. If \
+             that node is permanently gone, run `garage layout skip-dead-nodes --version {current}` while \
+             all other nodes are up",
             id.short(),
         ),
         _ => why.to_string(),
@@ -332,9 +333,9 @@ impl fmt::Display for Missed {
         match self.how {
             MissedHow::DoesNotSee(node) => write!(f, "node {viewer} does not see node {} up", node.short()),
             MissedHow::NotAsked(silence) => {
-                write!(f, "the own view of node {viewer} is not known ({})", silence_phrase(silence))
+                write!(f, "node {viewer} did not report which nodes it sees ({})", silence_phrase(silence))
             }
-            MissedHow::NotHealthy => write!(f, "node {viewer} does not call the site healthy"),
+            MissedHow::NotHealthy => write!(f, "node {viewer} does not report the site as healthy"),
         }
     }
 }

@@ -1,7 +1,7 @@
-//! What one pass saw, as plain data. The rules are O1 to O9 in `docs/src/rules/proof.md`.
+//! What one reconciliation observed, as plain data. The rules are O1 to O9 in `docs/src/rules/proof.md`.
 //!
-//! Nothing here is a decision. Absence is never zero: what was not observed is `None` or an `Err`
-//! that says what did not answer.
+//! Nothing here makes a decision. A missing value is never zero: it is `None`, or an `Err` that says what did not
+//! answer.
 
 pub mod databases;
 pub mod fetch;

@@ -17,33 +17,38 @@ fn places(of: &[(u8, &str)]) -> Places {
 }
 
 #[test]
-fn an_identity_gets_its_node_behind_its_first_mention() {
+fn the_member_comes_before_the_first_mention_of_its_identity() {
     let places = places(&[(0xaa, "fast/kn-1"), (0xbb, "fast/kn-2")]);
     for (message, named) in [
         (
             "SyncingMetadata: the tables repair on node aaaaaaaaaaaaaaaa",
-            "SyncingMetadata: the tables repair on node aaaaaaaaaaaaaaaa of fast/kn-1",
+            "SyncingMetadata: the tables repair on node fast/kn-1 (aaaaaaaaaaaaaaaa)",
         ),
         (
             "node aaaaaaaaaaaaaaaa does not see node bbbbbbbbbbbbbbbb up",
-            "node aaaaaaaaaaaaaaaa of fast/kn-1 does not see node bbbbbbbbbbbbbbbb of fast/kn-2 up",
+            "node fast/kn-1 (aaaaaaaaaaaaaaaa) does not see node fast/kn-2 (bbbbbbbbbbbbbbbb) up",
         ),
         (
-            "1 of 3 local storage nodes finished; deferred: aaaaaaaaaaaaaaaa (Down), bbbbbbbbbbbbbbbb (Down)",
-            "1 of 3 local storage nodes finished; deferred: aaaaaaaaaaaaaaaa of fast/kn-1 (Down), bbbbbbbbbbbbbbbb of fast/kn-2 (Down)",
+            "node aaaaaaaaaaaaaaaa is down; aaaaaaaaaaaaaaaa",
+            "node fast/kn-1 (aaaaaaaaaaaaaaaa) is down; aaaaaaaaaaaaaaaa",
         ),
-        // What comes before the colon is about another thing.
-        (
-            "fast/kn-1 is not taken out of service yet: node aaaaaaaaaaaaaaaa is down; aaaaaaaaaaaaaaaa",
-            "fast/kn-1 is not taken out of service yet: node aaaaaaaaaaaaaaaa of fast/kn-1 is down; aaaaaaaaaaaaaaaa",
-        ),
-        // Another Node, whose name begins the same.
-        ("aaaaaaaaaaaaaaaa and fast/kn-10", "aaaaaaaaaaaaaaaa of fast/kn-1 and fast/kn-10"),
-        ("aaaaaaaaaaaaaaaa and fast/kn-1.b", "aaaaaaaaaaaaaaaa of fast/kn-1 and fast/kn-1.b"),
-        ("aaaaaaaaaaaaaaaa and very-fast/kn-1", "aaaaaaaaaaaaaaaa of fast/kn-1 and very-fast/kn-1"),
+        ("staged (a role for aaaaaaaaaaaaaaaa)", "staged (a role for fast/kn-1 (aaaaaaaaaaaaaaaa))"),
     ] {
         assert_eq!(places.name(message), named);
         assert_eq!(places.name(named), named, "it is named once");
+    }
+}
+
+#[test]
+fn the_words_around_an_identity_do_not_decide_whether_it_is_named() {
+    let places = places(&[(0xaa, "fast/kn-1")]);
+    for before in ["", "fast/kn-1 ", "fast/kn-1: ", "fast/kn-1; ", "fast/kn-1. ", "fast/kn-10 and ", "é "] {
+        let attributed = format!("{before}(aaaaaaaaaaaaaaaa)");
+        assert_eq!(places.name(&attributed), attributed);
+        assert_eq!(
+            places.name(&format!("{before}aaaaaaaaaaaaaaaa")),
+            format!("{before}fast/kn-1 (aaaaaaaaaaaaaaaa)")
+        );
     }
 }
 
@@ -53,9 +58,7 @@ fn what_is_named_already_or_is_no_identity_stays_as_it_is() {
     let whole = "aa".repeat(32);
     for message in [
         "fast/kn-1 (aaaaaaaaaaaaaaaa) is down",
-        "the identity aaaaaaaaaaaaaaaa of fast/kn-1 was replaced by bbbbbbbbbbbbbbbb",
-        "fast/kn-1 came back as bbbbbbbbbbbbbbbb and is recorded as aaaaaaaaaaaaaaaa; nothing is inferred",
-        "both are of fast/kn-1. aaaaaaaaaaaaaaaa",
+        "fast/kn-1 came back with an identity (bbbbbbbbbbbbbbbb) that differs from its recorded one (aaaaaaaaaaaaaaaa)",
         "node bbbbbbbbbbbbbbbb is unknown",
         "set the annotation x=slow/kn-9/aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa",
         "é…aaaaaaaaaaaaaaa",
@@ -71,7 +74,7 @@ fn records_that_contradict_each_other_name_no_node() {
     let places =
         places(&[(0xaa, "fast/kn-1"), (0xaa, "fast/kn-2"), (0xbb, "fast/kn-2"), (0xbb, "fast/kn-2")]);
     assert_eq!(places.name("aaaaaaaaaaaaaaaa"), "aaaaaaaaaaaaaaaa");
-    assert_eq!(places.name("bbbbbbbbbbbbbbbb"), "bbbbbbbbbbbbbbbb of fast/kn-2");
+    assert_eq!(places.name("bbbbbbbbbbbbbbbb"), "fast/kn-2 (bbbbbbbbbbbbbbbb)");
 }
 
 /// The longest names that there are, in the message that names most nodes.

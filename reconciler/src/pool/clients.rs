@@ -1,7 +1,7 @@
-//! Which members the site's client Service sends clients to (N20).
+//! Decides which members the site's client Service routes to (N20).
 //!
-//! The Pods of members that serve carry a label, and the Service selects by it. Kubernetes does the rest, also while this
-//! product is off: a Pod that ends or dies leaves, and one that is made anew comes without the label.
+//! The Pods of serving members have a label that the Service selects. Kubernetes does the rest, even while the operator
+//! is down: a Pod that terminates or dies leaves the Service, and a recreated Pod starts without the label.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -200,10 +200,12 @@ fn judge(pod: &Pod, input: &Input<'_>) -> Judged {
 pub fn wrong_with_database(garage: &GarageView, core: &Core, id: NodeId) -> Option<&'static str> {
     let full = judge::database_fault(garage, core, id)? == judge::DatabaseFault::Full;
     Some(if full {
-        "runs and misses what is written, keys too: its metadata disk is full; free space there"
+        "is running but misses writes, including access keys, because its metadata disk is full; free some \
+         space on it"
     } else {
-        "runs and fails its clients: its metadata database is damaged; they are sent to the others; take it out of service, see 'The \
-         disk is dead already' in the runbook of replacing a disk"
+        "is running but fails client requests, because its metadata database is damaged. Clients are sent \
+         to the other members. Take it out of service; see 'The disk is dead already' in the disk \
+         replacement runbook"
     })
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use holdfast_crds::conditions::{self, PoolsReason};
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::{KubernetesNodeName, Pair};
 use holdfast_crds::names::{ONE_SHOT, PREFIX, annotation};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerState, Pod};
@@ -32,14 +32,21 @@ const NAMED: usize = 4;
 pub struct Problem {
     /// Its reason.
     pub reason: PoolsReason,
-    /// What a person reads: the fact and the next step.
+    /// What the administrator reads: the fact and the next step. No code may inspect it.
     pub message: String,
+    /// The Node whose members this problem blocks, if it concerns the selection or the records of one Node.
+    pub node: Option<KubernetesNodeName>,
 }
 
 impl Problem {
     /// A problem.
     pub const fn new(reason: PoolsReason, message: String) -> Self {
-        Self { reason, message }
+        Self { reason, message, node: None }
+    }
+
+    /// A problem that blocks the members on one Node.
+    pub(crate) fn on_node(node: &KubernetesNodeName, reason: PoolsReason, message: String) -> Self {
+        Self { reason, message, node: Some(node.clone()) }
     }
 }
 
@@ -111,7 +118,8 @@ pub fn note_outdated(condition: &mut Condition, members: &Members<'_>) {
         let runs = if outdated == 1 { "runs" } else { "run" };
         let _ = write!(
             condition.message,
-            "; {outdated} of them {runs} an older configuration: StorageRolloutReady says when they take the new one"
+            "; {outdated} of them {runs} an older configuration: see StorageRolloutReady for when they get \
+             the new one"
         );
     }
 }
@@ -129,7 +137,8 @@ pub fn note_small(condition: &mut Condition, members: &Members<'_>, garage: &Gar
     if condition.reason == PoolsReason::Converged && !small.is_empty() {
         let _ = write!(
             condition.message,
-            "; {} a data disk clearly smaller than the capacity of the pool: lower that to what df shows there",
+            "; {} a data disk that is clearly smaller than the pool's capacity: lower the capacity to the \
+             size that df shows",
             list(&small, "has", "have")
         );
     }
@@ -143,7 +152,7 @@ pub fn note_apart(condition: &mut Condition, apart: &[Apart<'_>]) {
         let unseen: BTreeSet<Pair> = unseen.iter().map(|member| member.pair.clone()).collect();
         let _ = write!(
             condition.message,
-            "; {} does not see {} up yet, and is told where to find {}",
+            "; {} does not see {} up yet, and the operator is telling it where to find {}",
             viewer.pair,
             list(&unseen, "", "").trim_end(),
             if unseen.len() == 1 { "it" } else { "them" },
@@ -158,7 +167,8 @@ pub fn note_ignored(condition: &mut Condition, annotations: &BTreeMap<String, St
     if condition.reason == PoolsReason::Converged && !asked.is_empty() {
         let _ = write!(
             condition.message,
-            "; nothing here acts on the annotation {}: use the command of Garage that does it, and remove it",
+            "; this operator ignores the annotation {}: run the equivalent Garage command, and remove the \
+             annotation",
             asked.join(", ")
         );
     }
@@ -190,7 +200,10 @@ pub fn other_hands(
         .map(|what| {
             Problem::new(
                 PoolsReason::WaitingForLayoutSync,
-                format!("{what} is another operator's: members and layout are left alone until it is gone"),
+                format!(
+                    "{what} belongs to another operator: members and the layout are not changed until it \
+                     is gone"
+                ),
             )
         })
         .collect();
@@ -198,7 +211,10 @@ pub fn other_hands(
         if let Some(what) = record.other_hand() {
             hands.push(Problem::new(
                 PoolsReason::RemovalNotManaged,
-                format!("GarageNode {} ({pair}) carries the annotation {what}, which is another operator's to handle", record.name),
+                format!(
+                    "GarageNode {} ({pair}) has the annotation {what}, which another operator must handle",
+                    record.name
+                ),
             ));
         }
     }
@@ -207,7 +223,7 @@ pub fn other_hands(
             hands.push(Problem::new(
                 PoolsReason::RemovalNotManaged,
                 format!(
-                    "the HostPath claim of {} is retiring: that member is being drained by another operator",
+                    "the HostPath claim of {} is retiring: another operator is draining that member",
                     member.pair
                 ),
             ));
@@ -230,7 +246,10 @@ pub fn waiting(
         if member.record.is_some_and(Record::is_suspended) {
             problems.push(Problem::new(
                 PoolsReason::Suspended,
-                format!("{} is suspended: nothing is written or launched there", member.pair),
+                format!(
+                    "{} is suspended: the operator changes nothing and launches no repair there",
+                    member.pair
+                ),
             ));
             continue;
         }
@@ -284,7 +303,9 @@ fn different_identity(member: &Member<'_>, input: &Input<'_>) -> Option<Problem>
     Some(Problem::new(
         PoolsReason::WaitingForReplacement,
         format!(
-            "{} answers with the identity {} but is recorded as {}; it is kept out of the layout. If its disk was wiped or replaced on purpose, set the annotation {}={}/{recorded}; else put the right disk back",
+            "{} reports an identity ({}) that differs from its recorded one ({}), so it is kept out of the \
+             layout. If you wiped or replaced its disk on purpose, set the annotation {}={}/{recorded}. \
+             Otherwise, put the correct disk back",
             member.pair,
             actual.short(),
             recorded.short(),
@@ -323,10 +344,10 @@ fn start(
     let waits = |what: String| Some(Problem::new(PoolsReason::WaitingForMembers, what));
     if member.held {
         return Some(if member.ended {
-            let what = "is out of service; NodeLocalOutOfService says what may be done with its disk";
+            let what = "is out of service; check NodeLocalOutOfService before you touch its disk";
             Problem::new(PoolsReason::OutOfService, format!("{pair} {what}"))
         } else {
-            let what = "is being taken out of service; its disk must not be touched yet";
+            let what = "is being taken out of service; do not touch its disk yet";
             Problem::new(PoolsReason::Stopping, format!("{pair} {what}"))
         });
     }
@@ -364,11 +385,11 @@ fn start(
             return Some(Problem::new(
                 PoolsReason::ConfigurationInvalid,
                 format!(
-                    "{pair} runs Garage {old}, and 2.0.0 is the oldest that is known here: set spec.image"
+                    "{pair} runs Garage {old}, but the oldest supported version is 2.0.0: set spec.image"
                 ),
             ));
         }
-        return waits(format!("Pod {} of {pair} has not told its identity", pod.name_any()));
+        return waits(format!("Pod {} of {pair} has not reported its identity", pod.name_any()));
     }
     None
 }
@@ -382,8 +403,9 @@ fn without_own_image(member: &Member<'_>, pod: &Pod) -> Option<Problem> {
         Problem::new(
             PoolsReason::WaitingForMembers,
             format!(
-                "Node {} cannot get the image {} ({reason}), which Pod {} of {} runs before Garage: bring it there, or name its pull \
-                 secret in spec.imagePullSecrets, then delete the Pod; the chart's pools.postponeLifecycle=false does without it",
+                "Node {} cannot pull the image {} ({reason}), which Pod {} of {} runs before Garage. Load \
+                 the image on the Node or add its pull secret to spec.imagePullSecrets, then delete the \
+                 Pod. The chart value pools.postponeLifecycle=false removes the need for this image",
                 member.pair.node,
                 ours.image,
                 pod.name_any(),
@@ -398,7 +420,7 @@ fn not_started(member: &Member<'_>, pod: &Pod, now: Timestamp, wake: &mut Option
     let pair = &member.pair;
     let waits = Problem::new(
         PoolsReason::WaitingForMembers,
-        format!("Pod {} of {pair} on Node {} does not run", pod.name_any(), pair.node),
+        format!("Pod {} of {pair} on Node {} is not running", pod.name_any(), pair.node),
     );
     if let Some(problem) = without_own_image(member, pod) {
         return problem;
@@ -440,8 +462,9 @@ fn not_started(member: &Member<'_>, pod: &Pod, now: Timestamp, wake: &mut Option
         return Problem::new(
             PoolsReason::WaitingForMembers,
             format!(
-                "Garage in Pod {pod} of {pair} on Node {} ended with exit code {}: read its log (kubectl logs -n {} {pod} \
-                 --previous); after a new data disk under old metadata see the runbook of replacing a disk",
+                "Garage in Pod {pod} of {pair} on Node {} ended with exit code {}: read its log (kubectl \
+                 logs -n {} {pod} --previous). If you installed a new data disk and kept the old metadata, \
+                 see the disk replacement runbook",
                 pair.node,
                 ended.exit_code,
                 pod.namespace().unwrap_or_default(),
@@ -469,12 +492,14 @@ fn not_started(member: &Member<'_>, pod: &Pod, now: Timestamp, wake: &mut Option
     // A kubelet says it in an event only.
     let which = match named.len() {
         0 | 1 => String::new(),
-        _ => format!("; the events of Pod {} say which", pod.name_any()),
+        _ => format!("; the events of Pod {} show which one", pod.name_any()),
     };
     Problem::new(
         PoolsReason::MarkerMissing,
         format!(
-            "{pair} does not start on Node {}: a disk counts as not mounted while its marker file is missing ({}{which}); mount the disk, and on a new one create the file once inside the mounted file system",
+            "{pair} cannot start on Node {}: a marker file is missing ({}{which}), so the disk counts as \
+             not mounted. Mount the disk. On a new disk, create the file once inside the mounted file \
+             system",
             pair.node,
             named.join(", "),
         ),

@@ -1,5 +1,5 @@
-//! Introducing members to each other (N15): a new process, or one with another address, is unknown to its
-//! peers until somebody names it. It needs no role for that.
+//! Connects members to each other (N15). Peers do not know a new process, or one with a new address, until they are
+//! told about it. The process needs no role for that.
 
 use holdfast_crds::ids::NodeId;
 

@@ -1,4 +1,5 @@
-//! Where the members' disks are (N22): other directories are another disk, and a Pod that starts there finds it empty.
+//! Keeps the members' directories unchanged (N22). A different directory is a different disk, and a Pod that starts
+//! there finds it empty.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +37,7 @@ pub fn keep(
         problems.push(Problem::new(
             PoolsReason::UnsafeChange,
             format!(
-                "pool {} stays as it runs, since its spec would start members on other disks: {}",
+                "pool {} keeps its current disks, because its spec would start members on other disks: {}",
                 pool.name,
                 moved.join("; ")
             ),

@@ -1,4 +1,4 @@
-//! The scheduling gate of a pool's Pods: it comes off only where exactly this Pod may run (N6).
+//! The scheduling gate of a pool's Pods. It is removed only where this exact Pod may run (N6).
 
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::KubernetesNodeName;

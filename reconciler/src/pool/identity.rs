@@ -1,4 +1,4 @@
-//! Whose disk it is: the identity that a process answers with, and the records of it.
+//! The identity that a member's process reports, and the records of that identity.
 
 use holdfast_crds::ids::{NodeId, Pair};
 use holdfast_crds::names::{self, annotation, label, tag};
@@ -68,9 +68,10 @@ pub fn succession(input: &Input<'_>) -> Option<(Pair, Pair)> {
 /// Why a disk gets no role: that of its identity went to another member (R12).
 pub fn has_a_past(pair: &Pair, id: NodeId) -> String {
     format!(
-        "{pair} runs with the identity {}, whose role went to another member while it was away: its disk knows nothing of what was \
-         deleted since, and gets no role. Delete what is in its metadata directory but for the marker file, then its Pod, and it joins as \
-         a new member; or take the labels of the pool from its Node",
+        "{pair} runs with an identity ({}) whose role went to another member while it was down. It gets no \
+         role, because its disk has no record of what was deleted since. To add it as a new member, delete \
+         everything in its metadata directory except the marker file, then delete its Pod. Otherwise, \
+         remove the pool's labels from its Node",
         id.short()
     )
 }

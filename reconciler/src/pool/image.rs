@@ -1,5 +1,5 @@
-//! Which Garage a pool's Pods start (N19): a site that names no image keeps the one that runs, and no member starts an
-//! older Garage than the one that wrote its disk, which may not be able to read it.
+//! Chooses the Garage image of a pool's Pods (N19). A site that names no image keeps the running one. No member starts
+//! an older Garage than the one that wrote its disk, because the older one may be unable to read it.
 
 use std::collections::BTreeMap;
 
@@ -55,14 +55,15 @@ pub fn keep(
         }
         let why = if is_older {
             format!(
-                "but Garage {version} has written the disk of {pair} and an older one may not be able to read it: pool {} stays with {}; \
-                 set spec.image to Garage {version} or a newer one",
+                "but Garage {version} has written the disk of {pair}, and an older version may be unable \
+                 to read it. Pool {} keeps {}; set spec.image to Garage {version} or newer",
                 pool.name, pool.image
             )
         } else {
             format!(
-                "which is another major version than Garage {version}, and two of them do not work together: pool {} stays with {}. \
-                 Follow Garage's migration guide; with spec.updateStrategy.type OnDelete each Pod starts the new one when you delete it",
+                "which has a different major version from Garage {version}, and different major versions \
+                 cannot work together. Pool {} keeps {}. Follow Garage's migration guide; with \
+                 spec.updateStrategy.type OnDelete, each Pod starts the new version when you delete it",
                 pool.name, pool.image
             )
         };

@@ -142,7 +142,8 @@ pub fn plan(
         problems.push(Problem::new(
             PoolsReason::WaitingForLayoutSync,
             format!(
-                "layout changes of another hand are staged ({}); they are left alone: apply them while every node is up, or revert them",
+                "another client has staged layout changes ({}), and the operator does not touch them: \
+                 apply them while every node is up, or revert them",
                 told.join(", ")
             ),
         ));
@@ -159,7 +160,7 @@ pub fn plan(
     if cluster.layout_is_manual() {
         problems.push(Problem::new(
             PoolsReason::WaitingForLayoutSync,
-            "members are not in the layout and the layout policy is Manual: apply the layout by hand"
+            "members are not in the layout and the layout policy is Manual: apply the layout manually"
                 .to_owned(),
         ));
         return;
@@ -201,7 +202,7 @@ pub fn plan(
             let (what, way_out) = if role.is_storage() {
                 ("storage node", replacement_of(*down, role))
             } else {
-                ("gateway", "if it is gone for good, remove its role".to_owned())
+                ("gateway", "if it is permanently gone, remove its role".to_owned())
             };
             problems.push(Problem::new(
                 PoolsReason::WaitingForMembers,
@@ -252,11 +253,11 @@ fn replacement_of(id: NodeId, role: &Role) -> String {
     let tagged = |prefix: &str| role.tags.iter().find_map(|tag| tag.strip_prefix(prefix));
     let pair = tagged(tag::NODE_LOCAL_POOL).zip(tagged(tag::KUBERNETES_NODE));
     pair.map_or_else(
-        || "if its machine is gone for good, replace its role by hand".to_owned(),
+        || "if its machine is permanently gone, replace its role manually".to_owned(),
         |(pool, node)| {
             format!(
-                "if its machine is gone for good, let the new one register as {node}, or delete that Node, and set the annotation \
-                 {REPLACE_IDENTITY}={pool}/{node}/{id}"
+                "if its machine is permanently gone, register the new one as {node} or delete that Node, \
+                 and set the annotation {REPLACE_IDENTITY}={pool}/{node}/{id}"
             )
         },
     )

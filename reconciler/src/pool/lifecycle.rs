@@ -1,7 +1,8 @@
-//! Garage's note of the day up to which its lifecycle worker is done, `lifecycle_worker_state` beside its tables (N23).
+//! Garage's record of the last day that its lifecycle worker completed: the file `lifecycle_worker_state` next to its
+//! tables (N23).
 //!
-//! A process whose note is of an earlier day begins that work at its start. A member that was away would do it on tables
-//! that know nothing of its absence: a later day in the note puts the work off until they were compared.
+//! If the record is from an earlier day, Garage runs the lifecycle worker at startup. A member that was down would run
+//! it on stale tables. A later day in the record postpones the work until the tables have been compared.
 
 use jiff::civil::Date;
 use jiff::tz::Offset;

@@ -133,7 +133,7 @@ impl<'a> Members<'a> {
                 members.conflict = true;
                 problems.push(Problem::new(
                     PoolsReason::ConfigurationInvalid,
-                    format!("the selector of pool {} is not a label selector; correct it", pool.name),
+                    format!("the selector of pool {} is not a valid label selector; correct it", pool.name),
                 ));
                 continue;
             };
@@ -149,7 +149,8 @@ impl<'a> Members<'a> {
             problems.push(Problem::new(
                 PoolsReason::MemberLimitExceeded,
                 format!(
-                    "{} pools select {} Nodes; at most {POOL_LIMIT} pools and {MEMBER_LIMIT} Nodes fit: narrow the selectors",
+                    "{} pools select {} Nodes, but the limit is {POOL_LIMIT} pools and {MEMBER_LIMIT} \
+                     Nodes: narrow the selectors",
                     site.pools.len(),
                     selected.len(),
                 ),
@@ -175,10 +176,12 @@ impl<'a> Members<'a> {
             if several {
                 members.conflict = true;
                 let names: Vec<&str> = pools.iter().map(|pool| pool.name.as_str()).collect();
-                problems.push(Problem::new(
+                problems.push(Problem::on_node(
+                    &node_name,
                     PoolsReason::SelectorConflict,
                     format!(
-                        "Node {name} is selected by the pools {}; a Node belongs to one: change a selector",
+                        "Node {name} is selected by the pools {}, but a Node can belong to only one pool: \
+                         change a selector",
                         names.join(" and ")
                     ),
                 ));
@@ -220,7 +223,8 @@ impl<'a> Members<'a> {
                     problems.push(Problem::new(
                         PoolsReason::ConfigurationInvalid,
                         format!(
-                            "the GarageNode of {} would have the name of the one of {} ({}); give the pool another name",
+                            "the GarageNode of {} would have the same name as that of {} ({}); rename the \
+                             pool",
                             member.pair,
                             other.get(),
                             other.key(),
@@ -275,7 +279,8 @@ impl<'a> Members<'a> {
             problems.push(Problem::new(
                 PoolsReason::RemovalNotManaged,
                 format!(
-                    "{} no longer selected; removing members (drain) is not done here and they are left alone: select the Node again, or drain with the full operator",
+                    "{} no longer selected. This operator does not remove (drain) members and leaves them \
+                     unchanged: select the Node again, or drain with the full operator",
                     list(&untold, "is", "are"),
                 ),
             ));
@@ -295,23 +300,25 @@ impl<'a> Members<'a> {
             self.lost |= node.is_none();
             return (node.is_none() && is_declared).then(|| {
                 format!(
-                    "Node {} of {pair} is gone, and is a member again when its kubelet registers it; if another machine takes its place for \
-                     good, give that one the labels of the pool and set the annotation {}={pair}/{id}",
+                    "Node {} of {pair} is gone, and becomes a member again when its kubelet registers it. \
+                     If another machine replaces it permanently, give that machine the pool's labels and \
+                     set the annotation {}={pair}/{id}",
                     pair.node,
                     annotation::cluster::REPLACE_IDENTITY,
                 )
             });
         }
         let why = match elsewhere {
-            Some(member) if has_role => format!("its disk is that of {} now", member.pair),
-            _ => format!("its identity {} has no role any more", id.short()),
+            Some(member) if has_role => format!("its disk now belongs to {}", member.pair),
+            _ => format!("its identity ({}) no longer has a role", id.short()),
         };
         let activation = site.id.activation_label(&pair.pool);
         let label = node
             .filter(|node| node.labels().contains_key(&activation))
             .map_or_else(String::new, |_| format!(", and kubectl label node {} {activation}-", pair.node));
         Some(format!(
-            "{pair} is no member any more, and {why}: remove what is left of it (kubectl delete garagenode -n {} {}{label})",
+            "{pair} is no longer a member, and {why}: remove what is left of it (kubectl delete garagenode \
+             -n {} {}{label})",
             site.id.namespace, record.name,
         ))
     }
@@ -336,11 +343,12 @@ impl<'a> Members<'a> {
             if ids.len() > 1 {
                 self.stopped = true;
                 let told: Vec<String> =
-                    known.iter().map(|(what, id)| format!("{what} {}", id.short())).collect();
+                    known.iter().map(|(what, id)| format!("{what} ({})", id.short())).collect();
                 problems.push(Problem::new(
                     PoolsReason::IdentityCollision,
                     format!(
-                        "the records of {} name different identities ({}); nothing is done until a person corrects them",
+                        "the records of {} name different identities: {}. The operator takes no action \
+                         until you correct them",
                         member.pair,
                         told.join(", "),
                     ),
@@ -356,7 +364,8 @@ impl<'a> Members<'a> {
                 problems.push(Problem::new(
                     PoolsReason::IdentityCollision,
                     format!(
-                        "{other} and {} both have the identity {}; nothing is done until a person corrects it (was a disk copied?)",
+                        "{other} and {} have the same identity ({}). The operator takes no action until \
+                         you correct this (was a disk copied?)",
                         member.pair,
                         id.short(),
                     ),
@@ -418,7 +427,7 @@ impl<'a> Member<'a> {
         let mut skipped = false;
         let mut damaged = |what: String| {
             skipped = true;
-            problems.push(Problem::new(PoolsReason::RecordDamaged, what));
+            problems.push(Problem::on_node(&pair.node, PoolsReason::RecordDamaged, what));
         };
         let annotations = node.annotations();
         let claim = annotations.get(&site.id.host_path_claim_annotation(&pool.name)).and_then(|text| {
@@ -499,10 +508,11 @@ impl<'a> Member<'a> {
                         self.pair.pool,
                     )
                 }),
-                Err(error) => Some(format!("a HostPath claim on Node {} cannot be read ({error}), so that it may overlap; correct the annotation {key}", self.pair.node)),
+                Err(error) => Some(format!("a HostPath claim on Node {} cannot be read ({error}) and may overlap the pool's \
+                     directories; correct the annotation {key}", self.pair.node)),
             };
             if let Some(message) = conflict {
-                problems.push(Problem::new(PoolsReason::HostPathConflict, message));
+                problems.push(Problem::on_node(&self.pair.node, PoolsReason::HostPathConflict, message));
                 return true;
             }
         }

@@ -1,8 +1,7 @@
-//! Pools: membership, the workloads of the site, and the layout that holds its members.
+//! Pools: membership, the site's workloads, and the layout that contains its members.
 //!
-//! [`step`] is a pure function: what one pass saw goes in, what is to be done and what the status says
-//! comes out. Every action stands for itself: a process killed between any two goes on from what the next
-//! pass sees, and an idle site has no action at all.
+//! [`step`] is a pure function from one observation to actions and a status. Each action is independent, so a process
+//! that is killed between two actions resumes from its next observation. An idle site produces no actions.
 
 pub mod clients;
 pub mod compare;
@@ -192,7 +191,8 @@ fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> P
     if cluster.is_suspended() {
         return refused(
             PoolsReason::Suspended,
-            "maintenance.suspended is set: nothing is written or launched; unset it to go on",
+            "maintenance.suspended is set: the operator changes nothing and launches no repair; unset it \
+             to continue",
         );
     }
     let mut site = match spec::read(cluster, input.settings) {
@@ -213,7 +213,7 @@ fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> P
         problems.push(Problem::new(
             PoolsReason::NotManaged,
             format!(
-                "{} is not run here, only node-local pools are; the pools go on",
+                "this operator does not run {}; it runs only the node-local pools, which are unaffected",
                 site.not_managed.join(" and ")
             ),
         ));

@@ -136,7 +136,9 @@ fn readiness(member: &Member<'_>, connected: bool, in_layout: bool) -> Condition
         return Condition::no(
             NodeReadyReason::ReconcileFailed,
             format!(
-                "the process answers with the identity {} but this member is {}; if its disk was wiped or replaced on purpose, set the annotation {}={}/{recorded} on the GarageCluster",
+                "the process reports an identity ({}) that differs from this member's recorded one ({}). \
+                 If you wiped or replaced its disk on purpose, set the annotation {}={}/{recorded} on the \
+                 GarageCluster",
                 actual.short(),
                 recorded.short(),
                 annotation::cluster::REPLACE_IDENTITY,

@@ -1,4 +1,4 @@
-//! What a roll has to know of the pools' members (`rollout`).
+//! What a rollout needs to know about the pools' members (`rollout`).
 
 use holdfast_crds::conditions::PoolsReason;
 use k8s_openapi::api::core::v1::Pod;

@@ -111,7 +111,8 @@ pub fn plan(
                         Plan::Making(vec![Action::Create(rpc_object(site, &rpc, Some(source)))])
                     }
                     Some(_) => Plan::Refused(format!(
-                        "Secret {} holds another RPC secret than the one this site was made with; put the old one back",
+                        "Secret {} contains a different RPC secret from the one that this site was created \
+                         with; restore the original",
                         source.name
                     )),
                     None => Plan::Refused(format!(
@@ -125,7 +126,8 @@ pub fn plan(
                 )),
             },
             (None, Some(_)) => Plan::Refused(format!(
-                "Secret {} of this site is gone; restore it: a new one would split the site, so none is generated",
+                "Secret {} of this site is gone; restore it. The operator does not generate a new one, \
+                 because that would split the site",
                 site.id.rpc_secret()
             )),
             (None, None) => Plan::Making(vec![Action::Create(rpc_object(site, entropy, None))]),
@@ -134,13 +136,15 @@ pub fn plan(
     let fingerprint = names::rpc_fingerprint(&rpc);
     if recorded.is_none() && secrets.get(&rpc_name).is_some_and(|secret| is_of_another(&site.id, secret)) {
         return Plan::Refused(format!(
-            "Secret {rpc_name} belongs to a GarageCluster of this name that was deleted, and goes with it; a new one follows"
+            "Secret {rpc_name} belongs to a deleted GarageCluster of the same name; the operator creates a \
+             new one after Kubernetes removes it"
         ));
     }
     match recorded {
         Some(print) if *print != fingerprint => {
             return Plan::Refused(format!(
-                "Secret {rpc_name} holds another RPC secret than the one this site was made with; put the old one back"
+                "Secret {rpc_name} contains a different RPC secret from the one that this site was created \
+                 with; restore the original"
             ));
         }
         Some(_) => {}
@@ -256,7 +260,8 @@ fn credential_values<'a>(
         }
         if matches!(key, "admin-token" | "metrics-token") && bytes.contains(&b'.') {
             return Err(format!(
-                "key {} of Secret {} holds a '.', which Garage reads as a token of another kind; use one without",
+                "key {} of Secret {} contains a '.', which makes Garage read it as another kind of token; \
+                 use a token without one",
                 source.key, source.name
             ));
         }

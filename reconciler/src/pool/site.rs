@@ -1,4 +1,4 @@
-//! A GarageCluster's spec as the pools need it: read once, checked, with every default in place.
+//! A GarageCluster's spec as the pools need it: read once, validated, and with all defaults applied.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Reading a GarageCluster: what the pools need of it, every default in place.
+//! Reads what the pools need from a GarageCluster, and applies the defaults.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -72,11 +72,12 @@ impl<'a> ClusterView<'a> {
         match spec.site_role() {
             Some(SiteRole::Writer) => None,
             Some(SiteRole::Follower) => {
-                Some("this site is a Follower: give them their roles on the Writer's site")
+                Some("this site is a Follower: assign their roles on the Writer site")
             }
             None if spec.remote_clusters.is_empty() => None,
             None => Some(
-                "no site of this federation is known to decide: set spec.layoutManagement.siteRole, Writer on exactly one",
+                "no site of this federation is known to manage the layout: set \
+                 spec.layoutManagement.siteRole, with Writer on exactly one site",
             ),
         }
     }
@@ -129,7 +130,7 @@ pub fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Site, Inva
     };
     let mut not_managed = Vec::new();
     if spec.storage.as_ref().is_some_and(|storage| storage.effective_replicas() != 0) {
-        not_managed.push("the default storage group (spec.storage.replicas is not 0; absent means 3)");
+        not_managed.push("the default storage group (spec.storage.replicas is not 0; the default is 3)");
     }
     if spec.gateway.is_some() {
         not_managed.push("the gateway tier (spec.gateway)");
@@ -204,7 +205,7 @@ fn pool(pool: &NodeLocalPool, image: &str) -> Result<Pool, Invalid> {
     let capacity = pool.capacity.bytes().map_err(|error| unit("capacity", error))?;
     if capacity < 1024 {
         return Err(invalid(format!(
-            "capacity of pool {} is {capacity} bytes; Garage takes 1Ki or more",
+            "capacity of pool {} is {capacity} bytes; Garage requires at least 1Ki",
             pool.name
         )));
     }
@@ -229,7 +230,10 @@ fn pool(pool: &NodeLocalPool, image: &str) -> Result<Pool, Invalid> {
             || path.trim_matches('/').is_empty()
             || path.split('/').any(|part| part == "..")
         {
-            return Err(invalid(format!("{path:?} of pool {} is no absolute directory below /", pool.name)));
+            return Err(invalid(format!(
+                "{path:?} of pool {} is not an absolute directory below /",
+                pool.name
+            )));
         }
     }
     // One inside the other would be read and written as two things.
@@ -241,7 +245,7 @@ fn pool(pool: &NodeLocalPool, image: &str) -> Result<Pool, Invalid> {
         let mut others = directories.iter().take(index);
         if let Some(other) = others.find(|other| lies_in(one, other) || lies_in(other, one)) {
             let message = format!(
-                "{one} and {other} of pool {} overlap; choose directories of which none lies in another",
+                "{one} and {other} of pool {} overlap; choose directories that are not inside each other",
                 pool.name
             );
             return Err((PoolsReason::HostPathConflict, message));
@@ -388,9 +392,9 @@ impl Lines {
         let url = value.filter(|url| !url.is_empty());
         match url.map(|url| url.parse::<http::Uri>()) {
             Some(Ok(parsed)) if parsed.authority().is_none() => Err(invalid(format!(
-                "{field} is {url:?}, which names no host; write it as https://s3.example.net"
+                "{field} is {url:?}, which has no host; use the form https://s3.example.net"
             ))),
-            Some(Err(error)) => Err(invalid(format!("{field} is {url:?}, which is no URL: {error}"))),
+            Some(Err(error)) => Err(invalid(format!("{field} is {url:?}, which is not a URL: {error}"))),
             _ => Ok(self.text(key, url)),
         }
     }
@@ -416,7 +420,7 @@ fn bind(
         Some(port) => u16::try_from(port)
             .ok()
             .filter(|port| *port != 0)
-            .ok_or_else(|| invalid(format!("{what} is {port}; a port is 1 to 65535")))?,
+            .ok_or_else(|| invalid(format!("{what} is {port}; a port must be 1 to 65535")))?,
     };
     match address.filter(|address| !address.is_empty()) {
         None => Ok((format!("[::]:{port}"), port)),
@@ -425,9 +429,9 @@ fn bind(
                 return Ok((address.clone(), socket.port()));
             }
             let bare = address.trim_start_matches('[').trim_end_matches(']');
-            let ip: std::net::IpAddr = bare
-                .parse()
-                .map_err(|_| invalid(format!("{what}: {address:?} is no address with or without a port")))?;
+            let ip: std::net::IpAddr = bare.parse().map_err(|_| {
+                invalid(format!("{what}: {address:?} is not an IP address with an optional port"))
+            })?;
             Ok((SocketAddr::new(ip, port).to_string(), port))
         }
     }
@@ -474,7 +478,9 @@ fn configuration(
             level
                 .parse::<i32>()
                 .map_err(|_| {
-                    invalid(format!("blocks.compressionLevel is {level:?}; it is `none` or a whole number"))
+                    invalid(format!(
+                        "blocks.compressionLevel is {level:?}; it must be `none` or a whole number"
+                    ))
                 })?
                 .to_string(),
         ),

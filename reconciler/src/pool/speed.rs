@@ -1,8 +1,9 @@
-//! How fast a member gets the blocks that it lacks.
+//! Controls how fast a member fetches its missing blocks.
 //!
-//! Garage's own pace is made for a site at rest. A member that was refilled, or came back without its data, lacks all of its blocks,
-//! and until it has them one more failure stops the site. So Garage's settings for that work are changed there, and put back
-//! afterwards. What was set before is on the GarageNode's status first.
+//! Garage's default pace suits an idle site. A member that was replaced, or that returned without its data, is missing
+//! all of its blocks, and one more failure stops the site until it has them. The operator therefore raises Garage's
+//! resync settings on that member and restores them afterwards. It saves the previous values in the GarageNode's status
+//! first.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -113,7 +113,8 @@ pub fn fill(
             let condition = if missing > 0 {
                 Condition::yes(
                     QuorumReason::PartitionsBelowQuorum,
-                    "partitions without a write quorum: writes fail until enough members are back".to_owned(),
+                    "some partitions have no write quorum: writes fail until enough members are back"
+                        .to_owned(),
                 )
             } else {
                 let message = "every partition has its write quorum".to_owned();

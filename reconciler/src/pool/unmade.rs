@@ -1,4 +1,4 @@
-//! Why a member has no Pod (N41): a taint of its Node, or the API server, which takes none from the DaemonSet.
+//! Explains why a member has no Pod (N41): its Node has a taint, or the API server rejects the DaemonSet's Pods.
 
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Node, Taint, Toleration};
@@ -26,9 +26,9 @@ pub fn why(set: &DaemonSet, node: &Node, refused: Option<&str>) -> Option<String
         // Such a one says that a machine is off or not set up yet, and nothing should run there.
         let next =
             if taint.key.starts_with("node.kubernetes.io/") || taint.key.starts_with("node.cloudprovider") {
-                "take it away once the Node may run Pods again"
+                "remove the taint when the Node may run Pods again"
             } else {
-                "add it to podTemplate.tolerations, or take it away"
+                "add the taint to podTemplate.tolerations, or remove it"
             };
         return Some(format!(
             "Node {} has the taint {}{value}:{}, which the pool does not tolerate: {next}",
@@ -40,7 +40,8 @@ pub fn why(set: &DaemonSet, node: &Node, refused: Option<&str>) -> Option<String
     let refused = refused?;
     let next = if refused.contains("violates PodSecurity") {
         format!(
-            "; its disks are HostPaths: kubectl label namespace {} pod-security.kubernetes.io/enforce=privileged --overwrite",
+            "; the pool's disks are HostPaths, so run: kubectl label namespace {} \
+             pod-security.kubernetes.io/enforce=privileged --overwrite",
             set.namespace().unwrap_or_default()
         )
     } else if refused.contains("exceeded quota") {
@@ -48,7 +49,7 @@ pub fn why(set: &DaemonSet, node: &Node, refused: Option<&str>) -> Option<String
     } else {
         String::new()
     };
-    Some(format!("the API server takes none: {refused}{next}"))
+    Some(format!("the API server rejects it: {refused}{next}"))
 }
 
 /// Whether the Pod of a DaemonSet needs a toleration from the user for this taint.

@@ -1,5 +1,5 @@
-//! Garage's worker variables from `spec.workers`, set after every start of a process (N16): it may have
-//! started on another disk, and Garage keeps them there.
+//! Sets Garage's worker variables from `spec.workers` after every process start (N16). Garage stores them on disk, and
+//! the process may have started on a different disk.
 
 use super::membership::Members;
 use super::site::Site;

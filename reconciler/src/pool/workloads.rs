@@ -1,4 +1,4 @@
-//! What is missing or differs of the site's Services, configuration and DaemonSets.
+//! Finds the site's Services, configuration and DaemonSets that are missing or outdated.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -232,7 +232,11 @@ fn daemon_set(
         if let Some(older) = pods.iter().find(stays) {
             problems.push(Problem::new(
                 PoolsReason::WaitingForPreviousNodeLocalPoolPod,
-                format!("pool {} waits for Pod {} of an older DaemonSet to end", pool.name, older.name_any()),
+                format!(
+                    "pool {} waits for Pod {} of an older DaemonSet to terminate",
+                    pool.name,
+                    older.name_any()
+                ),
             ));
             return false;
         }
@@ -243,7 +247,11 @@ fn daemon_set(
     if !same_selector(found, &wanted) {
         problems.push(Problem::new(
             PoolsReason::ConfigurationInvalid,
-            format!("DaemonSet {}/{name} has another selector, which cannot be changed; remove it with --cascade=orphan", site.id.namespace),
+            format!(
+                "DaemonSet {}/{name} has a different selector, which cannot be changed; delete it with \
+                 --cascade=orphan",
+                site.id.namespace
+            ),
         ));
         return false;
     }

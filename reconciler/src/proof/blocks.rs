@@ -130,7 +130,7 @@ impl Pass<'_> {
     }
 
     fn wait_for_repair(&mut self, node: NodeId) -> Flow {
-        self.notes.waits_for = Some(format!("the block repair that runs on node {}", node.short()));
+        self.notes.waits_for = Some(format!("the block repair that is running on node {}", node.short()));
         Flow::Wait
     }
 

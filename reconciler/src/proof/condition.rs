@@ -1,5 +1,4 @@
-//! The condition `FullyReplicated`: first match wins, and messages stay as they are while
-//! Garage's counters tick.
+//! The condition `FullyReplicated`. The first matching rule wins, and messages do not change with Garage's counters.
 
 use std::fmt::Write as _;
 
@@ -24,8 +23,10 @@ pub type Condition = conditions::Condition<Reason>;
 
 /// What did not answer, and when all was proven last.
 pub(super) fn not_observed(what: &str, previous: Option<&Redundancy>) -> Condition {
-    let mut message =
-        format!("Garage Admin API did not answer; redundancy cannot be observed: no answer from {what}");
+    let mut message = format!(
+        "redundancy cannot be observed, because the Garage Admin API did not answer: no answer from \
+             {what}"
+    );
     if let Some(at) = previous.and_then(|r| r.verification.as_ref()).and_then(|v| v.verified_at) {
         message = format!("{message} (last verified {at})");
     }
@@ -138,7 +139,7 @@ fn verifying(pass: &Pass<'_>) -> String {
     if let Some(id) =
         pass.evidence.missed_writes_node_id.filter(|_| pass.verification.phase == Phase::Settling)
     {
-        let _ = write!(phase, ": node {} missed writes, and is given the time to get them", id.short());
+        let _ = write!(phase, ": node {} missed writes and needs time to catch up", id.short());
     }
     if pass.verification.expired == Some(true) {
         phase.push_str(" (its scans expired after a day without progress and will be repeated)");
@@ -184,8 +185,8 @@ fn listed(items: impl Iterator<Item = String>) -> String {
 fn without(pass: &Pass<'_>) -> String {
     let out = pass.facts.without.map(|id| id.short()).unwrap_or_default();
     format!(
-        "storage node {out} is out of service, and the {} others have all that any of them knows of; what its disk may hold \
-         alone NodeLocalOutOfService says",
+        "storage node {out} is out of service, and the other {} have all the data that any of them knows \
+         of; check NodeLocalOutOfService before you touch its disk",
         pass.facts.local.len()
     )
 }
@@ -217,7 +218,7 @@ fn partial(pass: &Pass<'_>) -> String {
     if let Some((viewer, unseen)) = pass.facts.unseen.first() {
         let _ = write!(message, "; node {} does not see node {} up", viewer.short(), unseen.short());
     } else if let Some(id) = pass.facts.unasked.iter().find(|id| !pass.deferred.contains_key(id)) {
-        let _ = write!(message, "; node {} could not be asked whom it sees", id.short());
+        let _ = write!(message, "; node {} did not report which nodes it sees", id.short());
     }
     if let Some(what) = &pass.notes.precondition {
         let _ = write!(message, "; {what}");
@@ -225,7 +226,7 @@ fn partial(pass: &Pass<'_>) -> String {
     if pass.deferred.values().any(|d| d.reason == DeferReason::RepairFailed) {
         let annotated = format!("a new value of {ANNOTATION}");
         let again = if pass.facts.site.alone { COMMAND } else { &annotated };
-        let _ = write!(message, "; {again} tries a failed repair again");
+        let _ = write!(message, "; {again} retries a failed repair");
     }
     message
 }
@@ -234,7 +235,8 @@ fn partial(pass: &Pass<'_>) -> String {
 fn unasked(pass: &Pass<'_>) -> String {
     let names = listed(pass.facts.remote().map(|id| id.short()));
     format!(
-        "not proven: nobody asked {names} at an address of its own; the {} others have all that any node pushed to them",
+        "not proven: {names} could not be queried directly; the other {} have all the data that any node \
+         pushed to them",
         pass.facts.local.len()
     )
 }
@@ -258,13 +260,13 @@ fn verified(pass: &Pass<'_>, r: &Redundancy) -> Condition {
         (
             Reason::VerifiedLocal,
             format!(
-                "{}/{} federated storage nodes verified ({site}); metadata of the other sites rests on Garage's \
-                 own anti-entropy",
+                "{}/{} federated storage nodes verified ({site}); the metadata of the other sites relies \
+                 on Garage's own anti-entropy",
                 counts.verified, counts.total
             ),
         )
     };
-    message.push_str("; presence of blocks is proven, not their content");
+    message.push_str("; the proof checks that blocks exist, not their content");
     if pass.databases.are_empty(pass.facts) {
         message.push_str(
             "; the metadata references no block, so if this site should hold objects, its metadata is lost",
@@ -274,38 +276,37 @@ fn verified(pass: &Pass<'_>, r: &Redundancy) -> Condition {
     }
     if pass.evidence.sync_metrics_unread == Some(true) {
         message.push_str(
-            "; failed sync calls could not be counted on every node, so tables turns rest on what was observed",
+            "; some nodes did not report failed sync calls, so the table checks rely only on what was \
+             observed",
         );
     }
     Condition::yes(reason, message)
 }
 
-/// How the reasons begin that are found anew in every pass.
-const COMPUTED: [&str; 3] = ["the layout has no storage node", "no proof was completed yet", "the proof of "];
-
 fn not_verified(pass: &Pass<'_>) -> String {
+    const NEVER: &str = "no proof has completed yet";
     let here = if pass.facts.federated { " on the GarageCluster of this site" } else { "" };
     let next = if pass.facts.site.alone {
-        "`garage-holdfast verify` proves it anew".to_owned()
+        "run `garage-holdfast verify` to start a proof".to_owned()
     } else {
         format!("set the annotation {ANNOTATION} to a new value{here} to request a proof")
     };
     if let Some(why) = &pass.notes.idle_because {
         return format!("{why}; {next}");
     }
-    // Why the last proof fell or stopped is known in the pass that saw it; afterwards its own message keeps it.
-    if let Some(c) = &pass.facts.site.condition
-        && c.reason == Reason::NotVerified.as_str()
-        && c.message.ends_with(&next)
-        && !COMPUTED.iter().any(|words| c.message.starts_with(words))
-    {
-        return c.message.clone();
+    let verification = &pass.verification;
+    if verification.started_at.or(verification.verified_at).is_none() {
+        let why = if pass.facts.storage.is_empty() { "the layout has no storage node" } else { NEVER };
+        return format!("{why}; {next}");
     }
-    let [empty, never, fell] = COMPUTED;
-    let why = match (pass.verification.verified_at, pass.facts.storage.is_empty()) {
-        (_, true) => empty.to_owned(),
-        (None, _) => never.to_owned(),
-        (Some(at), _) => format!("{fell}{at} does not stand any more"),
-    };
-    format!("{why}; {next}")
+    // Only the reconciliation that ended a proof knows why. Later ones carry its message over, unread.
+    if let Some(previous) = &pass.facts.site.condition
+        && previous.reason == Reason::NotVerified.as_str()
+    {
+        return previous.message.clone();
+    }
+    match verification.verified_at {
+        Some(at) => format!("the proof of {at} is no longer valid; {next}"),
+        None => format!("{NEVER}; {next}"),
+    }
 }

@@ -1,4 +1,4 @@
-//! One observed pass, digested: who is local, up, reporting and has room. No decision is made here.
+//! A summary of one observation: which nodes are local, up, reporting and have free space. No decision is made here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

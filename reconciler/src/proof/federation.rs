@@ -1,4 +1,4 @@
-//! Turn-taking between sites by what their repairs show: a best effort, not a lock.
+//! Turn-taking between sites, based on their visible repairs. It is best effort, not a lock.
 
 use std::collections::BTreeMap;
 
@@ -94,7 +94,8 @@ impl Pass<'_> {
             (Some(id), _) => {
                 let id = id.short();
                 format!(
-                    "a block repair runs on remote storage node {id}; this site starts {wait} s after it ended"
+                    "a block repair is running on remote storage node {id}; this site starts {wait} s \
+                     after it ends"
                 )
             }
             (None, Some(last)) if self.now.seconds_since(last) < wait => {
@@ -104,12 +105,13 @@ impl Pass<'_> {
                         "a block repair on remote storage node {id} was last seen at {last}; this site starts at {start}"
                     ),
                     None => format!(
-                        "this site watches for block repairs of other sites since {last}; it starts at {start}"
+                        "this site has been watching for block repairs of other sites since {last}; it \
+                         starts at {start}"
                     ),
                 }
             }
             (None, Some(_)) => return false,
-            (None, None) => "this site has not yet looked for block repairs of other sites".to_owned(),
+            (None, None) => "this site has not yet checked for block repairs of other sites".to_owned(),
         };
         self.notes.other_site = Some(message);
         true

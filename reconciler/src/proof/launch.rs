@@ -1,4 +1,4 @@
-//! What becomes of a launch: the second half of a pass.
+//! Records the outcome of a launch, in the second half of a reconciliation.
 
 use holdfast_crds::status::{NodeStage, Redundancy, Time};
 

@@ -1,4 +1,4 @@
-//! Who has lost, or may have lost, items or blocks since its turn.
+//! Detects nodes that lost, or may have lost, items or blocks since their turn.
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{DeferReason, Evidence, Incarnation, NodeStage, Phase};
@@ -25,8 +25,8 @@ impl Loss {
         match self {
             Self::Down => "was down",
             Self::Restarted => "was restarted",
-            Self::OtherFileSystem => "has another file system under it",
-            Self::NoRoom => "had no room",
+            Self::OtherFileSystem => "moved to another file system",
+            Self::NoRoom => "ran out of free space",
         }
     }
 }
@@ -191,7 +191,7 @@ impl Pass<'_> {
                     && f.remote().next().is_none();
                 loss(node, then)
                     .map(Loss::words)
-                    .or(cut.then_some("missed items (cut off from its peers, or without room for them)"))
+                    .or(cut.then_some("missed writes (it was cut off from its peers or had no free space)"))
                     .or((silent == Some(id)).then_some("did not answer"))
             } else {
                 // A remote node that is away voids nothing; one without room misses writes without an error.

@@ -1,4 +1,4 @@
-//! What to write when the object changed under a pass.
+//! Decides what to write when the object changed during a reconciliation.
 
 use holdfast_crds::status::Redundancy;
 

@@ -1,12 +1,12 @@
 //! The full-redundancy proof as pure steps. Its rules are in `docs/src/rules/proof.md` and `federation.md`.
 //!
-//! One pass of the shell is:
+//! In each reconciliation, the caller must:
 //!
 //! 1. read an observation; ask the nodes for their own views when [`needs_peer_views`] says so;
 //! 2. [`step`]: the next `status.redundancy`, the `FullyReplicated` condition, and at most one launch;
 //! 3. write the status if it changed (compare-and-swap, [`merge`] on a conflict). **Only if that write
 //!    succeeded and came back whole** perform the actions: `launches` and the blocks baseline are then
-//!    durable before Garage hears of the launch, and
+//!    durable before Garage receives the launch, and
 //!    a blocks repair goes out only if the node's database is still the same ([`is_same_database`]);
 //! 4. feed each launch's [`LaunchOutcome`] to [`after_launch`] and write what it returns.
 //!
@@ -175,7 +175,7 @@ fn believed<'a>(facts: Facts<'a>, previous: Option<&Redundancy>) -> Result<Facts
         return Err(format!("an endpoint with layout version {recorded} or later"));
     }
     if !facts.snapshots_agree() && !v.is_some_and(|v| v.phase.is_active()) {
-        return Err("status, layout and history of one layout version".to_owned());
+        return Err("an endpoint whose status, layout and history have the same layout version".to_owned());
     }
     Ok(facts)
 }

@@ -1,4 +1,4 @@
-//! When a proof can go on (P23).
+//! When a proof can next make progress (P23).
 
 use std::time::Duration;
 

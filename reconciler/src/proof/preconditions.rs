@@ -1,4 +1,4 @@
-//! Preconditions pause in place.
+//! The preconditions of a proof. A failed one pauses the proof without resetting it.
 
 use super::turns::Pass;
 use crate::observe::judge::{self, Room};
@@ -39,8 +39,9 @@ impl Pass<'_> {
         if let Some(out) = self.facts.quorum_needs() {
             return Some((
                 format!(
-                    "with two copies of each object the others cannot be compared while node {} is out of service: keep its disk \
-                     as it is, and prove the site when the new one is filled",
+                    "keep the disk of node {} unchanged: with two copies of each object, the other nodes \
+                     cannot be compared while it is out of service. Run a proof after the new disk is \
+                     refilled",
                     out.short()
                 ),
                 false,
@@ -55,17 +56,17 @@ impl Pass<'_> {
                     let version = self.version(*id);
                     return Some((
                         format!(
-                            "storage node {short} has no room in its {disk}, and {version} does \
-                             not notice failed block writes: make room, then scrub it"
+                            "storage node {short} has no free space in its {disk}, and {version} does not \
+                             detect failed block writes: free some space, then scrub the node"
                         ),
                         false,
                     ));
                 }
                 Room::None(disk) => {
-                    return Some((format!("storage node {short} has no room in its {disk}"), false));
+                    return Some((format!("storage node {short} has no free space in its {disk}"), false));
                 }
                 Room::Unknown(_) => {
-                    return Some((format!("storage node {short} does not show how much room it has"), false));
+                    return Some((format!("storage node {short} does not report its free space"), false));
                 }
             }
         }
@@ -74,8 +75,9 @@ impl Pass<'_> {
         {
             return Some((
                 format!(
-                    "storage node {} had no room at {since} under a Garage before 2.3.0, which does not notice \
-                     failed block writes, and no scrub of it was completed since ({} now)",
+                    "storage node {} had no free space at {since} while it ran a Garage older than 2.3.0, \
+                     which does not detect failed block writes, and no scrub has completed on it since (it \
+                     now runs {})",
                     id.short(),
                     self.version(id),
                 ),
@@ -84,7 +86,7 @@ impl Pass<'_> {
         }
         if self.facts.local.is_empty() {
             let none = if self.facts.site.alone {
-                "no storage node was asked at an address of its own"
+                "no storage node could be queried directly"
             } else {
                 "no storage node of the layout is local to this site"
             };
@@ -96,7 +98,7 @@ impl Pass<'_> {
     fn version(&self, id: holdfast_crds::ids::NodeId) -> String {
         let version = self.facts.core.nodes.get(&id).and_then(|n| n.version.as_deref());
         version.map_or_else(
-            || "its Garage of unknown version".to_owned(),
+            || "an unknown Garage version".to_owned(),
             |v| format!("Garage {}", v.rsplit(':').next().unwrap_or(v)),
         )
     }

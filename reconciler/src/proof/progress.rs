@@ -1,4 +1,4 @@
-//! Progress per node, its throttle, and the status that a pass leaves.
+//! Per-node progress, its update throttle, and the status that a reconciliation writes.
 
 use std::collections::BTreeMap;
 

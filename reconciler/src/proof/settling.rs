@@ -133,7 +133,7 @@ impl Pass<'_> {
                 (None, Some(id), _) => self.notes.waits_for = waits_for(id),
                 // What its workers count may be some seconds old.
                 (None, None, Some(id)) => {
-                    self.notes.waits_for = Some(format!("node {} to list its blocks in error", id.short()));
+                    self.notes.waits_for = Some(format!("node {} to list its block errors", id.short()));
                 }
                 (None, None, None) => self.verified(),
             }
@@ -186,10 +186,10 @@ fn unheard(f: &Facts<'_>, compared: &BTreeSet<NodeId>) -> Option<String> {
         return Some(format!("node {} to answer", id.short()));
     }
     if let Some(id) = f.unasked.first() {
-        return Some(format!("node {} to say whom it sees", id.short()));
+        return Some(format!("node {} to report which nodes it sees", id.short()));
     }
     let id = compared.iter().find(|id| f.workers(**id).is_none_or(|w| w.tables.is_none()))?;
-    Some(format!("{} to answer with its sync workers", called(f, *id)))
+    Some(format!("{} to list its sync workers", called(f, *id)))
 }
 
 /// Whether nothing in this pass shows a local node that is not quiet, or in a federation another one that is away.
@@ -248,7 +248,7 @@ fn called(f: &Facts<'_>, id: NodeId) -> String {
 fn quiet_node(id: NodeId, node: &NodeFacts, e: &Evidence) -> Result<(), String> {
     let short = id.short();
     if node.block_errors.is_some_and(|blocks| blocks > 0) {
-        return Err(format!("the blocks in error on node {short}"));
+        return Err(format!("the block errors on node {short} to clear"));
     }
     // A restart shows by its Pod; while there is none, nothing vouches for the process.
     if e.incarnations.get(&id).is_none_or(|i| i.pod_uid.is_some() && node.incarnation.pod_uid.is_none()) {
@@ -256,10 +256,10 @@ fn quiet_node(id: NodeId, node: &NodeFacts, e: &Evidence) -> Result<(), String> 
     }
     let Some(workers) = &node.workers else { return Ok(()) };
     if workers.running_repair().is_some() {
-        return Err(format!("the block repair that runs on node {short}"));
+        return Err(format!("the block repair that is running on node {short}"));
     }
     if workers.resync.idle.is_none() {
-        return Err(format!("node {short} to show its block resync workers"));
+        return Err(format!("node {short} to list its block resync workers"));
     }
     for (_, errors) in &workers.resync.persistent_errors {
         // A gauge, stale until the worker wakes: none beside those that only wait to be deleted is required, not only an
@@ -267,7 +267,8 @@ fn quiet_node(id: NodeId, node: &NodeFacts, e: &Evidence) -> Result<(), String> 
         if errors.is_none_or(|errors| errors > node.waiting_deletions) {
             // Not one is listed. Garage goes on counting those of a queue that it was made to forget, until it restarts.
             return Err(format!(
-                "node {short} to count no blocks in error (it lists none: where this lasts, restart its Garage)"
+                "the block error count of node {short} to reach zero (it lists no errors; if this \
+                 persists, restart its Garage)"
             ));
         }
     }

@@ -1,4 +1,4 @@
-//! The Kubernetes half of what the proof looks at, digested to plain data.
+//! The Kubernetes inputs of the proof, as plain data.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Where the time of a proof goes, told from its status: the same for the model of Garage and for a real one.
+//! Breaks down the duration of a proof from its status, in the same way for the Garage model and for a real site.
 
 use std::fmt;
 use std::time::Duration;

@@ -44,7 +44,9 @@ impl Pass<'_> {
             match self.verification.trigger.filter(|_| self.verification.phase.is_active()) {
                 // It was asked for there, and nobody had an answer yet.
                 Some(trigger) => self.restart(trigger),
-                None => self.stop("another operator made the last proof, and left no record of the processes that it was about"),
+                None => self.stop(
+                    "another operator ran the last proof and did not record which processes it covered",
+                ),
             }
         } else if let Some(difference) = changed {
             if self.facts.topology_hash.is_some() && self.may_start_itself() {
@@ -59,12 +61,16 @@ impl Pass<'_> {
             // An unrecognized shape restarts the proof; a finished one proves nothing any more.
             match (self.verification.phase, self.verification.trigger) {
                 (Phase::Idle, _) => self.evidence = Evidence::default(),
-                (Phase::Verified, _) | (_, None) => self.stop("its evidence cannot be read"),
+                (Phase::Verified, _) | (_, None) => {
+                    self.stop("the evidence of the last proof cannot be read")
+                }
                 (_, Some(trigger)) => {
                     self.restart(trigger);
                     // What it launched last may not show yet.
                     self.notes.waits_for = Some(
-                        "the next pass, since its evidence cannot be read and it begins again".to_owned(),
+                        "the next reconciliation, because the proof's evidence cannot be read and the \
+                         proof restarts"
+                            .to_owned(),
                     );
                 }
             }

@@ -79,7 +79,7 @@ impl Pass<'_> {
             }
         }
         self.notes.waits_for = Some(if failed {
-            format!("a pass in which no table sync fails (some did{})", f.failed_with(node))
+            format!("a round in which no table sync fails (some failed{})", f.failed_with(node))
         } else {
             EMPTY_QUEUES.to_owned()
         });
@@ -96,7 +96,7 @@ impl Pass<'_> {
             return Flow::Wait;
         }
         if let Some(busy) = self.running_repair() {
-            self.notes.waits_for = Some(format!("the block repair that runs on node {}", busy.short()));
+            self.notes.waits_for = Some(format!("the block repair that is running on node {}", busy.short()));
             return Flow::Wait;
         }
         let Some(Tables { errors, .. }) = &workers.tables else {

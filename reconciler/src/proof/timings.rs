@@ -1,4 +1,5 @@
-//! How long the proof waits, and a roll. The product runs with [`Timings::default`]; only the test bed shortens them.
+//! The waiting times of the proof and of a rollout. The operator uses [`Timings::default`]; only the test environment
+//! shortens them.
 
 /// The waiting times of the proof and of a roll, in seconds. Defaults are the product's own.
 #[derive(Debug, Clone, PartialEq, Eq)]

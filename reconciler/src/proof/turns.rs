@@ -194,7 +194,7 @@ impl<'a> Pass<'a> {
                     self.verification.phase_started_at.and_then(|t| self.elapsed_since(t)).unwrap_or(0);
                 if since < self.timings.anti_entropy {
                     let whose = if self.facts.site.alone {
-                        "the anti-entropy of the nodes that nobody asks"
+                        "the anti-entropy of the nodes that are not queried directly"
                     } else {
                         "the other sites' own anti-entropy"
                     };

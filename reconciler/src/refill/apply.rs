@@ -1,4 +1,5 @@
-//! One layout version with exactly our two changes, and what must follow before the site can bear another failure.
+//! Applies one layout version with exactly the two planned changes, and follows it until the site can tolerate another
+//! failure.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,13 +19,13 @@ use crate::pool::layout::unsettled;
 /// A skip that changed nothing yet is asked for again after this many seconds.
 const SKIP_AGAIN: i64 = 10;
 /// Where the steps are for a new disk that dies before its layout version has settled.
-const LOST_TOO: &str = "see 'The new disk dies as well' in the runbook of replacing a disk";
+const LOST_TOO: &str = "see 'The new disk dies as well' in the disk replacement runbook";
 
 pub(super) fn applying_condition(facts: &Facts<'_>, old: NodeId, new: NodeId) -> Condition {
     Condition::no(
         Reason::Applying,
         format!(
-            "the identity of {} goes from {} to {} in one layout version",
+            "{} is changing from its old identity ({}) to its new one ({}) in one layout version",
             facts.pair,
             old.short(),
             new.short()
@@ -46,7 +47,8 @@ pub(super) fn applying(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
     let old = intent.old_node_id;
     let (Some(new), Some(base)) = (intent.new_node_id, intent.base_layout_version) else {
         let why = format!(
-            "status.nodeLocalService.replacement of {} lacks the new identity or the base version; nothing is done: restore the status, or remove the record",
+            "status.nodeLocalService.replacement of {} lacks the new identity or the base version, so the \
+             operator takes no action: restore the status, or remove the record",
             facts.pair
         );
         return step_with(service, Condition::no(Reason::Applying, why));
@@ -55,7 +57,7 @@ pub(super) fn applying(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
         Ok(core) => core,
         Err(why) => {
             let why = format!(
-                "the identity of {} is being replaced, and Garage Admin API does not answer ({})",
+                "the identity of {} is being replaced, but the Garage Admin API does not answer ({})",
                 facts.pair, why.what
             );
             return step_with(service, Condition::no(Reason::Applying, why));
@@ -69,7 +71,8 @@ pub(super) fn applying(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
             Condition::no(
                 Reason::BothIdentitiesInLayout,
                 format!(
-                    "the layout holds {} and {} of {} at once, by another hand; {}",
+                    "another client changed the layout, which now contains both identities of {2}, the old \
+                     one ({0}) and the new one ({1}); {3}",
                     old.short(),
                     new.short(),
                     facts.pair,
@@ -82,7 +85,9 @@ pub(super) fn applying(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
             Condition::no(
                 Reason::WaitingForLayoutRoles,
                 format!(
-                    "the layout holds neither {} nor {} of {}: another hand removed the old role; give {} a role by hand, with zone, capacity and tags of the old one",
+                    "another client removed the role of {2}, and the layout contains neither its old \
+                     identity ({0}) nor its new one ({1}). Manually give {3} a role with the zone, \
+                     capacity and tags of the old one",
                     old.short(),
                     new.short(),
                     facts.pair,
@@ -99,7 +104,8 @@ fn applied(facts: &Facts<'_>, service: &NodeLocalService, core: &Core) -> Refill
     let version = core.layout.version;
     if !seen_by_another(core, version) {
         let why = format!(
-            "layout version {version} with the new identity of {} is applied and not yet confirmed by a second node",
+            "layout version {version} with the new identity of {} is applied, but no second node has \
+             confirmed it yet",
             facts.pair
         );
         return step_with(service, Condition::no(Reason::Applying, why));
@@ -110,8 +116,10 @@ fn applied(facts: &Facts<'_>, service: &NodeLocalService, core: &Core) -> Refill
     if let Some(replacement) = &mut next.replacement {
         replacement.layout_version = Some(version);
     }
-    let why =
-        format!("layout version {version} with the new identity of {} is applied and settles", facts.pair);
+    let why = format!(
+        "layout version {version} with the new identity of {} is applied and is settling",
+        facts.pair
+    );
     RefillStep { wake_after: Some(AT_ONCE), ..step_with(&next, Condition::no(Reason::Settling, why)) }
 }
 
@@ -159,7 +167,11 @@ fn not_applied(
     };
     let said = applying_condition(facts, intent.old_node_id, ready.new);
     if ready.base < base {
-        let why = format!("the answering node shows layout version {}, and {base} was seen", ready.base);
+        let why = format!(
+            "the node that answered reports layout version {}, but the operator has already seen version \
+             {base}",
+            ready.base
+        );
         return step_with(service, Condition::no(Reason::WaitingForLayout, why));
     }
     if ready.base > base {
@@ -196,7 +208,7 @@ pub(super) fn revert(
     next.phase = Phase::Settling;
     next.phase_started_at = Some(facts.now);
     let why = format!(
-        "the role of {} went back to its old identity {}, whose disk is there again; it settles",
+        "the role of {} returned to its old identity ({}), whose disk is back; the layout is settling",
         facts.pair,
         intent.old_node_id.short()
     );
@@ -210,7 +222,8 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
         Ok(core) => core,
         Err(why) => {
             let why = format!(
-                "the layout of {} settles, and Garage Admin API does not answer ({}); do not touch another node",
+                "do not touch another node: the layout is settling after the replacement of {}, and the \
+                 Garage Admin API does not answer ({})",
                 facts.pair, why.what
             );
             return step_with(service, Condition::no(Reason::Settling, why));
@@ -225,7 +238,8 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
             // The new disk was lost too, and a person gave its role to the one after it.
             let mut next = service.clone();
             next.replacement = Some(passed_on);
-            let why = format!("the role of {} went on to its latest identity; it settles", facts.pair);
+            let why =
+                format!("the role of {} moved to its latest identity; the layout is settling", facts.pair);
             return step_with(&next, Condition::no(Reason::Settling, why));
         }
         if facts.successor.is_some() && unsettled(core).is_none() {
@@ -234,12 +248,16 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
             next.phase = Phase::RepairingPins;
             next.phase_started_at = Some(facts.now);
             next.replacement = Some(Replacement { layout_version: None, ..intent.clone() });
-            let why =
-                format!("the role of {} went on by another hand; what is left of it is removed", facts.pair);
+            let why = format!(
+                "another client moved the role of {}; the operator is removing the member's remaining \
+                     records",
+                facts.pair
+            );
             return step_with(&next, Condition::no(Reason::RepairingPins, why));
         }
         let why = format!(
-            "the layout no longer holds the new identity of {}: another hand removed its role; give it the role again, with zone, capacity and tags of the old one",
+            "the layout no longer contains the new identity of {}: another client removed its role. Assign \
+             the role again, with the zone, capacity and tags of the old one",
             facts.pair
         );
         return step_with(service, Condition::no(Reason::WaitingForLayoutRoles, why));
@@ -248,7 +266,8 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
         let mut next = service.clone();
         next.phase = Phase::RepairingPins;
         next.phase_started_at = Some(facts.now);
-        let why = format!("the layout is settled; the pins of {} move to the new identity", facts.pair);
+        let why =
+            format!("the layout is settled; the operator is recording the new identity of {}", facts.pair);
         let mut step = step_with(&next, Condition::no(Reason::RepairingPins, why));
         step.wake_after = Some(AT_ONCE);
         return step;
@@ -256,13 +275,16 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
     match blocked(facts, core, intent) {
         None => {}
         Some(Blocked::Unheard(missed)) => {
-            let why =
-                format!("the replacement of {} settles ({missed}); do not touch another node", facts.pair);
+            let why = format!(
+                "do not touch another node: the replacement of {} is settling ({missed})",
+                facts.pair
+            );
             return step_with(service, Condition::no(Reason::Settling, why));
         }
         Some(Blocked::Down(who)) => {
             let why = format!(
-                "the replacement of {} cannot settle yet: {who}; every layout node but the replaced one must be up, and one more failure stops the site",
+                "do not touch another node, because one more failure stops the site. The replacement of {} \
+                 cannot settle yet: {who}. Every node in the layout except the replaced one must be up",
                 facts.pair
             );
             return step_with(service, Condition::no(Reason::SettlingBlocked, why));
@@ -271,11 +293,12 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
     let mut next = service.clone();
     let said = Condition::no(
         Reason::Settling,
-        format!("the replacement of {} settles ({why}); do not touch another node", facts.pair),
+        format!("do not touch another node: the replacement of {} is settling ({why})", facts.pair),
     );
     if let Err(hand) = &facts.free {
         let why = format!(
-            "the replacement of {} settles ({why}), and the dead identity is not skipped while {hand}; do not touch another node",
+            "do not touch another node: the replacement of {} is settling ({why}), and the operator does \
+             not skip the dead identity while {hand}",
             facts.pair
         );
         return step_with(service, Condition::no(Reason::SettlingBlocked, why));
@@ -318,7 +341,8 @@ fn blocked(facts: &Facts<'_>, core: &Core, intent: &Replacement) -> Option<Block
         let is_new = intent.new_node_id == Some(*down);
         return Some(Blocked::Down(match facts.process.as_ref().map(|process| process.id) {
             Ok(third) if is_new && third != *down => format!(
-                "its new node {} is down, and {} identity, {}, runs in its place: the new disk was lost too, and its role must be passed on by hand; {LOST_TOO}",
+                "its new node {} is down, and {} identity ({}) runs in its place. The new disk was lost \
+                 too, and you must move its role manually; {LOST_TOO}",
                 down.short(),
                 if third == old { "the old" } else { "a third" },
                 third.short()
@@ -330,7 +354,7 @@ fn blocked(facts: &Facts<'_>, core: &Core, intent: &Replacement) -> Option<Block
         }));
     }
     if judge::is_seen_up(facts.garage, core, old) {
-        return Some(Blocked::Down(format!("the replaced identity {} is seen up", old.short())));
+        return Some(Blocked::Down(format!("the replaced node {} is still seen as up", old.short())));
     }
     let viewers = judge::storage_nodes(core);
     let missed = judge::peers_missed(facts.garage.peer_views.as_ref(), viewers, &live);

@@ -1,4 +1,4 @@
-//! From an observation to what a refill decides from.
+//! Derives the inputs of a replacement from an observation.
 
 use holdfast_crds::ids::{NodeId, Pair};
 use holdfast_crds::names::{HostPathClaim, annotation, tag};
@@ -121,7 +121,7 @@ fn of_pair(
     let kubernetes = &input.observation.kubernetes;
     let replaced = kubernetes.cluster.replaced_identities();
     facts.process = if live.is_none() && facts.successor.is_some() {
-        Err(format!("{who} is to take its place, and is looked at next"))
+        Err(format!("{who} will replace it, and the operator checks that member next"))
     } else {
         proven(site, member, live, facts.now.timestamp())
             .and_then(|process| has_no_past(member, process, &replaced))
@@ -164,12 +164,12 @@ fn proven(
 ) -> Result<NewProcess, String> {
     let pair = &member.pair;
     if !member.is_active(site) {
-        return Err(format!("{pair} does not carry the current activation"));
+        return Err(format!("the Node of {pair} does not have the current activation label"));
     }
     let Some(pod) = member.pod else { return Err(format!("{pair} has no Pod")) };
     let name = pod.name_any();
     if !gate::is_from_template(member, pod) {
-        return Err(format!("Pod {name} of {pair} is of an older template; delete it"));
+        return Err(format!("Pod {name} of {pair} uses an older template; delete it"));
     }
     let claims = |claim: &HostPathClaim| {
         let paths = member.pool.host_paths();
@@ -188,11 +188,11 @@ fn proven(
     }
     let Some(process) = &member.process else {
         let why = hindrance(site, member, now);
-        return Err(why.unwrap_or_else(|| format!("Pod {name} of {pair} does not run")));
+        return Err(why.unwrap_or_else(|| format!("Pod {name} of {pair} is not running")));
     };
     match process.id {
         Some(id) => Ok(NewProcess { id, rpc: process.rpc }),
-        None => Err(format!("Pod {name} of {pair} has not told its identity")),
+        None => Err(format!("Pod {name} of {pair} has not reported its identity")),
     }
 }
 
@@ -214,7 +214,7 @@ fn pins(site: &Site, member: &Member<'_>, live: Option<&Pairs>, new: NodeId) -> 
     let pair = &member.pair;
     let record = member.record.ok_or_else(|| format!("{pair} has no GarageNode"))?;
     let node = live.ok_or_else(|| "its Node was not read".to_owned())?.node.as_ref().map_err(Clone::clone)?;
-    let node = node.as_ref().ok_or_else(|| format!("Node {} is not there", pair.node))?;
+    let node = node.as_ref().ok_or_else(|| format!("Node {} does not exist", pair.node))?;
     let claim_key = site.id.host_path_claim_annotation(&pair.pool);
     let identity_key = site.id.identity_annotation(&pair.pool);
     let annotations = node.annotations();

@@ -1,9 +1,9 @@
-//! Replacing a wiped member's identity in one layout version, and moving its records. Pure. The rules R1 to R12 are in
+//! Replaces a wiped member's identity in one layout version, and updates its records. Pure. The rules R1 to R12 are in
 //! `docs/src/rules/refill.md`.
 //!
-//! Each pass decides from what it saw and from `status.nodeLocalService`. The intent is written before the layout
-//! is touched; from there on what is done follows from the *roles* that Garage shows and from the pins that
-//! Kubernetes shows, never from what an action answered. A process killed between any two writes goes on.
+//! Each reconciliation decides from its observation and from `status.nodeLocalService`. The intent is written before
+//! the layout is changed. From then on, each step follows from the *roles* in Garage and the pins in Kubernetes, never
+//! from the response to an action. A process that is killed between two writes resumes.
 
 mod apply;
 mod facts;
@@ -202,11 +202,13 @@ pub fn completed(pair: &Pair, replacement: &Replacement, garage: &GarageView) ->
     if core.is_some_and(|core| core.layout.roles.contains_key(&old)) {
         return reappeared(pair, old);
     }
-    let new = replacement.new_node_id.map_or_else(|| "a new one".to_owned(), |id| id.short());
+    let new = replacement.new_node_id.map_or_else(|| "unknown".to_owned(), |id| id.short());
     Condition::yes(
         Reason::Replaced,
         format!(
-            "the identity {} of {pair} was replaced by {new}; set {VERIFY_REDUNDANCY} to a new value and wait for FullyReplicated before the next node is touched",
+            "do not touch another node until a new proof completes: set {VERIFY_REDUNDANCY} to a new value \
+             and wait for FullyReplicated. The old identity of {pair} ({}) was replaced by a new one \
+             ({new})",
             old.short(),
         ),
     )
@@ -216,7 +218,8 @@ fn reappeared(pair: &Pair, old: NodeId) -> Condition {
     Condition::no(
         Reason::IdentityReappeared,
         format!(
-            "the replaced identity {} of {pair} has a role in the layout again, by another hand; nothing is done about it: find who applies layouts, and remove that role",
+            "another client gave the replaced identity of {pair} ({}) a role in the layout again. The \
+             operator does not undo this: find out what applies layouts, and remove that role",
             old.short(),
         ),
     )
@@ -242,7 +245,10 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
     if let Some(done) = preconditions::applied_already(facts, old) {
         step.condition = Some(Condition::no(
             Reason::Settling,
-            format!("the new identity of {} has the old one's role already; it settles", facts.pair),
+            format!(
+                "the new identity of {} already has the role of the old one; the layout is settling",
+                facts.pair
+            ),
         ));
         step.service = Some(intent(facts, service, Phase::Settling, done));
         return step;
@@ -251,7 +257,8 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
         step.condition = Some(Condition::no(
             Reason::RepairingPins,
             format!(
-                "neither identity of {} has a role in the layout: its records move to the new one, which then joins as a new member",
+                "neither identity of {} has a role in the layout: the operator records the new identity, \
+                 which then joins as a new member",
                 facts.pair
             ),
         ));
@@ -288,7 +295,8 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
                 step.condition = Some(Condition::no(
                     Reason::PinWriteRefused,
                     format!(
-                        "the identity of {} is not replaced yet: a write that has to follow would be refused ({why}); mend what refuses it",
+                        "the identity of {} is not replaced yet: the API server would refuse a write that \
+                         must follow ({why}); fix the cause",
                         facts.pair
                     ),
                 ));

@@ -1,4 +1,4 @@
-//! R9: the records move in an order that a crash at any point can resume: Node, recovery pin, status.
+//! Updates the records in an order that can resume after a crash at any point: Node, recovery pin, status (R9).
 
 use std::time::Duration;
 
@@ -36,11 +36,11 @@ pub(super) fn repair(facts: &Facts<'_>, service: &NodeLocalService, intent: &Rep
         wake_after: Some(Duration::from_secs(2)),
         ..RefillStep::default()
     };
-    let says = |what: &str| format!("the pins of {} move to the new identity{what}", facts.pair);
+    let says = |what: &str| format!("the operator is recording the new identity of {}{what}", facts.pair);
     let Some(new) = intent.new_node_id else {
         step.condition = Some(Condition::no(
             Reason::RepairingPins,
-            says(", and status.nodeLocalService.replacement lacks it: restore the status"),
+            says(", but status.nodeLocalService.replacement lacks it: restore the status"),
         ));
         return step;
     };
@@ -58,7 +58,7 @@ pub(super) fn repair(facts: &Facts<'_>, service: &NodeLocalService, intent: &Rep
         Ok(core) if !has_role(core, new) && intent.layout_version.is_some() => {
             step.condition = Some(Condition::no(
                 Reason::WaitingForLayoutRoles,
-                says(", and another hand removed its role from the layout; give it the role again"),
+                says(", but another client removed its role from the layout; assign the role again"),
             ));
             return step;
         }
@@ -66,7 +66,7 @@ pub(super) fn repair(facts: &Facts<'_>, service: &NodeLocalService, intent: &Rep
         Err(why) => {
             step.condition = Some(Condition::no(
                 Reason::RepairingPins,
-                says(&format!(", and Garage Admin API does not answer ({})", why.what)),
+                says(&format!(", but the Garage Admin API does not answer ({})", why.what)),
             ));
             return step;
         }
@@ -75,7 +75,7 @@ pub(super) fn repair(facts: &Facts<'_>, service: &NodeLocalService, intent: &Rep
         (Some(_), _) => facts.left.first(),
         (None, Ok(pins)) => pins.due(new),
         (None, Err(why)) => {
-            step.condition = Some(Condition::no(Reason::RepairingPins, says(&format!(", and {why}"))));
+            step.condition = Some(Condition::no(Reason::RepairingPins, says(&format!(", but {why}"))));
             return step;
         }
     };
@@ -95,13 +95,13 @@ pub(super) fn repair(facts: &Facts<'_>, service: &NodeLocalService, intent: &Rep
     match (&facts.free, &facts.dry_run) {
         (Err(why), _) => {
             step.condition =
-                Some(Condition::no(Reason::RepairingPins, says(&format!(", and wait while {why}"))));
+                Some(Condition::no(Reason::RepairingPins, says(&format!(", but waits while {why}"))));
         }
         (Ok(()), None) => step.checks.push(write.action(true)),
         (Ok(()), Some(Err(why))) => {
             step.condition = Some(Condition::no(
                 Reason::PinWriteRefused,
-                says(&format!(", and a write of them is refused ({why}); mend what refuses it")),
+                says(&format!(", but a write is refused ({why}); fix the cause")),
             ));
         }
         (Ok(()), Some(Ok(()))) => {

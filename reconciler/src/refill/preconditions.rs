@@ -1,4 +1,4 @@
-//! What must hold before a replacement, each with a reason of its own, in the order in which a person can mend them.
+//! The preconditions of a replacement, each with its own reason, in the order in which an administrator can fix them.
 
 use std::collections::BTreeSet;
 
@@ -13,11 +13,13 @@ use crate::observe::{Core, GarageView, Role, StagedChange, judge};
 use crate::pool::layout::unsettled;
 
 /// What frees a layout that holds both identities while the old one is dead.
-pub(super) const BOTH: &str = "it never settles by itself while the old one is dead: see 'Both identities are in the layout' in the runbook of replacing a disk";
+pub(super) const BOTH: &str = "it cannot settle automatically while the old identity is down: see 'Both identities are in the \
+     layout' in the disk replacement runbook";
 
 /// A node's tables count as synced when a write quorum has them, in each live version: with factor 2 the dead one is half of
 /// it, and only a person may say that Garage shall go on without.
-const WITH_TWO: &str = ", which never ends by itself with replication.factor 2: see 'With two members' in the runbook of replacing a disk";
+const WITH_TWO: &str = ", and with replication.factor 2 this does not resolve automatically: see 'With two members' in the \
+     disk replacement runbook";
 
 /// Everything holds.
 pub(super) struct PlannedSwap {
@@ -71,7 +73,8 @@ pub(super) fn judge(
         return Err((
             Reason::BothIdentitiesInLayout,
             format!(
-                "the layout holds the old identity {} and the new one {} at once, by another hand; {BOTH}",
+                "another client changed the layout, which now contains both the old identity ({}) and the \
+                 new one ({}); {BOTH}",
                 old.short(),
                 new.short()
             ),
@@ -92,7 +95,7 @@ pub(super) fn judge(
     if let Some(other) = &facts.used_by {
         return Err((
             Reason::IdentityInUse,
-            format!("the new identity {} belongs to GarageNode {other} (was a disk copied?)", new.short()),
+            format!("the new identity ({}) belongs to GarageNode {other} (was a disk copied?)", new.short()),
         ));
     }
     let role = facts.taken_over_by().map_or(role, |successor| &successor.role);
@@ -172,7 +175,8 @@ fn revert(core: &Core) -> &'static str {
     if core.layout.staged.is_empty() {
         return "";
     }
-    "; revert the staged layout changes (garage layout revert --yes), then it is planned anew"
+    "; revert the staged layout changes (garage layout revert --yes), and the operator plans the \
+     replacement again"
 }
 
 /// The old identity holds the pair's role, and nobody sees it up.
@@ -184,14 +188,18 @@ fn old_role<'a>(
 ) -> Result<&'a Role, Waits> {
     let lacks = |what: String| Err((Reason::WaitingForOldIdentity, what));
     let Some(role) = core.layout.roles.get(&old).filter(|role| role.is_storage()) else {
-        return lacks(format!("the old identity {} has no storage role in the layout", old.short()));
+        return lacks(format!("the old identity ({}) has no storage role in the layout", old.short()));
     };
     if !is_of_pair(&facts.pair, role) {
-        return lacks(format!("the role of {} is not tagged as the one of {}", old.short(), facts.pair));
+        return lacks(format!(
+            "the role of the old identity ({}) is not tagged as belonging to {}",
+            old.short(),
+            facts.pair
+        ));
     }
     if judge::is_seen_up(facts.garage, core, old) {
         return lacks(format!(
-            "the old identity {} is still seen up; a member that runs is not replaced{}",
+            "the old identity ({}) is still seen as up, and a running member is not replaced{}",
             old.short(),
             if intent.is_some() { revert(core) } else { "" },
         ));
@@ -212,14 +220,15 @@ fn new_process(
     };
     if process.id == old {
         return lacks(format!(
-            "the process of {} still answers with the old identity {}: its disk was not replaced, and nothing has to be done",
+            "the process of {} still reports the old identity ({}): its disk was not replaced, so there is \
+             nothing to do",
             facts.pair,
             old.short()
         ));
     }
     match intent.and_then(|intent| intent.new_node_id) {
         Some(recorded) if recorded != process.id => lacks(format!(
-            "the process of {} answers with {} now and not with the recorded {}{}",
+            "the process of {} now reports an identity ({}) that differs from the recorded new one ({}){}",
             facts.pair,
             process.id.short(),
             recorded.short(),
@@ -236,7 +245,8 @@ fn counts(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
         return Err((
             Reason::WaitingForLayoutRoles,
             format!(
-                "the layout has {} storage roles and replication.factor is {}; a site with more nodes than that drains the dead one instead",
+                "the layout has {} storage roles and replication.factor is {}; on a site with more nodes \
+                 than the factor, drain the dead node instead",
                 storage.len(),
                 facts.factor
             ),
@@ -263,7 +273,8 @@ fn gateways(core: &Core) -> Result<(), Waits> {
         Err((
             Reason::WaitingForQuorum,
             format!(
-                "gateway {} is down, and the layout would not settle without it: start it again; if it is gone for good, see 'A gateway is down' in the runbook of replacing a disk",
+                "gateway {} is down, and the layout cannot settle without it: start it again. If it is \
+                 permanently gone, see 'A gateway is down' in the disk replacement runbook",
                 id.short()
             ),
         ))
@@ -322,7 +333,8 @@ fn staging(core: &Core, ours: &[StagedChange]) -> Result<(), Waits> {
     Err((
         Reason::ForeignStagedChanges,
         format!(
-            "changes of another hand are staged ({}); revert them: applied while a node is dead they may never settle",
+            "another client has staged changes ({}); revert them, because they may never settle if they \
+             are applied while a node is down",
             told.join(", ")
         ),
     ))
@@ -332,7 +344,7 @@ fn staging(core: &Core, ours: &[StagedChange]) -> Result<(), Waits> {
 fn peers(garage: &GarageView, core: &Core, old: NodeId, new: NodeId) -> Result<(), Waits> {
     let lacks = |what: String| Err((Reason::WaitingForPeers, what));
     if !judge::is_up(core, new) {
-        return lacks(format!("its peers do not see the new identity {} up", new.short()));
+        return lacks(format!("its peers do not see the new node {} up", new.short()));
     }
     let living = judge::storage_nodes(core).filter(|id| *id != old);
     let missed = judge::peers_missed(garage.peer_views.as_ref(), living, &BTreeSet::from([new]));
@@ -350,15 +362,18 @@ fn old_disk(facts: &Facts<'_>, core: &Core, old: NodeId) -> Option<u64> {
 fn room(core: &Core, new: NodeId, role: &Role, before: Option<u64>) -> Result<(), Waits> {
     let lacks = |what: String| Err((Reason::WaitingForRoom, what));
     let Some(state) = core.nodes.get(&new) else {
-        return lacks(format!("the new identity {} shows nothing of its disks", new.short()));
+        return lacks(format!("the new node {} reports nothing about its disks", new.short()));
     };
     match judge::room(state) {
         judge::Room::Enough => {}
         judge::Room::None(disk) => {
-            return lacks(format!("the new identity {} has no room in its {disk}", new.short()));
+            return lacks(format!("the new node {} has no free space in its {disk}", new.short()));
         }
         judge::Room::Unknown(disk) => {
-            return lacks(format!("the new identity {} does not show the room in its {disk}", new.short()));
+            return lacks(format!(
+                "the new node {} does not report the free space in its {disk}",
+                new.short()
+            ));
         }
     }
     let total = state.data_partition.map_or(0, |partition| partition.total);
@@ -366,7 +381,8 @@ fn room(core: &Core, new: NodeId, role: &Role, before: Option<u64>) -> Result<()
     let wanted = before.map_or(promised, |before| before.min(promised));
     if judge::is_clearly_smaller(total, wanted) {
         return lacks(format!(
-            "the new data disk has {total} bytes, and one of about {wanted} belongs there: is the right disk mounted?"
+            "the new data disk has {total} bytes, but about {wanted} are expected: is the correct disk \
+             mounted?"
         ));
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! R12: a machine that is gone for good has a successor under another name. Whose that is, and what goes of the old one.
+//! Finds the successor of a machine that is permanently gone and replaced under another name, and removes the old
+//! member's records (R12).
 
 use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::{NodeId, Pair};
@@ -26,10 +27,10 @@ pub(super) fn find(
     old: NodeId,
     noted: Option<&Pair>,
 ) -> Result<Pair, Waits> {
-    let nobody = |why: String| Err((Reason::NoSuccessor, format!("{pair} has no Node any more, {why}")));
+    let nobody = |why: String| Err((Reason::NoSuccessor, format!("{pair} no longer has a Node, {why}")));
     if members.stopped {
-        let why = problems.first().map_or("the members contradict each other", |problem| &problem.message);
-        return nobody(format!("and who takes its place is not known: {why}"));
+        let why = problems.first().map_or("the members' records conflict", |problem| &problem.message);
+        return nobody(format!("and its successor is unknown: {why}"));
     }
     let has_role = |id: &NodeId| core.layout.roles.contains_key(id);
     let runs_as =
@@ -48,8 +49,8 @@ pub(super) fn find(
             None => "has no role in the layout".to_owned(),
         };
         return nobody(format!(
-            "and its identity {} {what}: nothing is left to replace. Remove {REPLACE_IDENTITY}, and its GarageNode where \
-             NodeLocalPoolsReady names it",
+            "and its identity ({}) {what}, so there is nothing to replace. Remove {REPLACE_IDENTITY}, and \
+             delete its GarageNode if NodeLocalPoolsReady names it",
             old.short()
         ));
     }
@@ -64,15 +65,15 @@ pub(super) fn find(
     match free.as_slice() {
         [one] => Ok((*one).clone()),
         [] => nobody(format!(
-            "and each other member of pool {} has a role of its own: give the machine that takes its place the labels of the pool, or let \
-             it register as {}",
+            "and every other member of pool {} already has a role: give the new machine the pool's labels, \
+             or register it as {}",
             pair.pool, pair.node
         )),
         many => {
             let many: Vec<String> = many.iter().map(ToString::to_string).collect();
             nobody(format!(
-                "and {} have no role: take the labels of the pool from all but the one that takes its place, and give them back when that \
-                 is done",
+                "and {} have no role: remove the pool's labels from all of them except the successor, and \
+                 restore the labels after the replacement",
                 many.join(" and ")
             ))
         }
@@ -83,7 +84,7 @@ pub(super) fn find(
 pub(super) fn with_role(site: &Site, members: &Members<'_>, pair: Pair) -> Result<Successor, Waits> {
     let Some(member) = members.all.get(&pair) else {
         let why = format!(
-            "{pair} takes its place, and is no member of the pool any more: give its Node the labels back"
+            "its successor {pair} is no longer a member of the pool: restore the labels on that Node"
         );
         return Err((Reason::NoSuccessor, why));
     };

@@ -1,8 +1,8 @@
-//! A change of the spec comes to the pools' members one after the other. Pure. Its rules are N32 to N39 in
+//! Applies a spec change to the pools' members one at a time. Pure. Its rules are N32 to N39 in
 //! `docs/src/rules/pools.md`.
 //!
-//! The DaemonSets are `OnDelete`: whoever deletes a Pod renews it. Here that is done when the site can do without one more node
-//! (`disruption`), for one member at a time. What is under way is in `status.memberRollout` before anything is done.
+//! The DaemonSets use `OnDelete`, so deleting a Pod updates it. The operator deletes one Pod at a time, when the site
+//! can tolerate the loss of a node (`disruption`). It records each step in `status.memberRollout` before it acts.
 
 mod snapshots;
 #[cfg(test)]
@@ -193,8 +193,7 @@ fn judge(facts: &Facts<'_>, step: &mut Step) -> Result<String, (Reason, String)>
     let Some(members) = &facts.pools.members else {
         return Err((
             Reason::Initializing,
-            "the pools' workloads do not follow the spec yet; NodeLocalPoolsReady says what they lack"
-                .to_owned(),
+            "the pools' workloads do not match the spec yet; see NodeLocalPoolsReady".to_owned(),
         ));
     };
     let all = members.len();
@@ -224,21 +223,27 @@ fn judge(facts: &Facts<'_>, step: &mut Step) -> Result<String, (Reason, String)>
         return Err((
             Reason::OnDelete,
             format!(
-                "{old}, and spec.updateStrategy leaves their Pods to you: delete them one at a time, each when DisruptionAllowed is True"
+                "{old}, and spec.updateStrategy leaves the restarts to you: delete their Pods one at a \
+                 time, each when DisruptionAllowed is True"
             ),
         ));
     }
     if let Some(why) = &facts.no_spare {
         return Err((
             Reason::OnDelete,
-            format!("{old}, and {why}: delete their Pods one at a time, when clients can wait for each"),
+            format!(
+                "{old}, and {why}: delete their Pods one at a time, when clients can tolerate an \
+                 interruption"
+            ),
         ));
     }
     if facts.generation <= step.record.settled_generation {
         return Err((
             Reason::Waiting,
             format!(
-                "{old}. That is no change of the spec, so it waits for the next one, such as spec.updateStrategy.type RollingUpdate; or delete their Pods one at a time, each when DisruptionAllowed is True"
+                "{old}. The spec did not change, so the rollout waits for the next change, such as setting \
+                 spec.updateStrategy.type to RollingUpdate. You can also delete their Pods one at a time, \
+                 each when DisruptionAllowed is True"
             ),
         ));
     }
@@ -246,7 +251,7 @@ fn judge(facts: &Facts<'_>, step: &mut Step) -> Result<String, (Reason, String)>
         step.wake_after = Some(SOON);
         return Err((
             Reason::RollingOut,
-            format!("{old}: {}/{} is renewed", renewed.pool, renewed.kubernetes_node),
+            format!("{old}: {}/{} is restarting", renewed.pool, renewed.kubernetes_node),
         ));
     }
     let stuck = stuck(members, &outdated, &step.record);
@@ -255,11 +260,14 @@ fn judge(facts: &Facts<'_>, step: &mut Step) -> Result<String, (Reason, String)>
         None => true,
     };
     if let Some(first) = facts.first.as_ref().filter(goes_first) {
-        return Err((Reason::Waiting, format!("{old}, and {}, which goes first", first.what)));
+        return Err((Reason::Waiting, format!("{old}, but the rollout waits while {}", first.what)));
     }
     if let Some((stuck, pod)) = stuck {
         delete(facts, stuck, pod, step);
-        return Err((Reason::RollingOut, format!("{old}: {} does not run, and is renewed", stuck.pair)));
+        return Err((
+            Reason::RollingOut,
+            format!("{old}: {} is not running, so the operator is replacing its Pod", stuck.pair),
+        ));
     }
     // Snapshots go first, so that each member restarts once. If they are blocked, the rest of the spec may be what unblocks them,
     // but a version that the spec no longer asks for is not rolled out any further.
@@ -297,13 +305,12 @@ fn returned(facts: &Facts<'_>, members: &[Member], step: &mut Step) -> Result<St
     if let Some(member) = &step.record.member {
         let (pool, node) = (&member.pool, &member.kubernetes_node);
         let why = facts.allowed.as_ref().err().map_or("it has only just come back", String::as_str);
-        return Err((Reason::RollingOut, format!("{pool}/{node} was renewed last: {why}")));
+        return Err((Reason::RollingOut, format!("{pool}/{node} was restarted last: {why}")));
     }
     match members.iter().find(|member| !member.runs) {
-        Some(away) => Err((
-            Reason::Waiting,
-            format!("{} does not run; NodeLocalPoolsReady says what it lacks", away.pair),
-        )),
+        Some(away) => {
+            Err((Reason::Waiting, format!("{} is not running; see NodeLocalPoolsReady", away.pair)))
+        }
         None => Ok(format!("all {} members run the current configuration", members.len())),
     }
 }
@@ -351,24 +358,24 @@ fn renew(
     let rolling = |what: String| Err((Reason::RollingOut, format!("{old}: {what}")));
     step.wake_after = Some(SOON);
     if let Some(renewed) = &step.record.member {
-        let why = facts.allowed.as_ref().err().map_or("it is being renewed", String::as_str);
+        let why = facts.allowed.as_ref().err().map_or("it is restarting", String::as_str);
         return rolling(format!(
-            "the next one waits for {}/{}: {why}",
+            "the next member waits for {}/{}: {why}",
             renewed.pool, renewed.kubernetes_node
         ));
     }
     let cordoned = members.iter().find(|member| member.is_cordoned).map(|member| {
         let node = &member.pair.node;
-        format!("Node {node} is cordoned, as before a reboot: uncordon it when that is over")
+        format!("Node {node} is cordoned, as before a reboot: uncordon it when that maintenance is finished")
     });
     if let Some(why) = facts.allowed.as_ref().err().or(cordoned.as_ref()) {
-        return Err((Reason::Waiting, format!("{old}, and none may go now: {why}")));
+        return Err((Reason::Waiting, format!("{old}, but no member may restart now: {why}")));
     }
     let named = leaving.as_ref().and_then(RenewedMember::pair);
     let next =
         outdated.iter().find(|member| Some(&member.pair) == named.as_ref()).or_else(|| outdated.first());
     let Some((member, pod)) = next.and_then(|member| Some((member, member.pod.as_ref()?))) else {
-        return rolling("the next one is looked for".to_owned());
+        return rolling("the operator is choosing the next member".to_owned());
     };
     let pair = &member.pair;
     if member.changes_version {
@@ -382,17 +389,17 @@ fn renew(
             return turn();
         }
         step.record.member = Some(renewed(facts, member, pod, Phase::Leaving));
-        return rolling(format!("{pair} is next, and its clients are sent elsewhere"));
+        return rolling(format!("{pair} is next, and its clients are being sent to other members"));
     };
     if facts.now.seconds_since(leaving.since) < facts.leaves {
         step.record.member = Some(leaving);
-        return rolling(format!("{pair} is next, and its clients are sent elsewhere"));
+        return rolling(format!("{pair} is next, and its clients are being sent to other members"));
     }
     if !has_turn(facts, member.node, facts.now) {
         return turn();
     }
     delete(facts, member, pod, step);
-    rolling(format!("{pair} is renewed"))
+    rolling(format!("{pair} is restarting"))
 }
 
 fn renewed(facts: &Facts<'_>, member: &Member, pod: &PodName, phase: Phase) -> RenewedMember {

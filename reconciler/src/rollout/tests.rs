@@ -144,7 +144,7 @@ impl Site {
 }
 
 fn asked() -> First {
-    let what = "fast/kn-2 is asked out of service".to_owned();
+    let what = "a hold is requested for fast/kn-2".to_owned();
     First { what, is_under_way: false, waits_for: None }
 }
 
@@ -408,7 +408,7 @@ fn what_differed_before_anybody_looked_waits_for_the_next_change() {
     for _ in 0..50 {
         let step = site.pass();
         assert_eq!((step.delete, step.condition.reason), (None, Reason::Waiting));
-        assert!(step.condition.message.contains("waits for the next one"), "{}", step.condition.message);
+        assert!(step.condition.message.contains("waits for the next change"), "{}", step.condition.message);
     }
     site.generation += 1;
     assert_eq!(site.next(), "pod-1");
@@ -425,7 +425,7 @@ fn a_request_goes_before_a_member_that_was_not_deleted_yet() {
         let step = site.pass();
         assert_eq!((step.delete, step.condition.reason, step.record.member), (None, Reason::Waiting, None));
         assert!(
-            step.condition.message.contains("kn-2 is asked out of service, which goes first"),
+            step.condition.message.contains("waits while a hold is requested for fast/kn-2"),
             "{}",
             step.condition.message
         );

@@ -1,4 +1,4 @@
-//! From an observation to what a hold decides from.
+//! Derives the inputs of a hold from an observation.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +30,8 @@ use crate::pool::site::Site;
 /// Kubernetes' own statement that a machine is off.
 const OUT_OF_SERVICE_TAINT: &str = holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
 /// Said where it could not be kept.
-const TAKEN_AWAY: &str = "Flux applies this GarageCluster and takes back what plain kubectl set, and the hold could not be kept from that (the log says why): put its annotation into Git";
+const TAKEN_AWAY: &str = "Flux applies this GarageCluster and removes what plain kubectl sets, and the operator could not \
+     protect the hold from that (see its log): add the annotation in Git";
 /// So many seconds after the end of its grace a Pod that is still there hangs.
 const OVERDUE: i64 = 60;
 
@@ -157,7 +158,7 @@ fn broken(garage: &GarageView, core: &Core, id: NodeId) -> Option<&'static str> 
     if !judge::is_seen_up(garage, core, id) {
         return Some("this member is down");
     }
-    clients::wrong_with_database(garage, core, id).map(|_| "this member fails its clients")
+    clients::wrong_with_database(garage, core, id).map(|_| "this member fails client requests")
 }
 
 /// Whether the activation label is back on the pair's Node: until then the hold puts it there.
@@ -237,8 +238,8 @@ fn proof(input: &Input<'_>) -> Judged {
         .is_some_and(|v| v.phase.is_active())
     {
         return Err(
-            "FullyReplicated is not True/Verified for the current layout; its proof runs: wait for it, \
-                    since a new request would begin it again"
+            "FullyReplicated is not True/Verified for the current layout; a proof is running: wait for it, \
+             because a new request would restart it"
                 .to_owned(),
         );
     }
@@ -259,10 +260,10 @@ fn rest_proof(input: &Input<'_>, out: Option<NodeId>) -> Result<bool, String> {
         );
     }
     Err(if verification.is_some_and(|v| v.phase.is_active()) {
-        "a proof of the others runs, and FullyReplicated says how far it is".to_owned()
+        "a proof of the other members is running; FullyReplicated shows its progress".to_owned()
     } else {
         format!(
-            "what the others have, a proof of them tells: `kubectl holdfast verify`, or a new value of {}",
+            "to verify the other members, run `kubectl holdfast verify` or set {} to a new value",
             annotation::cluster::VERIFY_REDUNDANCY
         )
     })
@@ -345,7 +346,7 @@ fn with_members(input: &Input<'_>, facts: &mut Facts) -> Known {
         facts.rest = wrong.clone().map_or(Ok(()), Err);
         facts.members = if members.stopped || members.conflict {
             let why = problems.first().map(|problem| problem.message.clone());
-            Err(why.unwrap_or_else(|| "the members of the pools contradict each other".to_owned()))
+            Err(why.unwrap_or_else(|| "the records of the pools' members conflict".to_owned()))
         } else if let Some(why) = &absent {
             Err(why.clone())
         } else {
@@ -366,7 +367,7 @@ fn with_members(input: &Input<'_>, facts: &mut Facts) -> Known {
 /// Why a member has no activation to return to.
 fn no_token(member: &Member<'_>) -> String {
     match member.daemon_set {
-        None => format!("the DaemonSet of pool {} is not there yet", member.pair.pool),
+        None => format!("the DaemonSet of pool {} does not exist yet", member.pair.pool),
         Some(_) => "its DaemonSet has no activation token yet".to_owned(),
     }
 }
@@ -374,11 +375,11 @@ fn no_token(member: &Member<'_>) -> String {
 fn wrong_with(site: &Site, member: &Member<'_>, core: Option<&Core>, now: Timestamp) -> Option<String> {
     let pair = &member.pair;
     if !member.is_active(site) {
-        return Some(format!("{pair} does not carry the current activation"));
+        return Some(format!("the Node of {pair} does not have the current activation label"));
     }
     let Some(id) = member.identity() else {
         let why = hindrance(site, member, now);
-        return Some(why.unwrap_or_else(|| format!("{pair} does not run with the identity on record")));
+        return Some(why.unwrap_or_else(|| format!("{pair} is not running with its recorded identity")));
     };
     let core = core?;
     if !judge::is_up(core, id) {
@@ -395,7 +396,7 @@ fn is_down(garage: &GarageView, core: &Core, own: Option<NodeId>) -> bool {
 /// The site is whole, in the view of every storage node.
 fn health(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, own: Option<NodeId>) -> Judged {
     if let Some(id) = own.filter(|id| storage.contains(id) && is_down(garage, core, own)) {
-        return Err(format!("the member itself, {}, is down already", id.short()));
+        return Err(format!("the member itself ({}) is already down", id.short()));
     }
     judge::all_healthy(garage.peer_views.as_ref(), storage, storage).map_err(|missed| missed.to_string())?;
     if judge::is_healthy(&core.health) {
@@ -418,12 +419,15 @@ fn room(core: &Core, storage: &BTreeSet<NodeId>, own: Option<NodeId>) -> Judged 
         match state {
             Some(judge::Room::Enough) => {}
             Some(judge::Room::None(disk)) => {
-                return Err(format!("storage node {} has no room in its {disk}", id.short()));
+                return Err(format!("storage node {} has no free space in its {disk}", id.short()));
             }
             Some(judge::Room::Unknown(disk)) => {
-                return Err(format!("storage node {} does not show the room in its {disk}", id.short()));
+                return Err(format!(
+                    "storage node {} does not report the free space in its {disk}",
+                    id.short()
+                ));
             }
-            None => return Err(format!("storage node {} shows nothing of its room", id.short())),
+            None => return Err(format!("storage node {} does not report its free space", id.short())),
         }
     }
     Ok(())
@@ -439,7 +443,7 @@ fn seen_since(core: &Core, id: NodeId, now: Time, since: Option<Time>) -> bool {
 /// replacement waits for this return.
 fn is_back(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, id: NodeId) -> Judged {
     if !core.layout.roles.contains_key(&id) {
-        return Err(format!("its identity {} has no role in the layout", id.short()));
+        return Err(format!("its identity ({}) has no role in the layout", id.short()));
     }
     let everybody = BTreeSet::from([id]);
     let viewers =
@@ -455,8 +459,8 @@ fn others(garage: &GarageView, others: &BTreeSet<NodeId>, proof: &crate::proof::
     let silent = |id: &&NodeId| !garage.missed_writes.contains_key(id) || listed(id).is_none();
     let lacks = others.iter().find_map(|id| {
         let lacking = listed(id)?.missing;
-        let blocks = if lacking == 1 { "block that it lacks" } else { "blocks that it lacks" };
-        (lacking > 0).then(|| format!("storage node {} lists {lacking} {blocks}", id.short()))
+        let blocks = if lacking == 1 { "block" } else { "blocks" };
+        (lacking > 0).then(|| format!("storage node {} is missing {lacking} {blocks}", id.short()))
     });
     // The held disk may have the only copy of their metadata.
     let mut databases = proof.redundancy.iter().flat_map(|redundancy| &redundancy.databases);
@@ -468,7 +472,7 @@ fn others(garage: &GarageView, others: &BTreeSet<NodeId>, proof: &crate::proof::
     let missed = judge::missed_writes(garage, others.iter().copied())
         .map(|missed| others.iter().filter_map(|id| missed.get(id)).copied().fold(0, i64::saturating_add));
     let unknown = || match others.iter().find(silent) {
-        Some(id) => format!("storage node {} does not tell which writes were missed", id.short()),
+        Some(id) => format!("storage node {} does not report which writes were missed", id.short()),
         None => "Garage was not observed".to_owned(),
     };
     let told = !others.is_empty() && others.iter().all(|id| !silent(&id));
@@ -478,7 +482,8 @@ fn others(garage: &GarageView, others: &BTreeSet<NodeId>, proof: &crate::proof::
 /// V9, where an acknowledgement let the hold through.
 fn runs_and_is_needed(pair: &Pair, why: &str) -> String {
     format!(
-        "{why}, and {pair} is still seen up: it is held as soon as it is down. Stop the clients, then switch its machine off"
+        "{why}, and {pair} is still seen as up. The operator holds it as soon as it is down: stop the \
+         clients, then power off its machine"
     )
 }
 

@@ -1,5 +1,5 @@
-//! A request that was set by hand on an object that Flux applies. At each reconciliation Flux takes over what a manager
-//! of some names wrote, kubectl's own among them, and then removes what its manifest does not have.
+//! Protects a request that was set manually on an object that Flux applies. On each reconciliation, Flux takes over the
+//! fields of certain field managers, including kubectl's, and then removes those that are not in its manifest.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Servicing one member's disk: a hold (`hold`) or a refill (`refill`), of which at most one is under way in a
-//! cluster. Decides which one this pass is about, and gathers what it decides from.
+//! Maintenance of one member's disk: a hold (`hold`) or a replacement (`refill`). At most one is in progress in a
+//! cluster. This module decides which one a reconciliation handles, and gathers its inputs.
 
 mod facts;
 mod keep;
@@ -186,7 +186,8 @@ pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
             (Ok(request), Some(held)) => (
                 IdentityReplacedReason::WaitingForService,
                 format!(
-                    "the identity of {} is not replaced yet: it waits until {held} is {}; NodeLocalOutOfService says what that waits for",
+                    "the identity of {} is not replaced yet: the replacement waits until {held} is {}; see \
+                     NodeLocalOutOfService for the reason",
                     request.pair,
                     if request.pair == held { "active again" } else { "InService" },
                 ),
@@ -194,7 +195,8 @@ pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
             (Ok(_), None) => (
                 IdentityReplacedReason::Refused,
                 format!(
-                    "V2: {REPLACE_IDENTITY} and a hold are never acted on together; remove {OUT_OF_SERVICE} and wait until the member is released, or remove {REPLACE_IDENTITY}"
+                    "V2: the operator never acts on {REPLACE_IDENTITY} and a hold together; remove \
+                     {OUT_OF_SERVICE} and wait until the member is released, or remove {REPLACE_IDENTITY}"
                 ),
             ),
         };

@@ -1,4 +1,4 @@
-//! What the two annotations ask for. A request that is spent is none.
+//! Reads the requests in the two annotations. A spent request is ignored.
 
 use holdfast_crds::conditions::{Condition, ConditionType, IdentityReplacedReason, OutOfServiceReason};
 use holdfast_crds::ids::{NodeId, Pair};
@@ -109,19 +109,24 @@ pub(super) fn said(cluster: &GarageCluster, spent: &SpentRequests) -> [Option<Co
         no(
             OutOfServiceReason::Spent.as_str(),
             format!(
-                "the hold of {pair} came with the manifest that made this GarageCluster and does nothing: remove it from there; to hold the member now, remove the annotation and set it again"
+                "the hold of {pair} has no effect, because it was in the manifest that created this \
+                 GarageCluster: remove it from that manifest. To hold the member now, remove the \
+                 annotation and set it again"
             ),
         )
     });
     let replace = replace.and_then(|value| {
         let why = if spent.replace_identity.as_deref() == Some(value) {
-            "came with the manifest that made this GarageCluster"
+            "was in the manifest that created this GarageCluster"
         } else {
-            "is completed"
+            "is complete"
         };
         no(
             IdentityReplacedReason::Spent.as_str(),
-            format!("the replacement {value} {why} and does nothing: remove the annotation, also from the manifest that has it"),
+            format!(
+                "the replacement {value} {why} and has no effect: remove the annotation, including from \
+                 any manifest that has it"
+            ),
         )
     });
     [hold, replace]

@@ -1,4 +1,5 @@
-//! What a hold or a refill reads live of its pair: caches may lag behind the moment at which a disk is touched.
+//! Reads the Node and Pods of the member under maintenance live, because a stale cache must not decide whether a disk
+//! may be touched.
 
 use holdfast_crds::ids::Pair;
 use holdfast_crds::names::label;

@@ -1,9 +1,11 @@
-//! The member that a person services, as Kubernetes and the pools have it: what a hold and a refill both decide from.
+//! The member under maintenance, as Kubernetes and the pools see it. A hold and a replacement share these inputs.
 
 pub mod live;
+#[cfg(test)]
+mod tests;
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::{Pair, is_named_in};
+use holdfast_crds::ids::Pair;
 use kube::core::Selector;
 use serde_json::Value;
 
@@ -75,17 +77,17 @@ pub fn absent(
         return Some(problem.message.clone());
     }
     let Some(declared) = site.pools.iter().find(|declared| declared.name == *pool) else {
-        return Some(format!("pool {pool} is not declared any more; declare it again"));
+        return Some(format!("pool {pool} is no longer in the spec; add it again"));
     };
     if Selector::try_from(declared.selector.clone()).is_err() {
-        return Some(format!("the selector of pool {pool} is not a label selector; correct it"));
+        return Some(format!("the selector of pool {pool} is not a valid label selector; correct it"));
     }
     let nodes = &input.observation.kubernetes.nodes;
     if nodes.get(node.as_str()).is_none_or(|found| found.metadata.deletion_timestamp.is_some()) {
         return Some(hold::no_node(pair));
     }
     Some(format!(
-        "Node {node} is not selected by pool {pool}; give it the labels that the pool's selector asks for"
+        "Node {node} is not selected by pool {pool}; give it the labels that the pool's selector requires"
     ))
 }
 
@@ -97,18 +99,15 @@ pub fn is_gone(site: &Site, members: &Members<'_>, pair: &Pair) -> bool {
         && pools.any(|pool| pool.name == pair.pool && Selector::try_from(pool.selector.clone()).is_ok())
 }
 
-/// Why the pools leave a member without its activation, in the words of their condition; `None`: they do not.
+/// Why the pools do not activate a member, as their condition says it. `None` if nothing blocks the activation.
 pub fn left_alone(site: &Site, members: &Members<'_>, problems: &[Problem], pair: &Pair) -> Option<String> {
     let member = members.all.get(pair)?;
     if member.is_active(site) || !(members.stopped || member.is_left_alone()) {
         return None;
     }
-    let keeps = |problem: &&Problem| match problem.reason {
+    let blocks = |problem: &&Problem| match problem.reason {
         PoolsReason::IdentityCollision => members.stopped,
-        PoolsReason::RecordDamaged | PoolsReason::SelectorConflict | PoolsReason::HostPathConflict => {
-            is_named_in(&problem.message, pair.node.as_str())
-        }
-        _ => false,
+        _ => problem.node.as_ref() == Some(&pair.node),
     };
-    problems.iter().find(keeps).map(|problem| problem.message.clone())
+    problems.iter().find(blocks).map(|problem| problem.message.clone())
 }

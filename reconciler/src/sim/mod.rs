@@ -1,9 +1,9 @@
-//! An executable model of Garage, of the status write, and of what goes wrong; and a simulator that drives
-//! [`crate::proof::step`] through seeded schedules of it.
+//! An executable model of Garage, of the status write and of failures, and a simulator that drives
+//! [`crate::proof::step`] through seeded schedules.
 //!
-//! For tests only: it is compiled under `cfg(test)` or the feature `simulation`, never into the product.
-//! The model knows which items and blocks exist where, so an invariant can compare what the proof claims
-//! with what is so. What real Garage does is in `docs/src/rules/garage.md`.
+//! For tests only: it is compiled under `cfg(test)` or the feature `simulation`, never into the operator. The model
+//! knows which items and blocks exist where, so an invariant can compare the proof's claims with the truth. The
+//! behaviour of real Garage is in `docs/src/rules/garage.md`.
 
 pub mod garage;
 pub mod invariants;

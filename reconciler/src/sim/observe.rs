@@ -1,4 +1,4 @@
-//! What one pass would see of the model: an [`Observation`](crate::observe)'s Garage half.
+//! What one reconciliation would observe of the model: the Garage half of an [`Observation`](crate::observe).
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! A small generator of its own: schedules must stay the same whatever version of a crate is used.
+//! A small built-in random generator, so that schedules do not change with the version of a dependency.
 
 /// SplitMix64.
 #[derive(Debug, Clone)]

@@ -1,4 +1,4 @@
-//! A whole proof of a calm site in the model's time, with passes as often as the controller makes them.
+//! A whole proof of an idle site in model time, reconciled as often as the controller would.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The reconciler's pass around the pure step, with everything that can go wrong between its parts.
+//! A reconciliation around the pure step, with every failure that can occur between its parts.
 
 use std::borrow::Cow;
 

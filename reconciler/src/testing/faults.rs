@@ -1,4 +1,4 @@
-//! Which write or call of a run fails, and how: what a sweep goes through.
+//! Selects which write or call of a run fails, and how. A sweep iterates over these.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! An in-process Admin API of a whole, healthy site, told call by call how to misbehave.
+//! An in-process Admin API of a healthy site, with faults that can be injected per call.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,5 +1,5 @@
-//! The layout of a Garage site as each of its nodes knows it: gossip takes its time, a removed dead identity holds the
-//! old version, and a call may fail before or after it took effect.
+//! The layout of a Garage site as each node knows it. Gossip is delayed, a removed dead identity keeps the old version
+//! active, and a call may fail before or after it takes effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Stand-ins for tests: an Admin API in this process that can misbehave in every way a network can.
+//! Test doubles: an in-process Admin API that can simulate any network fault.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 

@@ -29,10 +29,10 @@ pub async fn full_data_and_metadata_disks_are_named_and_mended_before_it_is_true
         (ground.site.identity(&bed, full).await?, ground.site.identity(&bed, other).await?);
 
     bed.disks.fill(full, &pool.data(), 0)?;
-    ground.reason_with("NotVerified", &[&full_id[..16], "had no room"]).await?;
+    ground.reason_with("NotVerified", &[&full_id[..16], "ran out of free space"]).await?;
     let trail = ground.trail();
     ground.request("full").await?;
-    ground.reason_with("PreconditionsNotMet", &[&full_id[..16], "no room", "data"]).await?;
+    ground.reason_with("PreconditionsNotMet", &[&full_id[..16], "no free space", "data"]).await?;
     // Some may be of uploads that failed in a test before.
     let before = ground.filled_blocks(full)?;
     ground.write(10).await?;
@@ -40,7 +40,7 @@ pub async fn full_data_and_metadata_disks_are_named_and_mended_before_it_is_true
     assert!(held < before + 10, "{full} had {before} blocks and took 10 more with its disk full");
     bed.disks.fill(other, &pool.metadata(), 0)?;
     bed.disks.free(full, &pool.data())?;
-    ground.reason_with("PreconditionsNotMet", &[&other_id[..16], "no room", "metadata"]).await?;
+    ground.reason_with("PreconditionsNotMet", &[&other_id[..16], "no free space", "metadata"]).await?;
     ground.write(10).await?;
     for member in &members {
         assert_eq!(ground.site.ask(member, "GetClusterHealth").await?["status"], "healthy");
@@ -57,7 +57,7 @@ pub async fn full_data_and_metadata_disks_are_named_and_mended_before_it_is_true
     ground.proven("full").await?;
     // Nor does a full metadata disk leave it True.
     bed.disks.fill(other, &pool.metadata(), 0)?;
-    ground.reason_with("NotVerified", &[&other_id[..16], "had no room"]).await?;
+    ground.reason_with("NotVerified", &[&other_id[..16], "ran out of free space"]).await?;
     bed.disks.free(other, &pool.metadata())?;
     ground.give_back();
     Ok(())

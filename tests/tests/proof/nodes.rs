@@ -86,7 +86,7 @@ pub async fn two_nodes_that_do_not_reach_each_other_are_never_true(bed: Arc<Bed>
     let said = ground.reason("Partial").await?;
     for cut in &members[..2] {
         let id = ground.site.identity(&bed, &cut.node).await?;
-        let named = format!("{} of {}/{}", &id[..16], ground.site.pools[0].name, cut.node);
+        let named = format!("{}/{} ({})", ground.site.pools[0].name, cut.node, &id[..16]);
         assert!(said.contains(&named), "{} ({id}) is not named: {said}", cut.node);
     }
     trail.never_true()?;

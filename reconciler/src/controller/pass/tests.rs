@@ -1,4 +1,4 @@
-//! Whole passes against an API server that refuses, loses its answers and forgets.
+//! Whole reconciliations against an API server that refuses requests, loses responses and prunes fields.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::collections::BTreeMap;
@@ -300,7 +300,7 @@ async fn a_proof_whose_status_an_older_definition_cuts_is_never_launched_and_a_p
         }
         assert_eq!((launches, told), (0, vec![json!("StatusPruned"); 2]));
         assert_eq!((&said["status"], &said["reason"]), (&json!("True"), &json!("FieldNotStored")), "{said}");
-        assert!(said["message"].as_str().unwrap().contains("does not keep redundancy"), "{said}");
+        assert!(said["message"].as_str().unwrap().contains("does not store redundancy"), "{said}");
         assert_eq!(condition(&server, "FullyReplicated")["status"], "Unknown");
     }
 }
@@ -509,7 +509,7 @@ fn the_proof_is_told_while_nothing_may_be_launched() {
     let contested = super::Memory { contested_until: later, ..super::Memory::default() };
     let pruned = super::Memory { pruned: Some((Vec::new(), later)), ..super::Memory::default() };
     assert!(what(&contested).contains("another controller"), "{}", what(&contested));
-    assert!(what(&pruned).contains("cuts status fields"), "{}", what(&pruned));
+    assert!(what(&pruned).contains("prunes status fields"), "{}", what(&pruned));
     for memory in [contested, pruned, super::Memory::default()] {
         assert_eq!(memory.barred(now).is_some(), memory.may_not_act(now));
     }

@@ -1,5 +1,5 @@
-//! Every write of a hold and of its release fails, before or after it took effect, alone and in pairs; another member
-//! fails, and the annotation changes, after each of them.
+//! Fails every write of a hold and its release, before or after it takes effect, singly and in pairs. After each write,
+//! another member also fails and the annotation changes.
 
 use super::world::World;
 use super::*;

@@ -255,7 +255,7 @@ async fn what_did_not_answer_is_told_in_words_that_stay() {
     let fake = Fake::start(1, 3).await;
     fake.set("GetClusterHealth", Reply::Body(200, "secret-looking garbage".into()));
     let view = observe(&[&fake], None, Ask::default()).await;
-    assert_eq!(what(&view), "GetClusterHealth: answered something that cannot be read");
+    assert_eq!(what(&view), "GetClusterHealth: sent a response that cannot be read");
     fake.set("GetClusterHealth", Reply::Hang);
     assert_eq!(what(&observe(&[&fake], None, Ask::default()).await), "GetClusterHealth: no answer in time");
 

@@ -74,7 +74,7 @@ fn a_replaced_dead_identity_keeps_its_version_draining_and_is_named_among_those_
         "layout version 1 is still draining: node 1111111111111111 and 3 more have not synced"
     );
     let told = way_to_settle(&core, &unsettled);
-    assert!(told.contains("has no role any more") && told.contains("--version 2`"), "{told}");
+    assert!(told.contains("no longer has a role") && told.contains("--version 2`"), "{told}");
     core.history.trackers.as_mut().unwrap().retain(|id, _| core.layout.roles.contains_key(id));
     assert_eq!(way_to_settle(&core, &unsettled), unsettled.to_string(), "the living ones end by themselves");
 }
@@ -240,12 +240,12 @@ fn a_view_that_is_missing_or_not_healthy_is_named() {
     views.insert(node(2), Ok(sick));
     assert_eq!(
         all_healthy(Some(&views), &all, &all).unwrap_err().to_string(),
-        "node 0202020202020202 does not call the site healthy"
+        "node 0202020202020202 does not report the site as healthy"
     );
     views.insert(node(2), Err(Silence::TimedOut));
     assert_eq!(
         all_healthy(Some(&views), &all, &all).unwrap_err().to_string(),
-        "the own view of node 0202020202020202 is not known (no answer in time)"
+        "node 0202020202020202 did not report which nodes it sees (no answer in time)"
     );
     assert!(all_healthy(None, &all, &all).is_err(), "nobody was asked");
 }

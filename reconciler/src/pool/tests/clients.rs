@@ -187,7 +187,11 @@ fn a_member_that_cannot_read_its_database_is_named_and_clients_leave_it() {
         let then = said(&site, damaged);
         let condition = then.condition.unwrap();
         assert_eq!((condition.status, condition.reason), (ConditionStatus::False, PoolsReason::MemberFails));
-        assert!(condition.message.contains("fast/kn-2 runs and fails its clients"), "{}", condition.message);
+        assert!(
+            condition.message.contains("fast/kn-2 is running but fails client requests"),
+            "{}",
+            condition.message
+        );
         assert!(format!("{:?}", then.actions).contains(PODS[1]), "{:?}", then.actions);
         (site.seen, site.at) = (seen, at);
     }

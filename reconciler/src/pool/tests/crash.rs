@@ -1,4 +1,4 @@
-//! Killed after any write, the reconciler comes to the same end and is then quiet.
+//! If the reconciler is killed after any write, it reaches the same final state and then stops writing.
 
 use std::net::SocketAddr;
 

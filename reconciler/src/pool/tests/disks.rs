@@ -1,4 +1,4 @@
-//! A spec that would start members on other disks, as it came while nobody judged it at apply time.
+//! A spec that would start members on other disks and was applied without admission validation.
 
 use holdfast_crds::conditions::{ConditionStatus, PoolsReason};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! What another hand did to the pools' objects, and what two names have in common.
+//! External changes to the pools' objects, and name collisions.
 
 use holdfast_crds::conditions::{ConditionStatus, PoolsReason};
 use holdfast_crds::ids::NodeId;
@@ -71,7 +71,7 @@ fn two_members_whose_garage_nodes_would_have_one_name_are_told_apart() {
     );
     let condition = world.plan().condition.unwrap();
     assert_eq!(condition.reason, PoolsReason::ConfigurationInvalid, "{}", condition.message);
-    for word in ["fast-kn/1", "fast/kn-1", "site-a-node-local-fast-kn-1", "another name"] {
+    for word in ["fast-kn/1", "fast/kn-1", "site-a-node-local-fast-kn-1", "rename the pool"] {
         assert!(condition.message.contains(word), "{word}: {}", condition.message);
     }
     for action in world.plan().actions {

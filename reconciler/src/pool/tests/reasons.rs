@@ -243,7 +243,7 @@ fn records_that_differ_stop_all_work() {
     shows(
         &world,
         PoolsReason::IdentityCollision,
-        &["fast/kn-1", "recovery pin eeeeeeeeeeeeeeee", "1111111111111111"],
+        &["fast/kn-1", "recovery pin (eeeeeeeeeeeeeeee)", "1111111111111111"],
     );
     assert!(world.plan().actions.is_empty(), "{:?}", world.plan().actions);
 }
@@ -278,7 +278,7 @@ fn foreign_staged_changes_are_named_and_never_touched() {
         role: Some(Role { zone: "z".into(), capacity: Some(1 << 30), tags: vec![] }),
     });
     world.settle();
-    shows(&world, PoolsReason::WaitingForMembers, &["a role for abababababababab", "another hand"]);
+    shows(&world, PoolsReason::WaitingForMembers, &["a role for abababababababab", "another client"]);
     assert_eq!(layout_writes(&world), 0);
     assert_eq!(world.layout.staged.len(), 1);
     assert!(world.versions.is_empty());
@@ -515,8 +515,8 @@ fn a_changed_configuration_is_told_and_taken_when_a_pod_is_deleted() {
 #[test]
 fn a_public_endpoint_that_garage_does_not_start_with_is_named() {
     for (s3, words) in [
-        (json!({"publicEndpoint": "/s3"}), "names no host"),
-        (json!({"publicEndpoint": "https://s3 example"}), "is no URL"),
+        (json!({"publicEndpoint": "/s3"}), "has no host"),
+        (json!({"publicEndpoint": "https://s3 example"}), "is not a URL"),
         (json!({"publicEndpointPathStyle": false}), "rootDomain"),
     ] {
         let mut world = site();
@@ -545,7 +545,7 @@ fn a_gated_pod_of_an_older_template_is_made_anew() {
 #[test]
 fn only_the_writer_of_a_federation_changes_the_layout() {
     for (management, remote, words) in [
-        (json!({"siteRole": "Follower"}), json!([]), "Writer's site"),
+        (json!({"siteRole": "Follower"}), json!([]), "Writer site"),
         (
             json!({}),
             json!([{"name": "south", "zone": "south", "connection": {"adminApiEndpoint": "http://south:3903"}}]),
@@ -623,7 +623,7 @@ fn the_rpc_secret_of_a_deleted_cluster_is_not_adopted() {
     let mut old = rpc;
     old["metadata"]["ownerReferences"][0]["uid"] = "of-the-one-before".into();
     new.put(Kind::Secret, old);
-    shows(&new, PoolsReason::ConfigurationInvalid, &["site-a-rpc-secret", "was deleted"]);
+    shows(&new, PoolsReason::ConfigurationInvalid, &["site-a-rpc-secret", "a deleted GarageCluster"]);
     new.objects.retain(|target, _| target.name != "site-a-rpc-secret");
     new.settle();
     assert_eq!(new.layout.roles.len(), 3);

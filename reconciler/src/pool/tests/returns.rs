@@ -1,4 +1,4 @@
-//! What a member's Pod runs before Garage, so that one that was away undoes nothing.
+//! The init container that keeps a member that was down from undoing changes.
 
 use holdfast_crds::conditions::{ConditionStatus, PoolsReason};
 use rstest::rstest;

@@ -1,4 +1,4 @@
-//! How fast a member gets the blocks that it lacks, and that Garage's settings are afterwards what they were.
+//! How fast a member fetches its missing blocks, and that Garage's settings are restored afterwards.
 
 use std::collections::BTreeMap;
 

@@ -105,7 +105,7 @@ fn another_major_version_is_taken_only_where_a_person_renews_the_pods() {
     let planned = world.plan();
     let said = planned.condition.unwrap();
     assert_eq!((said.status, said.reason), (ConditionStatus::False, PoolsReason::UnsafeChange));
-    assert!(said.message.contains("another major version than Garage 2.5.0"), "{}", said.message);
+    assert!(said.message.contains("a different major version from Garage 2.5.0"), "{}", said.message);
     assert_eq!(planned.rolling.unwrap().refused, Some(said.message));
     world.edit(Kind::GarageCluster, "site-a", |c| c["spec"]["updateStrategy"] = json!({"type": "OnDelete"}));
     world.settle();

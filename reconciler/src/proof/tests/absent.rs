@@ -199,7 +199,7 @@ fn a_node_that_cannot_be_asked_whom_it_sees_is_named() {
         w.pass(PassFault { read: ReadFault::NoView(2), ..PassFault::default() }).unwrap();
     }
     assert_eq!(w.phase(), Phase::Partial);
-    let named = format!("node {} could not be asked whom it sees", identity(2).short());
+    let named = format!("node {} did not report which nodes it sees", identity(2).short());
     assert!(message(&w).contains(&named), "{}", message(&w));
 }
 

@@ -20,7 +20,11 @@ fn without_kubernetes_only_those_who_were_asked_are_proven() {
     until(&mut w, Phase::Verified, 180);
     assert_eq!((w.reason(), w.site.condition.as_ref().unwrap().status.as_str()), ("Partial", "False"));
     let unasked = identity(2).short();
-    assert!(message(&w).starts_with(&format!("not proven: nobody asked {unasked}")), "{}", message(&w));
+    assert!(
+        message(&w).starts_with(&format!("not proven: {unasked} could not be queried")),
+        "{}",
+        message(&w)
+    );
     assert_eq!(v(&w).completed_node_ids.len(), 2);
     assert!(w.garage.nodes[2].repairs.is_empty(), "whoever is not asked is left alone");
 }

@@ -130,7 +130,7 @@ fn nothing_is_true_before_every_node_has_listed_its_blocks_in_error() {
             spare_lists(&mut view);
             let (phase, message) = judged(&view);
             assert_eq!(phase, Phase::Settling);
-            assert!(message.ends_with("to list its blocks in error"), "{message}");
+            assert!(message.ends_with("to list its block errors"), "{message}");
             return;
         }
         w.calm().unwrap();
@@ -198,7 +198,7 @@ fn a_queue_that_is_never_empty_is_verified_but_a_persistent_error_is_not() {
     stuck.run(3600, 60).unwrap();
     assert_eq!(stuck.phase(), Phase::Settling);
     assert!(
-        message(&stuck).contains("it lists none: where this lasts, restart its Garage"),
+        message(&stuck).contains("it lists no errors; if this persists, restart its Garage"),
         "{}",
         message(&stuck)
     );
@@ -364,7 +364,7 @@ fn a_node_that_was_cut_off_while_no_pass_ran_has_missed_what_was_written() {
     w.calm().unwrap();
     assert_eq!(w.phase(), Phase::Idle, "P16");
     let why = format!(
-        "storage node {} missed items (cut off from its peers, or without room for them) after the last proof",
+        "storage node {} missed writes (it was cut off from its peers or had no free space) after the last proof",
         identity(2).short()
     );
     assert!(message(&w).starts_with(&why), "{}", message(&w));

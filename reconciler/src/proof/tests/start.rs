@@ -289,6 +289,9 @@ fn a_changed_capacity_with_the_flag_on_is_layout_changed_and_with_it_off_makes_a
     let kept = message(&off);
     off.run(600, 60).unwrap();
     assert_eq!(message(&off), kept, "the reason stays while it is idle");
+    off.site.condition.as_mut().unwrap().message = "the proof of any wording".to_owned();
+    off.run(600, 60).unwrap();
+    assert_eq!(message(&off), "the proof of any wording", "the wording does not decide whether it stays");
     off.site.on_topology_change = true;
     off.run(600, 60).unwrap();
     assert_eq!(off.phase(), Phase::Idle, "P3: switching the flag on later starts nothing for an old change");
@@ -321,7 +324,7 @@ fn a_site_that_another_operator_proved_is_a_baseline_and_starts_nothing() {
     verification.evidence = None;
     w.run(600, 60).unwrap();
     assert_eq!((w.phase(), w.reason(), w.launched), (Phase::Idle, "NotVerified", launched));
-    assert!(message(&w).starts_with("another operator made the last proof"), "{}", message(&w));
+    assert!(message(&w).starts_with("another operator ran the last proof"), "{}", message(&w));
     assert_ne!(v(&w).topology_hash, Some(theirs));
 }
 

@@ -1,4 +1,4 @@
-//! What is written and said, and what is not believed.
+//! The status and messages that the proof writes, and the responses that it does not trust.
 
 use super::*;
 use crate::observe::Worker;
@@ -142,10 +142,14 @@ fn evidence_of_another_shape_restarts_a_running_proof_and_unmakes_a_finished_one
     }
     assert_eq!((w.phase(), v(&w).trigger), (Phase::Pending, Some(Trigger::Requested)));
     assert!(v(&w).completed_node_ids.is_empty());
-    let words = "the next pass, since its evidence cannot be read and it begins again";
+    let words = "the next reconciliation, because the proof's evidence cannot be read and the proof restarts";
     assert_eq!(message(&w), format!("Pending: the first turn waits for {words}"));
     assert_eq!(finished.phase(), Phase::Idle);
-    assert!(message(&finished).starts_with("its evidence cannot be read; "), "{}", message(&finished));
+    assert!(
+        message(&finished).starts_with("the evidence of the last proof cannot be read; "),
+        "{}",
+        message(&finished)
+    );
     until(&mut w, Phase::Verified, 60);
 }
 
@@ -171,7 +175,7 @@ fn workers_of_other_names_and_counters_that_jump_launch_nothing_and_are_named() 
     w.calm().unwrap();
     says(&w, |w| w.errors = u64::MAX, format!("a sync worker of node {node} reported errors"));
     until(&mut w, Phase::Settling, 60);
-    says(&w, renamed, format!("waits for node {node} to show its block resync workers"));
+    says(&w, renamed, format!("waits for node {node} to list its block resync workers"));
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Every write and every call of a full proof fails, before or after it took effect, alone and in pairs, with a restart
-//! after it; and every read. One node missed what was written while it was away: there is something to be found.
+//! Fails every read, write and call of a full proof, before or after it takes effect, singly and in pairs, with a
+//! restart afterwards. One node missed writes while it was down, so the proof has something to find.
 
 use rstest::rstest;
 

@@ -31,7 +31,7 @@ fn the_others_are_proven_while_a_member_is_out_of_service_and_it_is_never_true()
         w.request("without");
         others_proven(&mut w, 120);
         assert_eq!((w.phase(), w.reason()), (Phase::Partial, "Partial"));
-        assert!(message(&w).contains("the 2 others have all"), "{}", message(&w));
+        assert!(message(&w).contains("the other 2 have all"), "{}", message(&w));
         assert_eq!(v(&w).without_node_id, Some(identity(2)));
         assert_eq!(v(&w).others_were_whole, was_proven.then_some(true));
         let launched = w.launched;

@@ -1,4 +1,4 @@
-//! What a replacement does step by step, and what another hand can do to it.
+//! The steps of a replacement, and how external changes affect it.
 
 use holdfast_crds::ids::LayoutVersion;
 

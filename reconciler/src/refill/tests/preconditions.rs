@@ -1,4 +1,4 @@
-//! What must hold before a replacement, each broken alone.
+//! The preconditions of a replacement, each violated separately.
 
 use std::collections::BTreeMap;
 
@@ -104,9 +104,9 @@ fn a_disk_that_is_smaller_than_the_role_or_full_or_unknown_is_not_taken() {
     let world = World::new();
     let request = request();
     for (partition, word) in [
-        (Some(Partition { available: 1 << 29, total: 1 << 29 }), "right disk"),
-        (Some(Partition { available: 0, total: 1 << 31 }), "no room"),
-        (None, "does not show"),
+        (Some(Partition { available: 1 << 29, total: 1 << 29 }), "correct disk"),
+        (Some(Partition { available: 0, total: 1 << 31 }), "no free space"),
+        (None, "does not report"),
     ] {
         let mut view = world.view();
         view.core.as_mut().unwrap().nodes.get_mut(&id(NEW)).unwrap().data_partition = partition;

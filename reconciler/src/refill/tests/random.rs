@@ -1,4 +1,4 @@
-//! Random schedules of faults, with every node's own and late knowledge of the layout.
+//! Random fault schedules, in which each node has its own delayed view of the layout.
 
 use super::world::{A, B, NEW, World, id};
 use crate::sim::rng::Rng;

@@ -1,4 +1,4 @@
-//! What other hands do between any two passes of the story.
+//! External changes between any two reconciliations of the disk replacement scenario.
 
 use serde_json::json;
 

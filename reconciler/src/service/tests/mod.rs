@@ -1,5 +1,5 @@
-//! Hold and refill together, on the objects of a whole site: the dispatch between them, the pools beside them, the
-//! patches that are really written, and the annotations as a person changes them.
+//! Hold and replacement together, on the objects of a whole site: the dispatch between them, their interaction with the
+//! pools, the patches that are written, and an administrator's changes to the annotations.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod cordon;

@@ -1,4 +1,5 @@
-//! What is said while a member comes back: what its own process lacks, and not only that its peers miss it.
+//! The messages while a member returns. They name the problem of its own process, not only that its peers do not see
+//! it.
 
 use serde_json::{Value, json};
 
@@ -109,7 +110,7 @@ fn a_hold_of_such_a_member_says_it_too() {
     world.turn();
     let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
     assert_eq!(reason, "WaitingForHealth");
-    assert!(message.contains("is down already"), "{message}");
+    assert!(message.contains("is already down"), "{message}");
     assert!(MARKERS.iter().all(|marker| message.contains(marker)), "{message}");
 }
 
@@ -148,12 +149,12 @@ fn a_member_whose_pool_is_gone_or_cannot_select_says_that() {
     for (change, word) in [
         (
             json!([{"op": "replace", "path": "/spec/storage/nodeLocalPools/0/name", "value": "slow"}]),
-            "pool fast is not declared any more",
+            "pool fast is no longer in the spec",
         ),
         (
             json!([{"op": "replace", "path": "/spec/storage/nodeLocalPools/0/selector",
                     "value": {"matchExpressions": [{"key": "disk", "operator": "Near"}]}}]),
-            "the selector of pool fast is not a label selector",
+            "the selector of pool fast is not a valid label selector",
         ),
     ] {
         let mut world = held.clone();
@@ -180,7 +181,7 @@ fn an_identity_in_a_condition_has_its_node() {
     world.annotate(OUT_OF_SERVICE, Some(PAIR));
     world.turn();
     let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
-    let named = format!("node {} of fast/{stays}", id(0x11).short());
+    let named = format!("node fast/{stays} ({})", id(0x11).short());
     assert!(reason == "WaitingForHealth" && message.contains(&named), "{reason}: {message}");
 }
 
@@ -267,7 +268,7 @@ fn a_member_whose_hold_is_on_no_record_any_more_gets_no_label_before_the_annotat
     }
     let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
     assert_eq!(reason, "WaitingForMembers");
-    assert!(message.contains("remove the annotation to bring it back"), "{message}");
+    assert!(message.contains("remove the annotation to bring the member back"), "{message}");
     world.annotate(OUT_OF_SERVICE, None);
     for _ in 0..3 {
         world.turn();
@@ -295,7 +296,7 @@ fn a_member_that_came_back_with_the_wrong_disk_is_held_again_until_nothing_of_it
             }
             assert_eq!(world.phase(), Some(Phase::Terminating));
             let message = world.said(ConditionType::NodeLocalOutOfService).1;
-            assert!(message.contains("still seen up"), "{message}");
+            assert!(message.contains("still see it as up"), "{message}");
         }
         world.turn_to(Phase::OutOfService);
         assert_eq!(world.said(ConditionType::NodeLocalOutOfService).0, "SafeToService");
@@ -360,5 +361,5 @@ fn a_member_that_the_pools_leave_alone_says_why_it_does_not_return() {
     world.kube.objects.retain(|target, _| target.kind != Kind::Node || target.name != SERVICED);
     world.turn();
     let message = world.said(ConditionType::NodeLocalOutOfService).1;
-    assert!(message.contains("Node kn-3 is not there; let its kubelet register it again"), "{message}");
+    assert!(message.contains("Node kn-3 does not exist; let its kubelet register it again"), "{message}");
 }

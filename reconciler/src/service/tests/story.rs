@@ -1,4 +1,4 @@
-//! Hold, swap, release, replace: every write and every call of it fails, and a second machine after each pass.
+//! Hold, swap, release, replace: every write and call fails, and a second machine fails after each reconciliation.
 
 use std::sync::OnceLock;
 

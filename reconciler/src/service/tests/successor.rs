@@ -1,4 +1,4 @@
-//! A machine is gone for good, and the one that takes its place has another name (R12).
+//! A machine is permanently gone, and its successor has another name (R12).
 
 use rstest::rstest;
 use serde_json::json;
@@ -116,7 +116,7 @@ fn whichever_write_or_call_fails_the_role_is_taken_over_in_one_version() {
 }
 
 #[rstest]
-#[case::nobody(&[], &["has no Node any more", "labels of the pool"])]
+#[case::nobody(&[], &["no longer has a Node", "the pool's labels"])]
 #[case::two(&[(SUCCESSOR, NEW), ("kn-5", 0xc5)], &["fast/kn-4 and fast/kn-5 have no role"])]
 fn without_exactly_one_successor_nothing_is_done_and_the_condition_says_what_to_do(
     #[case] successors: &[(&str, u8)],
@@ -165,7 +165,7 @@ fn an_old_machine_that_comes_back_after_its_role_was_given_away_gets_none_until_
     turn(&mut world, 12);
     let (reason, message) = world.said(POOLS);
     assert_eq!(reason, "RemovalNotManaged", "{message}");
-    assert!(message.contains("fast/kn-3 runs with the identity 3333333333333333"), "{message}");
+    assert!(message.contains("fast/kn-3 runs with an identity (3333333333333333)"), "{message}");
     assert_eq!(world.garage.newest().roles.len(), 3);
     // Also when the record of the replacement is long gone.
     world.annotate(REPLACE_IDENTITY, None);
@@ -266,7 +266,7 @@ fn a_role_that_a_person_gave_to_the_next_machine_is_taken_over_by_its_tags() {
     turn(&mut world, 6);
     let (reason, message) = world.said(REPLACED);
     assert_eq!(reason, "NoSuccessor", "{message}");
-    assert!(message.contains("nothing is left to replace"), "{message}");
+    assert!(message.contains("there is nothing to replace"), "{message}");
     let (_, message) = world.said(POOLS);
     let record = "site-a-node-local-fast-kn-3";
     assert!(message.contains(&format!("kubectl delete garagenode -n objects {record}")), "{message}");
@@ -313,9 +313,9 @@ fn a_disk_that_was_moved_to_another_machine_keeps_its_role() {
     turn(&mut world, 10);
     let (reason, message) = world.said(REPLACED);
     assert_eq!(reason, "NoSuccessor", "{message}");
-    assert!(message.contains("runs as fast/kn-4: nothing is left to replace"), "{message}");
+    assert!(message.contains("runs as fast/kn-4, so there is nothing to replace"), "{message}");
     let (_, message) = world.said(POOLS);
-    assert!(message.contains("its disk is that of fast/kn-4 now"), "{message}");
+    assert!(message.contains("its disk now belongs to fast/kn-4"), "{message}");
     let tags = &world.garage.newest().roles[&old()].tags;
     assert!(tags.contains(&format!("kubernetes-node:{SUCCESSOR}")), "{tags:?}");
 }

@@ -1,4 +1,4 @@
-//! A site of three with its objects in Kubernetes, its processes, and the passes of the reconciler over both.
+//! A three-node site with its Kubernetes objects and Garage processes, and the reconciler running against both.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};

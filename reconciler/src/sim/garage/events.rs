@@ -1,4 +1,4 @@
-//! What clients, people and accidents do to the model.
+//! The effects of clients, administrators and failures on the model.
 
 use super::{Alive, FIRST_REPAIR, FaultKind, Garage, GarageVersion, ITEMS, NEVER, Node, Set, bit};
 

@@ -1,4 +1,4 @@
-//! What the model does by itself as time passes: syncs, repairs, resyncs.
+//! The model's background work: syncs, repairs and resyncs.
 
 use super::{Alive, FaultKind, Garage, GarageVersion, ITEMS, NEVER, RepairRun, bit};
 
