@@ -245,12 +245,15 @@ fn a_fault_of_another_node_is_a_no_and_status_reports_it() {
         (|look| unask(look, 2), "nobody asked"),
         (|look| kill(look, 2), "is down"),
         (|look| core(look).layout.staged_parameters = Some(core(look).layout.parameters.clone()), "staged"),
-        (|look| core(look).nodes.get_mut(&id(2)).unwrap().data_partition = None, "does not show the room"),
+        (
+            |look| core(look).nodes.get_mut(&id(2)).unwrap().data_partition = None,
+            "does not report the free space",
+        ),
         (
             |look| {
                 core(look).nodes.get_mut(&id(2)).unwrap().metadata_partition.as_mut().unwrap().available = 0
             },
-            "no room",
+            "no free space",
         ),
         (|look| drop(look.garage.block_errors.remove(&id(2))), "does not report"),
         (
@@ -276,7 +279,7 @@ fn a_fault_of_another_node_is_a_no_and_status_reports_it() {
                 };
                 look.garage.block_errors.insert(id(3), Ok([block].into_iter().collect()));
             },
-            "lists a block that it lacks",
+            "is missing 1 block",
         ),
         (|look| miss(look, 1, 3), "has missed writes"),
         (|look| backlog(look, 3).sizes.objects = 5000, "one of its tables has 5000 rows"),

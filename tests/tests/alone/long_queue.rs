@@ -97,7 +97,7 @@ async fn list(node: &Garage) -> Result<(), Error> {
 async fn says(ground: &Ground, in_error: u64) -> Result<(), Error> {
     let state = ground.state("state.json");
     let (_, said, log) = end(program("status", &ground.garages.addresses(), &state).spawn()?).await?;
-    let lacks = format!("lacks {in_error} blocks that it could not fetch");
+    let lacks = format!("is missing {in_error} block");
     let well = "none of them knows of a block that it lacks";
     assert!(said.contains(if in_error == 0 { well } else { &lacks }), "{said}{log}");
     Ok(())

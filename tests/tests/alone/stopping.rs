@@ -35,8 +35,15 @@ async fn cluster(count: usize) -> Result<Ground, Error> {
 /// Runs a command, and checks its exit code and that its output has these words. On an overloaded machine Garage answers late and the
 /// command fails closed; only then is it repeated.
 async fn says(ground: &Ground, args: &[&str], code: i32, words: &[&str]) -> Result<String, Error> {
-    const LATE: [&str; 6] =
-        ["no answer", "did not answer", "does not show", "does not report", "not known", "no node tells"];
+    const LATE: [&str; 7] = [
+        "no answer",
+        "did not answer",
+        "does not show",
+        "does not report",
+        "did not report",
+        "not known",
+        "no node tells",
+    ];
     let mut tries = 5;
     loop {
         let mut command = program(args[0], &ground.garages.addresses(), &ground.state("state.json"));
