@@ -1,4 +1,4 @@
-//! The command line. Every flag of `serve` can come from the environment too.
+//! The command line. Every flag of `serve` also has an environment variable.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -6,9 +6,15 @@ use std::path::PathBuf;
 use crate::commands::{convert, lint, postpone};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-/// Makes it safe to service the disks of a Garage storage site on Kubernetes.
+/// A Kubernetes operator and command-line tool that make it safe to replace the disks of a Garage cluster
 #[derive(Debug, Parser)]
 #[command(name = "garage-holdfast", version, arg_required_else_help = true)]
+#[command(after_help = "Examples:
+  # Validate manifests before you apply them
+  garage-holdfast lint site-a.yaml
+
+  # Verify redundancy without Kubernetes
+  garage-holdfast verify --nodes 10.0.0.1,10.0.0.2,10.0.0.3")]
 pub struct Cli {
     /// What to do.
     #[command(subcommand)]
@@ -18,19 +24,24 @@ pub struct Cli {
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Serve the webhooks and, as leader, reconcile.
+    /// Run the operator. Every replica serves the webhooks, and the leader reconciles.
+    #[command(after_help = "Examples:
+  # The Helm chart normally runs this command
+  garage-holdfast serve --namespace objects --log-format text")]
     Serve(Box<ServeArgs>),
     /// Print the CustomResourceDefinitions as YAML.
+    #[command(after_help = "Examples:
+  garage-holdfast crds | kubectl apply --server-side -f -")]
     Crds(CrdsArgs),
     /// Convert GarageCluster manifests between v1beta1 and v1beta2.
     Convert(convert::Args),
-    /// Judge manifests by the admission rules before they are applied.
+    /// Validate manifests against the admission rules before you apply them.
     Lint(lint::Args),
     // The three below need no Kubernetes.
     Verify(holdfast_alone::cli::Verify),
     Status(holdfast_alone::cli::Status),
     MayStop(holdfast_alone::cli::MayStop),
-    /// Before a pool's Garage starts: put off what its lifecycle worker would do on old tables.
+    /// Delay Garage's lifecycle worker so that it does not act on outdated tables. Runs as an init container.
     #[command(hide = true)]
     PostponeLifecycle(postpone::Args),
 }
@@ -38,52 +49,52 @@ pub enum Command {
 /// Where the serving certificate comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum CertsSource {
-    /// A CA of our own in a Secret; we rotate it and inject its bundle.
+    /// The operator keeps a CA in a Secret, rotates it and injects its bundle.
     SelfSigned,
-    /// `tls.crt` and `tls.key` in a folder that somebody else (cert-manager) keeps fresh.
+    /// `tls.crt` and `tls.key` in a directory that another tool, such as cert-manager, renews.
     Files,
 }
 
-/// Form of the log.
+/// Log format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
-    /// For people.
+    /// Human-readable text.
     Text,
 }
 
 /// Flags of `serve`.
 #[derive(Debug, Args)]
 pub struct ServeArgs {
-    /// Where the webhooks listen (TLS).
+    /// Listen address of the webhooks (TLS).
     #[arg(long, env = "HOLDFAST_WEBHOOK_LISTEN", default_value = "[::]:8443")]
     pub webhook_listen: SocketAddr,
-    /// Where /healthz, /readyz and /metrics listen (plain HTTP).
+    /// Listen address of /healthz, /readyz and /metrics (plain HTTP).
     #[arg(long, env = "HOLDFAST_METRICS_LISTEN", default_value = "[::]:8080")]
     pub metrics_listen: SocketAddr,
-    /// Namespace of this Pod: of the lease and the CA Secret.
+    /// Namespace of this Pod, which also contains the Lease and the CA Secret.
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     pub pod_namespace: String,
-    /// Name of this Pod: its identity in the election and in events.
+    /// Name of this Pod, used in leader election and in events.
     #[arg(long, env = "POD_NAME", default_value = "garage-holdfast")]
     pub pod_name: String,
-    /// Namespaces to watch (repeat it); none: all.
+    /// Namespace to watch (repeatable) [default: all namespaces]
     #[arg(long = "namespace", env = "HOLDFAST_NAMESPACES", value_delimiter = ',')]
     pub namespaces: Vec<String>,
-    /// Run the node-local pools too; false beside another operator of this API group.
+    /// Manage node-local pools. Set to false if another operator of this API group manages them.
     #[arg(long, env = "HOLDFAST_POOLS_MANAGE", default_value_t = true, action = clap::ArgAction::Set)]
     pub pools_manage: bool,
-    /// Image tag of Garage for new sites whose spec names no image. A site that runs keeps its own.
+    /// Garage image tag for new sites whose spec sets no image. Existing sites keep their image.
     #[arg(long, env = "HOLDFAST_GARAGE_TAG", default_value = "v2.5.0")]
     pub garage_tag: String,
-    /// This program's own image, for the init container that the Pods of the pools get; none: they get none.
+    /// The operator's image, used for the init container of Garage Pods [default: no init container]
     #[arg(long, env = "HOLDFAST_IMAGE")]
     pub image: Option<String>,
-    /// Name of the Lease of the election.
+    /// Name of the leader election Lease.
     #[arg(long, env = "HOLDFAST_LEASE", default_value = "garage-holdfast")]
     pub lease: String,
-    /// Name of the Service through which the API server calls the webhooks: the name in the certificate.
+    /// Name of the Service through which the API server calls the webhooks. The certificate is issued for it.
     #[arg(long, env = "HOLDFAST_SERVICE", default_value = "garage-holdfast")]
     pub service: String,
     /// Where the serving certificate comes from.
@@ -92,28 +103,28 @@ pub struct ServeArgs {
     /// Name of the Secret that holds the CA (self-signed).
     #[arg(long, env = "HOLDFAST_CERTS_SECRET", default_value = "garage-holdfast-ca")]
     pub certs_secret: String,
-    /// Folder with tls.crt and tls.key (files).
+    /// Directory with tls.crt and tls.key (files).
     #[arg(long, env = "HOLDFAST_CERTS_DIR", default_value = "/var/run/certs")]
     pub certs_dir: PathBuf,
-    /// Lifetime of a serving certificate in seconds (self-signed); renewed when a third is left.
+    /// Lifetime of a serving certificate in seconds (self-signed). It is renewed when a third remains.
     #[arg(long, env = "HOLDFAST_CERTS_LEAF_LIFETIME", default_value_t = 7 * 86_400, value_parser = clap::value_parser!(i64).range(60..=90 * 86_400))]
     pub certs_leaf_lifetime: i64,
-    /// ValidatingWebhookConfiguration that gets the CA bundle (self-signed); absent: none.
+    /// ValidatingWebhookConfiguration that gets the CA bundle (self-signed) [default: none]
     #[arg(long, env = "HOLDFAST_INJECT_WEBHOOK_CONFIGURATION")]
     pub inject_webhook_configuration: Option<String>,
-    /// CustomResourceDefinition whose conversion stanza gets the CA bundle (self-signed); absent: none.
+    /// CustomResourceDefinition whose conversion stanza gets the CA bundle (self-signed) [default: none]
     #[arg(long, env = "HOLDFAST_INJECT_CRD")]
     pub inject_crd: Option<String>,
     /// The cluster's DNS domain, for the addresses in status.endpoints.
     #[arg(long, env = "HOLDFAST_CLUSTER_DOMAIN", default_value = "cluster.local")]
     pub cluster_domain: String,
-    /// What to log: error, warn, info, debug, trace, or a filter such as info,holdfast_reconciler=debug.
+    /// Log level: error, warn, info, debug, trace, or a filter such as info,holdfast_reconciler=debug.
     #[arg(long, env = "HOLDFAST_LOG", default_value = "info")]
     pub log: String,
-    /// Form of the log.
+    /// Log format.
     #[arg(long, env = "HOLDFAST_LOG_FORMAT", value_enum, default_value = "json")]
     pub log_format: LogFormat,
-    /// Collector of traces that takes OTLP over HTTP, such as http://collector.monitoring:4318; empty: no traces.
+    /// OTLP/HTTP endpoint for traces, such as http://collector.monitoring:4318 [default: tracing is off]
     #[arg(
         long,
         env = "OTEL_EXPORTER_OTLP_ENDPOINT",
@@ -122,7 +133,7 @@ pub struct ServeArgs {
         hide_default_value = true
     )]
     pub otlp_endpoint: String,
-    /// Shorten every waiting time of the proof and of the CA's rotation: for test beds, unsafe with data that matters.
+    /// Do not use with real data. Shortens the waits of the proof and of CA rotation, for tests.
     #[arg(long, env = "HOLDFAST_UNSAFE_SHORT_WAITS", hide = true, default_value_t = false, action = clap::ArgAction::Set)]
     pub unsafe_short_waits: bool,
 }
@@ -134,9 +145,9 @@ pub struct CrdsArgs {
     /// Something else than printing them.
     #[command(subcommand)]
     pub command: Option<CrdsCommand>,
-    /// Service of the conversion webhook, as NAMESPACE/NAME. Without it the printed CRDs say nothing of
-    /// conversion: applied over those of the chart they leave its webhook and the CA bundle as they are;
-    /// in a cluster without them there is no conversion, which is enough where only v1beta2 is used.
+    /// Service of the conversion webhook. Without this flag, the CRDs have no conversion settings. Applying them over the chart's
+    /// CRDs then keeps the existing webhook and CA bundle. A new installation gets no conversion, which is enough if you use only
+    /// v1beta2.
     #[arg(long, value_name = "NAMESPACE/NAME")]
     pub conversion_service: Option<String>,
 }
@@ -144,9 +155,11 @@ pub struct CrdsArgs {
 /// Subcommands of `crds`.
 #[derive(Debug, Subcommand)]
 pub enum CrdsCommand {
-    /// Add our fields to the CRDs of another operator and print them: for `kubectl replace -f -`.
+    /// Add this operator's fields to the CRDs of another operator, and print the result.
+    #[command(after_help = "Examples:
+  kubectl get crd garageclusters.garage.rajsingh.info -o yaml | garage-holdfast crds merge | kubectl replace -f -")]
     Merge {
-        /// File with its CRDs, YAML or JSON; `-` is standard input.
+        /// YAML or JSON file with the other operator's CRDs; `-` is standard input.
         #[arg(short = 'f', long = "filename", value_name = "FILE", default_value = "-")]
         file: PathBuf,
     },

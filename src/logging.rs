@@ -1,4 +1,4 @@
-//! Structured logs on standard error, and beside them the traces.
+//! Structured logging to standard error, and the tracing layer.
 
 use tracing::Subscriber;
 use tracing::level_filters::LevelFilter;
@@ -17,11 +17,11 @@ use crate::traces::{SPANS, Traces};
 pub fn start(filter: &str, format: LogFormat, traces: Option<&Traces>) -> Result<(), String> {
     check(filter)?;
     let mut filter = EnvFilter::builder().parse(filter).map_err(|e| {
-        format!("--log {filter:?} is not a log filter ({e}); write info, or info,holdfast_reconciler=debug")
+        format!("--log {filter:?} is not a log filter ({e}); use a value such as info, or info,holdfast_reconciler=debug")
     })?;
     for target in SPANS {
         let off = format!("{target}=off").parse();
-        filter = filter.add_directive(off.map_err(|e| format!("the filter of spans does not parse: {e}"))?);
+        filter = filter.add_directive(off.map_err(|e| format!("the span filter is invalid: {e}"))?);
     }
     let registry = tracing_subscriber::registry();
     // Without traces one filter for all; with them each its own.
@@ -44,7 +44,8 @@ fn check(filter: &str) -> Result<(), String> {
     let wrong = words.find(|word| !word.contains(['=', '[']) && word.parse::<LevelFilter>().is_err());
     wrong.map_or(Ok(()), |word| {
         Err(format!(
-            "--log {filter:?}: {word:?} is no level; write off, error, warn, info, debug or trace, or TARGET=LEVEL as in info,holdfast_reconciler=debug"
+            "--log {filter:?}: {word:?} is not a log level; use off, error, warn, info, debug or trace, or TARGET=LEVEL as in \
+             info,holdfast_reconciler=debug"
         ))
     })
 }

@@ -1,4 +1,4 @@
-//! `garage-holdfast`: command line, configuration, wiring and supervision. No rules live here.
+//! `garage-holdfast`: command line, configuration, wiring and supervision. It contains no rules.
 
 mod cli;
 mod commands;
@@ -16,9 +16,7 @@ use holdfast_reconciler::proof::Timings;
 fn main() -> ExitCode {
     // One crypto provider in the process, before anything can ask for one: with two, rustls panics.
     if rustls::crypto::ring::default_provider().install_default().is_err() {
-        eprintln!(
-            "garage-holdfast: another TLS provider was installed first; this is a defect of this build"
-        );
+        eprintln!("garage-holdfast: another TLS provider was installed first; this is a bug in this build");
         return ExitCode::FAILURE;
     }
     match cli::Cli::parse().command {

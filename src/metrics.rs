@@ -1,4 +1,4 @@
-//! `/healthz`, `/readyz` and `/metrics`, on a port of their own without TLS: nothing there is secret, and anybody may ask.
+//! `/healthz`, `/readyz` and `/metrics`, on a separate port without TLS or authentication. They expose no secrets.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! The way to the API server from a person's machine, as kubectl takes it: through the proxy that the kubeconfig names, else
-//! through that of the environment, unless `NO_PROXY` names the API server.
+//! Connects to the API server as kubectl does: through the kubeconfig's proxy, or else through the environment's unless `NO_PROXY`
+//! lists the API server.
 //!
-//! kube takes a proxy by features of its own, and these compare `NO_PROXY` with the proxy and not with where it leads.
+//! kube's proxy features are not used, because they compare `NO_PROXY` with the proxy instead of the destination.
 
 use http::Uri;
 use hyper::rt::{Read, Write};
@@ -40,7 +40,7 @@ pub fn client(mut config: Config) -> Result<Client, String> {
             through(&config, tunnel(&proxy, tls.https_only().enable_http1().wrap_connector(connector)))
         }
         Some("http") => through(&config, tunnel(&proxy, connector)),
-        _ => return Err(format!("the proxy {to} is none that is known here: use http, https or socks5")),
+        _ => return Err(format!("the proxy {to} has an unsupported scheme: use http, https or socks5")),
     };
     client.map_err(|error| in_words(&error))
 }

@@ -1,4 +1,4 @@
-//! `garage-holdfast serve`: wires the parts and supervises them. Any part that ends, ends the process.
+//! `garage-holdfast serve`: starts and supervises the operator's components. If one of them stops, the process exits.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub fn main(args: Box<ServeArgs>) -> ExitCode {
         return fail(what);
     }
     if let Some(traces) = &traces {
-        tracing::info!(endpoint = traces.endpoint(), "traces are handed over");
+        tracing::info!(endpoint = traces.endpoint(), "exporting traces");
     }
     let code = match runtime.block_on(serve(*args)) {
         Ok(()) => ExitCode::SUCCESS,
@@ -71,10 +71,16 @@ const SILENCE: Duration = Duration::from_secs(300);
 async fn client() -> Result<Client, String> {
     let config = kube::Config::infer().await.map_err(|error| {
         format!(
-            "no way to a Kubernetes API server: {error}; run in a Pod with a service account, or set KUBECONFIG to a file with a reachable cluster"
+            "no Kubernetes API server is configured: {error}; run in a Pod with a service account, or set KUBECONFIG to a file \
+             with a reachable cluster"
         )
     })?;
-    client_of(config, SILENCE).map_err(|error| format!("the Kubernetes client could not be made: {error}; check the CA and the credentials in the kubeconfig"))
+    client_of(config, SILENCE).map_err(|error| {
+        format!(
+            "the Kubernetes client could not be created: {error}; check the CA and the \
+     credentials in the kubeconfig"
+        )
+    })
 }
 
 fn client_of(mut config: kube::Config, silence: Duration) -> Result<Client, String> {
@@ -97,7 +103,7 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
 
     if args.unsafe_short_waits {
         tracing::warn!(
-            "UNSAFE: the waiting times of the proof and of the CA's rotation are shortened; this process must not look after data that matters"
+            "UNSAFE: do not use this process with real data; the waits of the proof and of CA rotation are shortened"
         );
     }
 
@@ -219,7 +225,7 @@ fn descriptors() -> u64 {
     if wanted > soft {
         match setrlimit(Resource::RLIMIT_NOFILE, wanted, hard) {
             Ok(()) => return wanted,
-            Err(error) => tracing::warn!(%error, soft, "the limit of file descriptors could not be raised"),
+            Err(error) => tracing::warn!(%error, soft, "the file descriptor limit could not be raised"),
         }
     }
     soft
@@ -245,8 +251,8 @@ async fn supervise(
         _ = interrupt.recv() => Ok(()),
         Some(part) = parts.join_next() => Err(match part {
             Ok(Err(what)) => what,
-            Ok(Ok(())) => "a part ended without a reason".to_owned(),
-            Err(panic) => format!("a part failed: {panic}"),
+            Ok(Ok(())) => "a component stopped unexpectedly".to_owned(),
+            Err(panic) => format!("a component failed: {panic}"),
         }),
         Some(watch) = watches.join_next() => Err(format!("the watch of {} ended", watch.unwrap_or("a kind"))),
     };
@@ -257,7 +263,7 @@ async fn supervise(
     shutdown.cancel();
     let finish = async { while parts.join_next().await.is_some() {} };
     if tokio::time::timeout(SHUTDOWN, finish).await.is_err() {
-        tracing::warn!("requests were still in flight at the end of the shutdown time");
+        tracing::warn!("requests were still in flight when the shutdown timeout expired");
     }
     ended
 }
@@ -297,12 +303,12 @@ impl Collector for Process {
         gauge("leader", "1 in the replica that reconciles", i64::from(self.leadership.is_leader()))?;
         gauge(
             "certificate_not_after_timestamp_seconds",
-            "end of the serving certificate, seconds since the epoch; 0 until there is one",
+            "expiry of the serving certificate, in seconds since the epoch; 0 until there is one",
             self.expiry.seconds(),
         )?;
         gauge(
             "unsafe_short_waits",
-            "1 when the waiting times of the proof are shortened (test beds only)",
+            "1 when the waiting times of the proof are shortened (tests only)",
             i64::from(self.short_waits),
         )
     }

@@ -1,8 +1,7 @@
-//! Traces by OpenTelemetry: OTLP over HTTP to a collector, off unless there is an endpoint.
+//! OpenTelemetry tracing over OTLP/HTTP. It is off unless an endpoint is set.
 //!
-//! Nothing here may hold up a request or a pass: a span that ended goes into a bounded queue, or nowhere when that is
-//! full; a thread of its own hands the queue over in batches, each once and with a deadline. A collector that does not
-//! take them is one line in the log until it does again.
+//! Tracing never delays a request or a reconcile. Finished spans go into a bounded queue and are dropped when it is full. A
+//! separate thread exports them in batches, with one attempt and a deadline for each. A collector outage is logged once.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -61,7 +60,7 @@ impl Traces {
         let told = |why: &str| {
             format!(
                 "--otlp-endpoint {endpoint:?} (also OTEL_EXPORTER_OTLP_ENDPOINT) is not the URL of a collector ({why}); \
-                 write http://HOST:4318, or leave it empty for no traces"
+                 use http://HOST:4318, or leave it empty to disable tracing"
             )
         };
         let uri = parse(endpoint).map_err(told)?;
@@ -119,27 +118,27 @@ impl Traces {
     /// Hands over what is left, for a moment. The runtime must still run.
     pub fn finish(&self) {
         if self.provider.shutdown_with_timeout(LAST).is_err() {
-            tracing::info!(endpoint = self.endpoint, "the last spans were not handed over");
+            tracing::info!(endpoint = self.endpoint, "the last spans were not exported");
         }
     }
 }
 
 /// A URL to which a path can be added.
 fn parse(endpoint: &str) -> Result<Uri, &'static str> {
-    let uri: Uri = endpoint.parse().map_err(|_| "it is no URL")?;
+    let uri: Uri = endpoint.parse().map_err(|_| "it is not a valid URL")?;
     if !matches!(uri.scheme_str(), Some("http" | "https")) {
         return Err("it does not begin with http:// or https://");
     }
     let authority = uri.authority().ok_or("it names no host")?;
     if authority.as_str().contains('@') {
-        return Err("it has credentials in it; give them by OTEL_EXPORTER_OTLP_HEADERS");
+        return Err("it contains credentials; set them in OTEL_EXPORTER_OTLP_HEADERS");
     }
     let port = authority.as_str().strip_prefix(authority.host()).unwrap_or_default();
     if authority.host().is_empty() {
         return Err("it names no host");
     }
     if !port.is_empty() && authority.port_u16().is_none_or(|port| port == 0) {
-        return Err("its port is no port");
+        return Err("its port is invalid");
     }
     if endpoint.contains(['?', '#']) {
         return Err("it has a query or a fragment");
@@ -153,7 +152,7 @@ fn connector(secure: bool) -> Result<HttpsConnector<HttpConnector>, String> {
     let builder = if secure {
         builder
             .with_native_roots()
-            .map_err(|error| format!("no CA to trust: {error}; name a file of them in SSL_CERT_FILE"))?
+            .map_err(|error| format!("no CA to trust: {error}; set SSL_CERT_FILE to a CA bundle"))?
     } else {
         builder.with_tls_config(
             ClientConfig::builder().with_root_certificates(RootCertStore::empty()).with_no_client_auth(),
@@ -194,10 +193,10 @@ impl Collector {
             tracing::warn!(
                 endpoint,
                 why,
-                "the collector does not take our spans; they are dropped until it does; nothing else is affected"
+                "the collector does not accept spans; they are dropped until it does; nothing else is affected"
             );
         } else {
-            tracing::info!(endpoint, "the collector takes our spans");
+            tracing::info!(endpoint, "the collector accepts spans again");
         }
     }
 }
@@ -214,7 +213,7 @@ fn fault(answer: &Result<Response<Bytes>, HttpError>) -> Option<String> {
     let media = response.headers().get(CONTENT_TYPE).map(|media| media.to_str().unwrap_or_default());
     let spoken =
         response.body().is_empty() || media.is_some_and(|media| media.starts_with("application/x-protobuf"));
-    (!spoken).then(|| "its answer is not one of OTLP over HTTP with protobuf".to_owned())
+    (!spoken).then(|| "its response is not OTLP over HTTP with protobuf".to_owned())
 }
 
 /// An error with what lies under it.
@@ -283,6 +282,6 @@ mod tests {
             assert!(Traces::start(empty, &pod, runtime.handle()).unwrap().is_none());
         }
         let told = Traces::start("nonsense", &pod, runtime.handle()).err().unwrap();
-        assert!(told.contains("--otlp-endpoint \"nonsense\"") && told.contains("write http://"), "{told}");
+        assert!(told.contains("--otlp-endpoint \"nonsense\"") && told.contains("use http://"), "{told}");
     }
 }

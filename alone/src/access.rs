@@ -1,4 +1,4 @@
-//! Where the nodes' Admin APIs are and what opens them: from flags, the environment, and Garage's own configuration file.
+//! The addresses and tokens of the nodes' Admin APIs, from flags, the environment and Garage's configuration file.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -18,22 +18,22 @@ const CONFIG: &str = "/etc/garage.toml";
 /// Flags that every command has.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Flags {
-    /// Admin API of each storage node, as HOST or HOST:PORT, separated by commas; absent: the one of --config alone
+    /// Admin API of each storage node, as HOST or HOST:PORT, separated by commas [default: only the node of --config]
     #[arg(long, env = "HOLDFAST_NODES", value_name = "ADDRESS,…", value_delimiter = ',')]
     pub nodes: Vec<String>,
-    /// Garage's configuration file, for its tokens, its port and its rpc_timeout_msec; absent: /etc/garage.toml where it is there
+    /// Garage's configuration file, read for the tokens, the port and rpc_timeout_msec [default: /etc/garage.toml, if readable]
     #[arg(short = 'c', long, env = "GARAGE_CONFIG_FILE", value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// File with the admin token; the variable GARAGE_ADMIN_TOKEN may have the token itself
+    /// File that contains the admin token. Alternatively, set GARAGE_ADMIN_TOKEN to the token
     #[arg(long, env = "GARAGE_ADMIN_TOKEN_FILE", value_name = "FILE")]
     pub admin_token_file: Option<PathBuf>,
-    /// File with the metrics token, where Garage has one; the variable GARAGE_METRICS_TOKEN may have the token itself
+    /// File that contains the metrics token, if Garage has one. Alternatively, set GARAGE_METRICS_TOKEN to the token
     #[arg(long, env = "GARAGE_METRICS_TOKEN_FILE", value_name = "FILE")]
     pub metrics_token_file: Option<PathBuf>,
-    /// The longest rpc_timeout_msec of any node, such as 300s; absent: that of --config, else Garage's own 300s
+    /// The longest rpc_timeout_msec of any node, such as 300s [default: the value in --config, or 300s]
     #[arg(long, value_name = "TIME", value_parser = crate::cli::duration)]
     pub rpc_timeout: Option<Duration>,
-    /// File that keeps what is proven so far; absent: one for each cluster in ~/.local/state/garage-holdfast
+    /// State file that stores the proof [default: one file per cluster in ~/.local/state/garage-holdfast]
     #[arg(long, env = "HOLDFAST_STATE", value_name = "FILE")]
     pub state: Option<PathBuf>,
 }
@@ -72,12 +72,12 @@ impl Address {
     pub(crate) fn parse(text: &str, port: u16) -> Result<Self, Failure> {
         let wrong = |why: &str| {
             Failure::usage(format!(
-                "--nodes {text:?}: {why}; write HOST or HOST:PORT of an Admin API, such as 10.0.0.1:{PORT}"
+                "--nodes {text:?}: {why}; use the HOST or HOST:PORT of an Admin API, such as 10.0.0.1:{PORT}"
             ))
         };
         if text.starts_with("https://") {
             return Err(wrong(
-                "Garage's Admin API speaks plain HTTP, and a proxy before it would hide which node answers",
+                "Garage's Admin API uses plain HTTP, and a proxy in front of it would hide which node answers",
             ));
         }
         let bare = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
@@ -86,13 +86,13 @@ impl Address {
         } else if let Ok(ip) = bare.trim_matches(['[', ']']).parse::<IpAddr>() {
             (ip.to_string(), port)
         } else if let Some((host, port)) = bare.split_once(':') {
-            (host.to_owned(), port.parse().map_err(|_| wrong("this is no port"))?)
+            (host.to_owned(), port.parse().map_err(|_| wrong("invalid port"))?)
         } else {
             (bare.to_owned(), port)
         };
         let (host, port) = host_and_port;
         if host.is_empty() || !host.chars().all(|c| c.is_ascii_alphanumeric() || "-._:".contains(c)) {
-            return Err(wrong("this is no name of a machine"));
+            return Err(wrong("invalid host name"));
         }
         Ok(Self { host, port })
     }
@@ -162,7 +162,8 @@ impl Access {
         if addresses.is_empty() {
             let own = own.ok_or_else(|| {
                 Failure::usage(format!(
-                    "no node to ask: name the Admin API of each storage node, as in --nodes 10.0.0.1:{PORT},10.0.0.2:{PORT},10.0.0.3:{PORT}"
+                    "no nodes given: list the Admin API of each storage node, as in --nodes \
+                     10.0.0.1:{PORT},10.0.0.2:{PORT},10.0.0.3:{PORT}"
                 ))
             })?;
             addresses.push(Address { host: own.ip().to_string(), port: own.port() });
@@ -184,8 +185,8 @@ impl Access {
         )?;
         let admin_token = admin_token.ok_or_else(|| {
             Failure::usage(
-                "no admin token: give --admin-token-file FILE, the variable GARAGE_ADMIN_TOKEN, or --config with Garage's own file \
-                 (admin_token in its section [admin])",
+                "no admin token: use --admin-token-file FILE, set GARAGE_ADMIN_TOKEN, or use --config with a Garage configuration \
+                 that has admin_token in its [admin] section",
             )
         })?;
         let metrics = token(
@@ -211,7 +212,7 @@ fn config(named: Option<&Path>) -> Result<Config, Failure> {
         // The line itself may hold a secret.
         let line =
             error.span().map_or(0, |span| text.get(..span.start).unwrap_or_default().lines().count().max(1));
-        Failure::error(format!("{}, line {line}: this is no configuration of Garage", file.display()))
+        Failure::error(format!("{}, line {line}: not a valid Garage configuration", file.display()))
     })
 }
 

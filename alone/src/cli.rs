@@ -1,4 +1,4 @@
-//! The command lines.
+//! The arguments of the standalone commands.
 
 use std::time::Duration;
 
@@ -6,25 +6,27 @@ use clap::{Args, ValueEnum};
 
 use crate::access::Flags;
 
-/// Proves that every block is on every node that should hold it, and mends what it finds
+/// Verify that every block is on every node that should store it, and repair missing copies
 ///
-/// It needs the Admin API of every storage node at an address of its own, and no Kubernetes. What was proven so far is kept in a
-/// file: run the same command again after Ctrl-C or a reboot, and it goes on.
-///
-/// Exit codes: 0 proven; 1 something could not be read or written; 2 a command line that was not understood; 3 a person must
-/// act; 4 time ran out; 5 there is nothing to prove, or the layout changed; 6 not proven, since a storage node was not asked.
+/// Requires direct access to the Admin API of every storage node, but no Kubernetes. Progress is saved in a state file. After
+/// Ctrl-C or a reboot, run the same command to resume.
+/// Exit codes: 0 verified; 1 read or write error; 2 invalid command line; 3 an administrator must act; 4 timeout; 5 nothing to
+/// verify, or the layout changed; 6 not verified, because a storage node was not queried.
 #[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  garage-holdfast verify --nodes 10.0.0.1,10.0.0.2,10.0.0.3
+  garage-holdfast verify --nodes a,b,c --admin-token-file token --timeout 12h -o json")]
 pub struct Verify {
     /// Where, and with which token.
     #[command(flatten)]
     pub flags: Flags,
-    /// Begin anew, also where a proof is not finished
+    /// Start a new proof instead of resuming an unfinished one
     #[arg(long)]
     pub again: bool,
-    /// Longest wait, such as 90s, 30m or 12h; absent: no end
+    /// Maximum time to wait, such as 90s, 30m or 12h [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub timeout: Option<Duration>,
-    /// Also wait for what a person must do
+    /// Keep waiting when an administrator must act, instead of exiting with code 3
     #[arg(long)]
     pub keep_waiting: bool,
     /// Accept the current metadata after a report that it may be lost, with the code from that message. The proof then deletes every block
@@ -34,30 +36,37 @@ pub struct Verify {
     /// Run although the layout has an operator's tags, if no operator manages this cluster any more
     #[arg(long)]
     pub ignore_operator_tags: bool,
-    /// Print the outcome for programs; what happens meanwhile stays on standard error
+    /// Output format of the result. Progress goes to standard error [default: text]
     #[arg(short = 'o', long, value_enum)]
     pub output: Option<Output>,
 }
 
-/// Shows nodes, roles, room, queues and errors, what is as it should be and what is not, from every node's view
+/// Show cluster health as reported by each node: roles, free space, queues and errors
 ///
-/// It changes nothing in Garage. Exit codes: 0 all is as it should be; 3 something is not; 1 it could not be read.
+/// Changes nothing in Garage. Exit codes: 0 all checks passed; 3 a check failed; 1 read error.
 #[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  garage-holdfast status --nodes 10.0.0.1,10.0.0.2,10.0.0.3
+  garage-holdfast status --nodes a,b,c --config /etc/garage.toml -o json")]
 pub struct Status {
     /// Where, and with which token.
     #[command(flatten)]
     pub flags: Flags,
-    /// Print it for programs
+    /// Output format [default: text]
     #[arg(short = 'o', long, value_enum)]
     pub output: Option<Output>,
 }
 
-/// Tells whether a node may be stopped while clients go on; nothing about its disk
+/// Check whether a node can be stopped without interrupting clients
 ///
-/// It changes nothing in Garage, and observes it for ten seconds. Exit codes: 0 yes; 3 no; 1 it could not be read.
+/// Do not wipe a disk based on this answer: it does not verify redundancy. The command observes Garage for ten seconds and changes
+/// nothing in it. Exit codes: 0 yes; 3 no; 1 read error.
 #[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  garage-holdfast may-stop 10.0.0.2 --nodes 10.0.0.1,10.0.0.2,10.0.0.3
+  garage-holdfast may-stop b --nodes a,b,c --wait 1h && ssh b systemctl restart garage")]
 pub struct MayStop {
-    /// Its identity or the first digits of it, its hostname, or its address
+    /// The node to stop: its identity or a prefix of it, its hostname, or its address
     pub node: String,
     /// Where, and with which token.
     #[command(flatten)]
@@ -65,7 +74,7 @@ pub struct MayStop {
     /// Keep checking until the answer is yes, for at most this long, such as 30m or 1h
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub wait: Option<Duration>,
-    /// Print it for programs
+    /// Output format [default: text]
     #[arg(short = 'o', long, value_enum)]
     pub output: Option<Output>,
 }
@@ -82,7 +91,7 @@ pub enum Output {
 /// # Errors
 /// How to write one.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is not a duration; write, for example, 90s, 30m or 12h");
+    let wrong = || format!("{text:?} is not a duration; use a value such as 90s, 30m or 12h");
     let duration: jiff::SignedDuration = text.parse().map_err(|_| wrong())?;
     if duration.is_zero() {
         return Err(wrong());

@@ -1,4 +1,4 @@
-//! The file that stands in for a status: what is proven so far, and what the next look is compared with.
+//! The state file, which replaces the status: the proof's progress, and the values that the next observation is compared with.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
@@ -104,7 +104,7 @@ impl Record {
         match serde_json::from_slice::<Self>(&text) {
             Ok(record) if record.format == FORMAT => Ok(Some(record)),
             _ => Err(Failure::error(format!(
-                "{} is no evidence of this release: name another file with --state, or remove it to begin anew",
+                "{} is not a state file that this release can read: choose another file with --state, or remove it to start again",
                 path.display()
             ))),
         }
@@ -122,9 +122,7 @@ pub fn place(storage: &[NodeId], variable: impl Fn(&str) -> Option<String>) -> R
         .or_else(|| set("XDG_STATE_HOME").map(|home| home.join("garage-holdfast")))
         .or_else(|| set("HOME").map(|home| home.join(".local/state/garage-holdfast")));
     let folder = folder.ok_or_else(|| {
-        Failure::usage(
-            "neither HOME nor XDG_STATE_HOME is set: name a file for what is proven so far with --state FILE",
-        )
+        Failure::usage("neither HOME nor XDG_STATE_HOME is set: choose a state file with --state FILE")
     })?;
     let first = storage.iter().min().map(NodeId::short).unwrap_or_default();
     let own = folder.join(format!("{first}.json"));
@@ -158,7 +156,7 @@ impl Store {
     pub fn open(path: &Path) -> Result<(Self, Option<Record>), Failure> {
         let failed = |error: &dyn std::fmt::Display| {
             Failure::error(format!(
-                "{}: {error}; nothing was launched; --state FILE names another place",
+                "{}: {error}; no repair was started; choose another location with --state FILE",
                 path.display()
             ))
         };
@@ -178,7 +176,7 @@ impl Store {
                 return Err(Failure::with(
                     code::ACT,
                     format!(
-                        "another run{who} proves this cluster already, with {}: let it end, or end it",
+                        "another run{who} is already verifying this cluster with {}: wait for it to finish, or stop it",
                         path.display()
                     ),
                 ));
@@ -212,8 +210,8 @@ impl Store {
         written.map_err(|error| {
             let _ = fs::remove_file(&next);
             Failure::error(format!(
-                "{}: {error}; nothing is launched that is not written down first; run the same command again when there is room, or \
-                 with --state FILE elsewhere",
+                "{}: {error}; no repair starts until the state is saved; free some space and run the same command again, or \
+                 choose another location with --state FILE",
                 self.path.display()
             ))
         })
@@ -285,7 +283,7 @@ mod tests {
         let path = folder.path().join("state.json");
         for text in ["", "{", "{}", "[]", "{\"format\": 2}", "key = 1"] {
             fs::write(&path, text).unwrap();
-            assert!(Record::read(&path).unwrap_err().what.contains("no evidence"), "{text}");
+            assert!(Record::read(&path).unwrap_err().what.contains("not a state file"), "{text}");
         }
     }
 

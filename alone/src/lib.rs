@@ -1,16 +1,14 @@
-//! A Garage cluster without Kubernetes: `garage-holdfast verify`, `status` and `may-stop`.
+//! Standalone commands for a Garage cluster without Kubernetes: `garage-holdfast verify`, `status` and `may-stop`.
 //!
-//! The proof is the controller's, [`holdfast_reconciler::proof`]. What differs is where its facts come from and where its
-//! evidence stands:
+//! They use the operator's proof, [`holdfast_reconciler::proof`], with other inputs and other storage. Each step of a proof has
+//! four parts:
 //!
-//! ```text
-//! look      who answers at each address, what Garage says, which run of each process that was    look, run
-//! decide    `proof::step`, with those who were asked in the place of the GarageNodes             session
-//! write     a file in the place of a status, before any action                                   evidence
-//! act       at most one repair                                                                   session
-//! ```
+//! 1. Observe which node answers at each address, what Garage reports, and whether a process restarted (`look`, `run`).
+//! 2. Decide with `proof::step`. The queried nodes take the place of the GarageNodes (`session`).
+//! 3. Save the result before any action. A state file takes the place of the status (`evidence`).
+//! 4. Start at most one repair (`session`).
 //!
-//! `style`, `nodes` and `screen` are how people see a proof; the kubectl plugin shows it in the same way.
+//! `style`, `nodes` and `screen` display a proof. The kubectl plugin uses them too.
 
 pub mod access;
 pub mod backlog;
@@ -90,7 +88,7 @@ pub fn verify(args: &cli::Verify, timings: &Timings) -> ExitCode {
         let ended = tokio::select! {
             ended = verify::run(args, timings, variable, &mut screen) => ended,
             _ = tokio::signal::ctrl_c() => {
-                let what = "interrupted: a repair that runs goes on by itself, and the same command goes on from here";
+                let what = "interrupted: a running repair continues in Garage; run the same command to resume the proof";
                 Err((Failure::with(code::INTERRUPTED, what), None))
             }
         };

@@ -1,4 +1,4 @@
-//! One look at all nodes: who answers at each address, what Garage says, and which run of each process that was.
+//! One observation of all nodes: which node answers at each address, what Garage reports, and which process answered.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -43,9 +43,9 @@ impl std::fmt::Display for Nobody {
             Self::NoSuchName => f.write_str("no such name"),
             Self::Silent(error) => error.fmt(f),
             Self::TokenRefused => {
-                f.write_str("the admin token was refused, or this is another port than the Admin API's")
+                f.write_str("the admin token was refused, or this is not the Admin API's port")
             }
-            Self::NotGarage2 => f.write_str("no Admin API of Garage 2: it needs Garage 2.0.0 or newer"),
+            Self::NotGarage2 => f.write_str("no Admin API v2: Garage 2.0.0 or newer is required"),
         }
     }
 }

@@ -1,7 +1,7 @@
-//! `garage-holdfast may-stop`: whether clients go on without a node.
+//! `garage-holdfast may-stop`: whether clients can continue without a node.
 //!
-//! It speaks of the minutes in which a node is away and comes back with its disk. Whether that disk may be wiped only a proof
-//! tells, and this never does.
+//! The answer covers a node that is down for some minutes and returns with its disk. It never says that the disk may be wiped. Only
+//! a proof does.
 
 #[cfg(test)]
 mod tests;
@@ -158,14 +158,14 @@ fn named(name: &str, look: &Look, core: &Core) -> Result<NodeId, Failure> {
         [] => Err(Failure::with(
             code::USAGE,
             format!(
-                "no node is called {name:?}: write the first digits of its identity, its hostname, or its address in --nodes"
+                "no node matches {name:?}: use a prefix of its identity, its hostname, or its address from --nodes"
             ),
         )),
         many => {
             let many: Vec<String> = many.iter().map(NodeId::short).collect();
             Err(Failure::with(
                 code::USAGE,
-                format!("{name:?} may be any of {}: write the identity", many.join(", ")),
+                format!("{name:?} matches several nodes ({}): use the identity", many.join(", ")),
             ))
         }
     }
@@ -235,7 +235,7 @@ fn decide(
     names: &BTreeMap<NodeId, String>,
 ) -> Result<String, Refusal> {
     let call =
-        |id: NodeId| names.get(&id).map_or_else(|| id.short(), |name| format!("{} ({name})", id.short()));
+        |id: NodeId| names.get(&id).map_or_else(|| id.short(), |name| format!("{name} ({})", id.short()));
     let mut others: BTreeSet<NodeId> = judge::storage_nodes(seen.core).collect();
     if !others.remove(&node) {
         return without_storage_role(node, &call(node), seen, window);
@@ -273,7 +273,10 @@ fn decide(
         return not_yet(format!("node {} {sign}. Keep this node running: {advice}", call(*id)));
     }
     if let Some(id) = others.difference(&window.rested).next() {
-        return not_yet(format!("node {} still fetches blocks: this node may have the only copy", call(*id)));
+        return not_yet(format!(
+            "node {} is still fetching blocks: this node may have the only copy",
+            call(*id)
+        ));
     }
     let is_blind = |id: &NodeId| {
         !judge::notices_failed_writes(seen.core.nodes.get(id).and_then(|it| it.version.as_deref()))
@@ -340,13 +343,12 @@ fn has_spare(seen: &Seen<'_>) -> Result<(), Refusal> {
     }
     match seen.look.factor {
         Some(factor) if factor >= 3 => Ok(()),
-        Some(1) => no("replication_factor is 1: what this node has is nowhere else".to_owned()),
+        Some(1) => no("replication_factor is 1: this node has the only copy of its data".to_owned()),
         Some(_) => {
-            no("replication_factor is 2: without one of both copies nothing can be written".to_owned())
+            no("replication_factor is 2: writes fail while one of the two copies is unavailable".to_owned())
         }
-        None => {
-            no("no node tells the replication factor on its metrics page (--metrics-token-file)".to_owned())
-        }
+        None => no("no node reports the replication factor on its metrics page: check --metrics-token-file"
+            .to_owned()),
     }
 }
 
@@ -369,7 +371,7 @@ fn are_connected(
         }
         if !look.met.contains_key(id) {
             return no(format!(
-                "nobody asked node {name} at an address of its own (--nodes): it may be the one that is cut off"
+                "node {name} was not queried directly and may be cut off: add its address to --nodes"
             ));
         }
         if !look.marks.contains_key(id) {

@@ -1,4 +1,4 @@
-//! The nodes of a cluster and where each stands in the proof: as data, and as the table that people see.
+//! A cluster's nodes and their progress in the proof, as data and as a table.
 
 use holdfast_crds::explain::Urgency;
 use holdfast_crds::ids::NodeId;
@@ -230,7 +230,7 @@ fn note(n: &Node, now: Timestamp) -> String {
     let mut notes = Vec::new();
     if let Some(reason) = n.deferred {
         notes.push(match n.retry_after {
-            None => format!("{reason:?}: only a new token retries it"),
+            None => format!("{reason:?}: request a new proof to retry"),
             Some(at) if at.as_second() > now.as_second() => {
                 format!("{reason:?}, retried in {} or later", span(at.as_second() - now.as_second()))
             }
@@ -240,7 +240,7 @@ fn note(n: &Node, now: Timestamp) -> String {
     match n.observed {
         // Why it is put off says it already.
         Some(false) if n.deferred.is_some() => {}
-        Some(false) if has_counters(n) => notes.push("did not answer; its figures are older".to_owned()),
+        Some(false) if has_counters(n) => notes.push("did not answer; counters are outdated".to_owned()),
         Some(false) => notes.push("did not answer".to_owned()),
         None if n.connected.is_none() => notes.push("not observed yet".to_owned()),
         _ => {}

@@ -1,9 +1,8 @@
-//! Which run of a node's Garage answers: a restart between two looks must show, since what was written meanwhile is missing
-//! there without a word.
+//! Detects a restart of a node's Garage between two observations. A node silently misses what is written while it is down.
 //!
-//! Garage tells neither when it was started nor a number of its own. But it counts, for as long as a process lives, how often
-//! each endpoint of its Admin API was called and how many seconds that took, to the nanosecond. One call of an endpoint that
-//! nobody else needs leaves such a number, and whoever finds it again finds the same process.
+//! Garage reports neither its start time nor a process ID. It does count the calls of each Admin API endpoint and their total
+//! duration, to the nanosecond, for the life of the process. One call of an otherwise unused endpoint therefore leaves a unique
+//! mark, and the same mark means the same process.
 
 use std::collections::BTreeMap;
 

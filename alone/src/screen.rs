@@ -1,4 +1,4 @@
-//! What is shown while somebody waits: on a terminal a picture that is drawn over; elsewhere a line whenever something changes.
+//! Progress output. A terminal is redrawn in place. Any other output gets a line for each change.
 
 use std::fmt::Write as _;
 use std::io::{IsTerminal as _, Write as _};

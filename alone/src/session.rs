@@ -1,4 +1,4 @@
-//! One pass: look, decide, write down, and only then act. The decision is that of the controller, `proof::step`.
+//! One step of a standalone proof: observe, decide with the operator's `proof::step`, save, and only then act.
 
 use std::time::Instant;
 
@@ -136,11 +136,11 @@ pub fn doubt(
 ) -> Option<&'static str> {
     clock.look(moment, now, theirs).err()?;
     Some(match theirs {
-        None => "no node tells the time, so that nothing vouches for the clock of this machine",
+        None => "no node reports its time, so this machine's clock cannot be checked",
         Some(theirs) if (now.as_second() - theirs.as_second()).abs() > TOLERANCE => {
             "the clocks of this machine and of the nodes are more than 20 s apart: synchronize them (NTP)"
         }
-        Some(_) => "the clock of this machine jumped since the last look (was it asleep?)",
+        Some(_) => "the clock of this machine jumped since the last check (was it suspended?)",
     })
 }
 
@@ -189,15 +189,15 @@ fn unsuitable(record: &Record, look: &Look) -> Option<Busy> {
     let what = met.into_iter().find_map(|(id, met)| {
         if met.info.database.as_deref().is_some_and(|engine| engine.to_lowercase().contains("fjall")) {
             return Some(format!(
-                "node {} keeps its metadata in Fjall, with which Garage does not tell when its queues are empty: convert it to lmdb or \
+                "node {} stores its metadata in Fjall, for which Garage does not report when its queues are empty: convert it to lmdb or \
                  sqlite",
                 id.short()
             ));
         }
         (!record.runs.contains_key(&id)).then(|| {
             format!(
-                "node {} does not show its metrics page, without which nobody sees whether it was restarted: give its metrics token \
-                 (--metrics-token-file), or run a Garage that was built with metrics",
+                "node {} does not show its metrics page, so a restart cannot be detected: set --metrics-token-file, or run a \
+                 Garage that was built with metrics",
                 id.short()
             )
         })

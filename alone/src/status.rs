@@ -1,4 +1,4 @@
-//! `garage-holdfast status`: what every node says of itself and of the others. It changes nothing in Garage.
+//! `garage-holdfast status`: what each node reports about itself and its peers. It changes nothing in Garage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -154,7 +154,7 @@ fn stands(
 ) -> Proof {
     let not = |what: String| Proof { stands: false, what };
     let Some(mut record) = record.filter(|record| record.redundancy.is_some()) else {
-        let none = || "no proof was made from here: `garage-holdfast verify` makes one".to_owned();
+        let none = || "no proof is recorded on this machine: run `garage-holdfast verify`".to_owned();
         return not(operated(core).unwrap_or_else(none));
     };
     remember(&mut record, look, now);
@@ -162,7 +162,7 @@ fn stands(
     if phase.is_some_and(|phase| phase.is_active() || phase == Phase::Partial) {
         let said = record.said.map(|said| format!("{}: {}", said.reason, said.message)).unwrap_or_default();
         return not(format!(
-            "a proof is not finished, `garage-holdfast verify` goes on with it; it said last: {said}"
+            "a proof is not finished: run `garage-holdfast verify` to resume it. Last state: {said}"
         ));
     }
     let site = site(&record, look, access, doubt);
@@ -172,9 +172,9 @@ fn stands(
     let at = record.redundancy.and_then(|r| r.verification?.verified_at);
     let when = at.map(|at| {
         if stands {
-            format!(" (at {at}; what a disk lost since then only a new proof shows)")
+            format!(" (at {at}; only a new proof detects data lost since then)")
         } else {
-            format!(" (it was proven last at {at})")
+            format!(" (last verified at {at})")
         }
     });
     Proof { stands, what: condition.message + &when.unwrap_or_default() }
@@ -233,7 +233,7 @@ pub(crate) fn checks(
 ) -> Vec<Check> {
     let Seen { look, core, .. } = *seen;
     let call =
-        |id: NodeId| names.get(&id).map_or_else(|| id.short(), |name| format!("{} ({name})", id.short()));
+        |id: NodeId| names.get(&id).map_or_else(|| id.short(), |name| format!("{name} ({})", id.short()));
     let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
     let mut all: Vec<Check> = Vec::new();
     // One line where all is well, else one for each thing that is not.
@@ -243,14 +243,17 @@ pub(crate) fn checks(
         }
         all.extend(wrong.into_iter().map(|what| Check { ok: false, what }));
     };
-    let silent = look.nobody.iter().map(|(address, why)| format!("nobody answers at {address}: {why}"));
+    let silent = look.nobody.iter().map(|(address, why)| format!("no node answers at {address}: {why}"));
     let unasked = storage.iter().filter(|id| !look.met.contains_key(id));
     let unasked = unasked.map(|id| {
-        let at =
-            core.nodes.get(id).and_then(|node| node.addr).map(|addr| format!(", which is at {}", addr.ip()));
-        format!("nobody asked storage node {}{} (--nodes)", call(*id), at.unwrap_or_default())
+        let at = core.nodes.get(id).and_then(|node| node.addr).map(|addr| format!(" at {}", addr.ip()));
+        format!(
+            "storage node {}{} was not queried directly: add its address to --nodes",
+            call(*id),
+            at.unwrap_or_default()
+        )
     });
-    check("every storage node was asked at an address of its own", silent.chain(unasked).collect());
+    check("every storage node was queried directly", silent.chain(unasked).collect());
     let found = seen.facts(None, |facts| {
         let of =
             |id: &NodeId| faults::all(facts, *id).into_iter().map(|fault| (*id, fault)).collect::<Vec<_>>();
@@ -274,7 +277,7 @@ pub(crate) fn checks(
     }
     let mut apart = faults(|fault| matches!(fault, Fault::Down | Fault::JustStarted));
     apart.extend(missed.iter().map(ToString::to_string));
-    check("they all see each other up", apart);
+    check("all storage nodes are up and connected", apart);
     let unsettled = judge::settled(core).err();
     check("the layout is settled", unsettled.iter().map(|why| judge::way_to_settle(core, why)).collect());
     let leaving = backlog::leaving(look, core);
@@ -288,16 +291,19 @@ pub(crate) fn checks(
     let leaving = leaving.iter().filter(|(id, _)| judge::is_seen_up(&look.garage, core, **id));
     let leaving = leaving.map(|(id, left)| format!("keep node {} running: it {left}", call(*id)));
     check("every node has a role and no data to hand over", leaving.chain(idle).collect());
-    check("they have room", faults(|fault| matches!(fault, Fault::Full(_) | Fault::SpaceUnknown(_))));
-    check("their metadata databases work", faults(|fault| matches!(fault, Fault::Database(_))));
+    check(
+        "all storage nodes have free space",
+        faults(|fault| matches!(fault, Fault::Full(_) | Fault::SpaceUnknown(_))),
+    );
+    check("all metadata databases work", faults(|fault| matches!(fault, Fault::Database(_))));
     let lacking = faults(|fault| matches!(fault, Fault::LacksBlocks(_) | Fault::Silent));
-    check("none of them knows of a block that it lacks", lacking);
+    check("no storage node reports a missing block", lacking);
     let behind = catching_up.into_iter().flat_map(|advice| {
         backlog::behind(look, core, None)
             .into_iter()
             .map(move |(id, sign)| format!("node {} {sign}: {advice}", call(id)))
     });
-    check("none of them is being refilled or has missed writes", behind.collect());
+    check("no storage node is being refilled or has missed writes", behind.collect());
     check("the clocks agree", seen.clock.iter().map(|&why| why.to_owned()).collect());
     all.dedup();
     all

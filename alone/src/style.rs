@@ -1,4 +1,4 @@
-//! Colour and bars, only on a terminal.
+//! Colours, progress bars and table layout. Colours and bars are used only on a terminal.
 
 use std::io::IsTerminal as _;
 

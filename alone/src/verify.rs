@@ -1,4 +1,4 @@
-//! `garage-holdfast verify`: a whole proof, from the first question to its end.
+//! `garage-holdfast verify`: runs a proof from start to finish.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -84,7 +84,7 @@ pub async fn run(
                     && failure.code == code::ACT
                     && left(args).is_none_or(|left| !left.is_zero()) =>
             {
-                screen.show(format!("{}; waiting for that\n", failure.what));
+                screen.show(format!("waiting: {}\n", failure.what));
                 tokio::time::sleep(left(args).map_or(every, |left| left.min(every))).await;
             }
             Err(failure) => return Err(alone(failure)),
@@ -100,7 +100,10 @@ pub async fn run(
 
     // A node counts as up some seconds after its start, and nobody knows when that was.
     while is_young(&session.record, timings, Time::new(Timestamp::now())) {
-        screen.show(format!("looking at the nodes for {} s first\n", timings.settled_start + 1));
+        screen.show(format!(
+            "observing the nodes for {} s before the proof starts\n",
+            timings.settled_start + 1
+        ));
         tokio::time::sleep(AFTER_ACTION).await;
         session.meet().await;
     }
@@ -192,7 +195,7 @@ async fn open(
         return Err(Failure::with(
             code::ACT,
             format!(
-                "{} is about another cluster: name another file with --state, or remove it",
+                "{} belongs to another cluster: remove it, or choose another file with --state",
                 path.display()
             ),
         ));
@@ -209,7 +212,7 @@ async fn open(
     if !continues(args, &session.record)
         && let Some(why) = unready(&look, core, access, settings)
     {
-        return Err(Failure::with(code::ACT, format!("{why}; nothing was launched")));
+        return Err(Failure::with(code::ACT, format!("{why}; no repair was started")));
     }
     // Who is known for some seconds counts as up, also when this run ends before that. And a file that cannot be written is
     // said now, not ten seconds later.
@@ -232,10 +235,8 @@ pub fn answered(look: &Look) -> Result<&Core, Failure> {
 
 fn nothing_to_prove(storage: &[NodeId]) -> Option<&'static str> {
     match storage {
-        [] => Some("the cluster has no storage node in its layout: there is nothing to prove"),
-        [_] => Some(
-            "the cluster has one storage node, and no second copy of anything: there is nothing to prove",
-        ),
+        [] => Some("the cluster has no storage node in its layout, so there is nothing to verify"),
+        [_] => Some("the cluster has only one storage node, so there is no redundancy to verify"),
         _ => None,
     }
 }
@@ -245,8 +246,8 @@ pub fn operated(core: &Core) -> Option<String> {
     let mut storage = core.layout.roles.values().filter(|role| role.is_storage());
     let (name, namespace) = storage.find_map(|role| operator_of(&role.tags))?;
     Some(format!(
-        "an operator on Kubernetes runs this cluster: ask there, with `kubectl holdfast verify -n {namespace} {name}`, which sets the \
-         annotation {} of the GarageCluster",
+        "a Kubernetes operator manages this cluster: use `kubectl holdfast verify -n {namespace} {name}`, which sets the \
+         annotation {} on the GarageCluster",
         annotation::cluster::VERIFY_REDUNDANCY
     ))
 }
@@ -262,7 +263,7 @@ fn operator_of(tags: &[String]) -> Option<(&str, &str)> {
 fn unready(look: &Look, core: &Core, access: &Access, settings: &Settings) -> Option<String> {
     if let Some((address, why)) = look.nobody.first() {
         return Some(format!(
-            "nobody answers at {address} ({why}): start that node, or leave its address out"
+            "no node answers at {address} ({why}): start that node, or remove its address from --nodes"
         ));
     }
     if let Some(id) = judge::storage_nodes(core).find(|id| !judge::is_up(core, *id)) {
@@ -297,23 +298,28 @@ fn with_disks(garage: &GarageView) -> GarageView {
 /// What it is about to do, and how to make it gentler.
 fn introduction(session: &Session, timings: &Timings, goes_on: bool) -> String {
     let record = &session.record;
-    let begins = if goes_on { "The proof goes on where it was. " } else { "" };
+    let begins = if goes_on { "Resuming the unfinished proof. " } else { "" };
     let timeout = session
         .access
         .rpc_timeout
         .map_or(timings.rpc_timeout, |t| i64::try_from(t.as_secs()).unwrap_or(i64::MAX));
     let nodes = i64::try_from(record.asked.len().max(1)).unwrap_or(1);
-    let least = nodes * timings.clean_gap + (nodes - 1) * timings.pause + timings.quiet_period(timeout);
+    let least = least_duration(nodes, timings, timeout);
     format!(
-        "{begins}One node after the other compares its tables with its peers, then checks that it has its blocks and fetches those that \
-         it lacks: Garage's own repairs `tables` and `blocks`. Then nothing may be missing for a while. That takes {} or more.\n\
-         Clients go on. To spare the disks: `garage worker set -a resync-tranquility 4` (2 is Garage's default).\n\
-         It counts on an rpc_timeout_msec of {timeout} s or less on every node: name a longer one with --rpc-timeout, or lost blocks may \
-         show too late.\n\
-         What is proven so far is kept in {}: after Ctrl-C the same command goes on.",
+        "{begins}The nodes run Garage's `tables` and `blocks` repairs, one node at a time: each compares its tables with its \
+         peers and fetches the blocks that it lacks. A quiet period follows, in which no block may be missing. This takes at least {}.\n\
+         Clients are still served. To reduce disk load, run `garage worker set -a resync-tranquility 4` (the default is 2).\n\
+         The proof assumes an rpc_timeout_msec of at most {timeout} s on every node. If yours is longer, set --rpc-timeout, or \
+         the proof may miss lost blocks.\n\
+         Progress is saved in {}. After Ctrl-C, run the same command to resume.",
         span(least),
         session.store.path().display()
     )
+}
+
+/// The shortest time that a proof can take, in seconds. The pause after a node's scan is only as long as that scan, so it adds nothing.
+fn least_duration(nodes: i64, timings: &Timings, rpc_timeout: i64) -> i64 {
+    nodes * timings.clean_gap + timings.quiet_period(rpc_timeout)
 }
 
 fn judge_pass(condition: &Condition, record: &Record, keep_waiting: bool) -> Verdict {
@@ -415,5 +421,11 @@ mod tests {
             let tags: Vec<String> = tags.iter().map(|tag| (*tag).to_owned()).collect();
             assert_eq!(operator_of(&tags), named, "{tags:?}");
         }
+    }
+
+    #[test]
+    fn the_announced_minimum_includes_no_pause() {
+        let timings = Timings::default();
+        assert_eq!(least_duration(3, &timings, timings.rpc_timeout), 3 * 30 + 670);
     }
 }

@@ -182,9 +182,9 @@ impl Watch {
     /// The next step for nodes that have not caught up.
     pub(crate) fn advice(&self, earliest: Option<Time>, clock: Option<&str>) -> String {
         let mut advice =
-            "`garage-holdfast may-stop NODE --wait 1h` waits until Garage has made up for it".to_owned();
+            "`garage-holdfast may-stop NODE --wait 1h` waits until the node has caught up".to_owned();
         advice.extend(earliest.map(|at| format!(" (not before {at})")));
-        advice.push_str(", and a successful `garage-holdfast verify` shows it too");
+        advice.push_str(", and a successful `garage-holdfast verify` also confirms that");
         advice.extend(clock.map(|why| format!(". The wait cannot advance: {why}")));
         advice.extend(
             self.trouble.as_ref().map(|why| format!(". The wait is not saved for the next command: {why}")),

@@ -1,4 +1,4 @@
-//! `garage-holdfast convert`: GarageCluster manifests between the two versions.
+//! `garage-holdfast convert`: converts GarageCluster manifests between API versions.
 
 use std::io::{Read as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -20,10 +20,11 @@ pub enum Target {
 }
 
 /// Converts the GarageClusters in a stream of YAML documents or JSON values and prints the whole stream.
-///
-/// The output is in the input's format. Documents in which nothing changes keep their text and comments. If one
-/// cannot be converted nothing is printed. What v1beta2 has no place for is left out and named on standard error.
+/// The output has the format of the input. Unchanged documents keep their text and comments. If any document cannot be converted,
+/// nothing is printed. Fields that v1beta2 does not support are omitted and listed on standard error.
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  garage-holdfast convert -f old.yaml --to v1beta2 > new.yaml")]
 pub struct Args {
     /// File to read; `-` is standard input.
     #[arg(short = 'f', long = "filename", value_name = "FILE", required = true)]
@@ -103,7 +104,7 @@ fn decode(bytes: Vec<u8>) -> Result<String, String> {
     let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
     match text {
         Ok(text) if rest.is_empty() => Ok(text.trim_start_matches(MARK).to_owned()),
-        _ => Err("it begins as UTF-16 and goes on as something else; save the file as UTF-8".to_owned()),
+        _ => Err("the file starts as UTF-16 but is not valid UTF-16; save the file as UTF-8".to_owned()),
     }
 }
 

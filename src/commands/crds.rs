@@ -53,7 +53,7 @@ fn merged(file: &Path) -> Result<String, String> {
         out.push_str(&manifest::to_yaml(&merged));
     }
     if out.is_empty() {
-        Err(format!("{name} holds no document: feed it the output of `kubectl get crd`"))
+        Err(format!("{name} contains no document: pass the output of `kubectl get crd`"))
     } else {
         Ok(out)
     }
@@ -70,7 +70,7 @@ fn service(text: &str) -> Result<ConversionService, String> {
             })
         }
         _ => Err(format!(
-            "--conversion-service {text:?} is not NAMESPACE/NAME; write, for example, garage-holdfast/garage-holdfast"
+            "--conversion-service {text:?} is not NAMESPACE/NAME; use a value such as garage-holdfast/garage-holdfast"
         )),
     }
 }

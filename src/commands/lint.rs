@@ -1,4 +1,4 @@
-//! `garage-holdfast lint`: the admission rules on files.
+//! `garage-holdfast lint`: validates files against the admission rules.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -13,18 +13,21 @@ use super::live::Cluster;
 /// How the report is written.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub enum Output {
-    /// One line a finding.
+    /// One line per finding.
     #[default]
     Text,
     /// One JSON object.
     Json,
 }
 
-/// Judges GarageCluster and GarageNode manifests by the rules of the webhook, before they are applied.
+/// Validates GarageCluster and GarageNode manifests against the admission rules before you apply them.
 ///
 /// Reads YAML and JSON files, directories of them (`*.yaml`, `*.yml`, `*.json`), and the output of Kustomize or Helm on
-/// standard input. What needs the state of a cluster is listed as unchecked.
+/// standard input. Rules that need a live cluster are listed as unchecked.
 #[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  garage-holdfast lint manifests/
+  kustomize build . | garage-holdfast lint --context production -")]
 pub struct Args {
     /// Files or directories; `-` is standard input.
     #[arg(value_name = "FILE|DIR|-", required = true)]
@@ -32,7 +35,7 @@ pub struct Args {
     /// Format of the report.
     #[arg(short = 'o', long, value_enum, default_value_t)]
     pub output: Output,
-    /// Check what needs live state against the cluster of this kubeconfig context.
+    /// Also check the rules that need a live cluster, using this kubeconfig context.
     #[arg(long, value_name = "CONTEXT")]
     pub context: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! A cluster at hand for `lint --context`.
+//! Reads a live cluster for `lint --context`.
 
 use std::borrow::Cow;
 use std::time::Duration;

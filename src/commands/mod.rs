@@ -1,4 +1,4 @@
-//! Subcommands that need no leader: they print and end.
+//! Subcommands that run once and exit.
 
 pub mod convert;
 pub mod crds;

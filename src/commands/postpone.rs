@@ -1,6 +1,6 @@
-//! `garage-holdfast postpone-lifecycle`: what runs before Garage in each new Pod of a pool (N23).
+//! `garage-holdfast postpone-lifecycle`: runs before Garage in each new Pod of a pool (N23).
 //!
-//! It never keeps Garage from starting: whatever is not as expected stays as it is. A failure is reported in the container's
+//! It never prevents Garage from starting, and leaves anything unexpected unchanged. A failure is reported in the container's
 //! termination message, which the operator copies into a condition (N56).
 
 use std::fs::{self, File, Metadata, Permissions};
@@ -38,7 +38,8 @@ fn postpone(args: &Args, termination_log: &Path) -> ExitCode {
         if let Err(unreported) = log.and_then(|mut log| write!(log, "{FILE}: {error}")) {
             println!("{}: {unreported}", termination_log.display());
         }
-        format!("stays as it is ({error}): if this member was away over midnight, Garage may delete what was written meanwhile")
+        format!("left unchanged ({error}): if this member was down over midnight, Garage may delete objects that were written in \
+         that time")
     });
     println!("{}: {said}", file.display());
     ExitCode::SUCCESS
@@ -47,9 +48,9 @@ fn postpone(args: &Args, termination_log: &Path) -> ExitCode {
 fn run(file: &Path, local_days: bool, now: Timestamp) -> io::Result<String> {
     let before = match fs::symlink_metadata(file) {
         Ok(before) if before.is_file() => before,
-        Ok(_) => return Err(io::Error::other("it is no file")),
+        Ok(_) => return Err(io::Error::other("it is not a regular file")),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Ok("is not there, so Garage has no tables of an earlier time".to_owned());
+            return Ok("does not exist, so Garage has no outdated tables".to_owned());
         }
         Err(error) => return Err(error),
     };
@@ -58,10 +59,10 @@ fn run(file: &Path, local_days: bool, now: Timestamp) -> io::Result<String> {
     match put_off(&note, now, local_days) {
         Note::Later(note, day) => {
             replace(file, &before, &note)?;
-            Ok(format!("Garage's lifecycle worker goes on when {day} is over"))
+            Ok(format!("Garage's lifecycle worker resumes after {day}"))
         }
-        Note::LateEnough(day) => Ok(format!("names {day}, which is late enough")),
-        Note::Foreign => Err(io::Error::other("it is not in the form that Garage 2 gives it")),
+        Note::LateEnough(day) => Ok(format!("already contains {day}, which is late enough")),
+        Note::Foreign => Err(io::Error::other("it is not in the format of Garage 2")),
     }
 }
 
@@ -116,7 +117,7 @@ mod tests {
         // What an interrupted start left.
         fs::write(file.with_extension("next"), "half").unwrap();
         let said = run(&file, false, now()).unwrap();
-        assert!(said.contains("goes on when 2026-03-05 is over"), "{said}");
+        assert!(said.contains("resumes after 2026-03-05"), "{said}");
         assert!(fs::read(&file).unwrap().ends_with(b"2026-03-05"));
         let after = fs::metadata(&file).unwrap();
         assert_eq!((after.mode(), after.uid(), after.gid()), (before.mode(), before.uid(), before.gid()));
@@ -129,7 +130,7 @@ mod tests {
         let (folder, log) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
         let args = Args { metadata_dir: folder.path().to_owned(), local_days: false };
         for (note, reported) in
-            [(OLD, ""), (b"text", "lifecycle_worker_state: it is not in the form that Garage 2 gives it")]
+            [(OLD, ""), (b"text", "lifecycle_worker_state: it is not in the format of Garage 2")]
         {
             fs::write(folder.path().join(FILE), note).unwrap();
             assert_eq!(postpone(&args, log.path()), ExitCode::SUCCESS);
@@ -155,7 +156,7 @@ mod tests {
         let long = vec![b'x'; 1 << 20];
         for content in [&b"G10lwp\x81\xaelast_completed\xaa2026-03-01"[..], &long] {
             fs::write(&file, content).unwrap();
-            assert!(run(&file, false, now()).unwrap_err().to_string().contains("not in the form"));
+            assert!(run(&file, false, now()).unwrap_err().to_string().contains("not in the format"));
             assert_eq!(
                 postpone(
                     &Args { metadata_dir: folder.path().to_owned(), local_days: false },
@@ -167,7 +168,7 @@ mod tests {
         }
         fs::remove_file(&file).unwrap();
         fs::create_dir(&file).unwrap();
-        assert!(run(&file, false, now()).unwrap_err().to_string().contains("no file"));
+        assert!(run(&file, false, now()).unwrap_err().to_string().contains("not a regular file"));
         assert_eq!(names(folder.path()), [FILE]);
     }
 }

@@ -1,16 +1,23 @@
-//! The plugin's command line. Its flags for the cluster are those that kubectl's own commands have.
+//! The plugin's command line. The connection flags match those of kubectl.
 
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 
-/// See and operate Garage storage sites: wait for full redundancy, take a member out of service, refill it.
+/// Inspect and operate Garage sites: verify redundancy, take a member out of service, and replace its disk
 ///
-/// Exit codes: 0 done; 1 something could not be read or written; 2 a command line that was not understood; 3 a
-/// person must act, or the request is refused; 4 time ran out; 5 nothing to wait for.
+/// Exit codes: 0 success; 1 read or write error; 2 invalid command line; 3 an administrator must act, or the request was refused; 4
+/// timeout; 5 nothing to wait for.
 #[derive(Debug, Parser)]
 #[command(name = "kubectl-holdfast", bin_name = "kubectl holdfast", version, arg_required_else_help = true)]
+#[command(after_help = "Examples:
+  # Show every site
+  kubectl holdfast status -A
+
+  # Verify redundancy and wait for the result
+  kubectl holdfast verify -n objects site-a
+  kubectl holdfast wait -n objects site-a")]
 pub struct Cli {
     /// Where.
     #[command(flatten)]
@@ -23,16 +30,16 @@ pub struct Cli {
 /// Which cluster and namespace.
 #[derive(Debug, Default, Args)]
 pub struct Target {
-    /// The namespace; absent: that of the kubeconfig context
+    /// Namespace [default: the namespace of the kubeconfig context]
     #[arg(short = 'n', long, global = true)]
     pub namespace: Option<String>,
-    /// All namespaces (status)
+    /// Show sites in all namespaces (status only)
     #[arg(short = 'A', long, global = true, conflicts_with = "namespace")]
     pub all_namespaces: bool,
-    /// The kubeconfig context; absent: the current one
+    /// Kubeconfig context [default: the current context]
     #[arg(long, global = true)]
     pub context: Option<String>,
-    /// The kubeconfig file; absent: $KUBECONFIG, or ~/.kube/config
+    /// Kubeconfig file [default: $KUBECONFIG, or ~/.kube/config]
     #[arg(long, global = true, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
 }
@@ -40,7 +47,7 @@ pub struct Target {
 /// How the operator is found, to check that it is running.
 #[derive(Debug, Args)]
 pub struct Operator {
-    /// The operator's Lease; default: found through the operator's Deployment
+    /// The operator's Lease [default: found through the operator's Deployment]
     #[arg(long = "operator-lease", env = "HOLDFAST_OPERATOR_LEASE", value_name = "NAMESPACE/NAME")]
     pub lease: Option<crate::operator::LeaseName>,
 }
@@ -48,29 +55,39 @@ pub struct Operator {
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show sites: phases, progress of each node, deferred nodes, conditions and what to do next
+    /// Show a site's phase, the progress of each node, its conditions and the next step
+    #[command(after_help = "Examples:
+  kubectl holdfast status -n objects site-a
+  kubectl holdfast status -A -o json")]
     Status {
-        /// GarageCluster; absent: all of the namespace
+        /// Name of the GarageCluster [default: all in the namespace]
         cluster: Option<String>,
-        /// Format; absent: a table
+        /// Output format [default: a table]
         #[arg(short = 'o', long, value_enum)]
         output: Option<Output>,
         /// Where the operator is.
         #[command(flatten)]
         operator: Operator,
     },
-    /// Wait for an outcome, with progress; exits 0 when it is reached, 3 when a person must act, 4 when time runs
-    /// out, 5 when nobody asked for it
+    /// Wait for an outcome and show progress
+    ///
+    /// Exit codes: 0 reached; 3 an administrator must act; 4 timeout; 5 the outcome was not requested.
+    #[command(after_help = "Examples:
+  # Wait for a proof
+  kubectl holdfast wait -n objects site-a --timeout 12h
+
+  # Wait until the next machine may be rebooted
+  kubectl holdfast wait -n objects site-a --for next")]
     Wait {
-        /// GarageCluster; absent: the only one of the namespace
+        /// Name of the GarageCluster [default: the only one in the namespace]
         cluster: Option<String>,
         /// What to wait for
         #[arg(long = "for", value_enum, default_value_t)]
         goal: Goal,
-        /// Longest wait, such as 90s, 30m, 12h; absent: no end
+        /// Maximum time to wait, such as 90s, 30m or 12h [default: no limit]
         #[arg(long, value_parser = timeout)]
         timeout: Option<std::time::Duration>,
-        /// Go on waiting when a person must act
+        /// Keep waiting when an administrator must act, instead of exiting with code 3
         #[arg(long)]
         keep_waiting: bool,
         /// Where the operator is.
@@ -80,87 +97,122 @@ pub enum Command {
         #[arg(long)]
         trust_status: bool,
     },
-    /// Take a member out of service: sets node-local-out-of-service
+    /// Take a member out of service
+    ///
+    /// Do not touch the disk until `wait --for hold` succeeds. Sets the annotation node-local-out-of-service.
+    #[command(after_help = "Examples:
+  kubectl holdfast hold -n objects site-a fast/kn-2
+  kubectl holdfast wait -n objects site-a --for hold
+
+  # Hold a member whose disk has failed
+  kubectl holdfast hold -n objects site-a fast/kn-2 --unverified")]
     Hold {
-        /// GarageCluster
+        /// Name of the GarageCluster
         cluster: String,
-        /// Member as POOL/NODE, or the Kubernetes Node's name where it has one member
+        /// Member as POOL/NODE, or just NODE if that Node has only one member
         member: String,
-        /// Also without a proof, since this member is broken itself: asks first, and names its identity in
-        /// node-local-out-of-service-acknowledge-unverified
+        /// Hold a broken member without a proof. Asks for confirmation, then sets node-local-out-of-service-acknowledge-unverified
+        /// to the member's identity
         #[arg(long)]
         unverified: bool,
-        /// Do not ask
+        /// Do not prompt for confirmation
         #[arg(short = 'y', long, requires = "unverified")]
         yes: bool,
-        /// Only say what would be done; the API server judges it, nothing is stored
+        /// Submit a server-side dry run without persisting the change
         #[arg(long)]
         dry_run: bool,
     },
-    /// End a hold: removes node-local-out-of-service
+    /// End a hold, so that the member starts again
+    ///
+    /// Removes the annotation node-local-out-of-service.
+    #[command(after_help = "Examples:
+  kubectl holdfast release -n objects site-a
+  kubectl holdfast wait -n objects site-a --for release")]
     Release {
-        /// GarageCluster
+        /// Name of the GarageCluster
         cluster: String,
-        /// Only say what would be done; the API server judges it, nothing is stored
+        /// Submit a server-side dry run without persisting the change
         #[arg(long)]
         dry_run: bool,
     },
-    /// Replace the identity of a member whose disk was wiped or replaced: finds the old one, asks, and sets
-    /// node-local-replace-identity
+    /// Replace the identity of a member whose metadata disk was wiped or replaced
+    ///
+    /// Finds the old identity, asks for confirmation, and sets the annotation node-local-replace-identity.
+    #[command(after_help = "Examples:
+  kubectl holdfast replace -n objects site-a fast/kn-2
+  kubectl holdfast wait -n objects site-a --for replacement")]
     Replace {
-        /// GarageCluster
+        /// Name of the GarageCluster
         cluster: String,
-        /// Member as POOL/NODE, or the Kubernetes Node's name where it has one member
+        /// Member as POOL/NODE, or just NODE if that Node has only one member
         member: String,
-        /// Do not ask
+        /// Do not prompt for confirmation
         #[arg(short = 'y', long)]
         yes: bool,
-        /// Only say what would be done; the API server judges it, nothing is stored
+        /// Submit a server-side dry run without persisting the change
         #[arg(long)]
         dry_run: bool,
     },
-    /// Print what has to be done on the disks of a member that is out of service, for a shell on its Node
+    /// Print a script that prepares the disks of a held member, to run as root on its Node
+    #[command(after_help = "Examples:
+  # Print the script for a new data disk
+  kubectl holdfast disk -n objects site-a fast/kn-2 --new data
+
+  # Prepare new metadata and data disks on a Node without a shell
+  kubectl holdfast disk -n objects site-a fast/kn-2 --new all --job | kubectl create -f -")]
     Disk {
-        /// GarageCluster
+        /// Name of the GarageCluster
         cluster: String,
-        /// Member as POOL/NODE, or the Kubernetes Node's name where it has one member
+        /// Member as POOL/NODE, or just NODE if that Node has only one member
         member: String,
-        /// What is new
+        /// What was replaced
         #[arg(long, value_enum)]
         new: crate::disk::New,
-        /// Accept that no disk is mounted for this directory of the pool, so that it is on the system disk; repeatable
+        /// Allow this directory of the pool to be on the system disk (repeatable)
         #[arg(long, value_name = "DIRECTORY")]
         allow_system_disk: Vec<String>,
-        /// As a Job that does it, for a machine without a shell: pipe it into `kubectl create -f -`
+        /// Print a Job that runs the script, for a Node without a shell. Pipe it into `kubectl create -f -`
         #[arg(long)]
         job: bool,
-        /// Image of the Job; it needs what busybox has
+        /// Image of the Job. It must provide the tools of busybox
         #[arg(long, default_value = "busybox:1.37", requires = "job")]
         image: String,
     },
-    /// Request a full proof: sets verify-redundancy to a fresh token
+    /// Request a proof that every block is on every node that should store it
+    ///
+    /// Sets the annotation verify-redundancy to a new token.
+    #[command(after_help = "Examples:
+  kubectl holdfast verify -n objects site-a
+  kubectl holdfast wait -n objects site-a")]
     Verify {
-        /// GarageCluster
+        /// Name of the GarageCluster
         cluster: String,
-        /// Also while a proof runs, which then begins again from nothing
+        /// Restart a running proof and discard its progress
         #[arg(long)]
         again: bool,
-        /// Only say what would be done; the API server judges it, nothing is stored
+        /// Submit a server-side dry run without persisting the change
         #[arg(long)]
         dry_run: bool,
     },
-    /// Say what a condition's reason means and what to do next
+    /// Explain a condition or a reason, and what to do next
+    #[command(after_help = "Examples:
+  kubectl holdfast explain MarkerMissing
+  kubectl holdfast explain FullyReplicated")]
     Explain {
-        /// Reason or condition; absent: all of them
+        /// Reason or condition type [default: list all reasons]
         reason: Option<String>,
     },
     /// Print shell completions
+    #[command(after_help = "Examples:
+  source <(kubectl holdfast completions bash)")]
     Completions {
         /// Shell
         #[arg(value_enum)]
         shell: Shell,
     },
     /// Write man pages into a directory
+    #[command(after_help = "Examples:
+  kubectl holdfast man ~/.local/share/man/man1")]
     Man {
         /// Directory
         directory: PathBuf,
@@ -188,13 +240,13 @@ pub enum Goal {
     Release,
     /// The identity is replaced
     Replacement,
-    /// One more machine may go away, as for a reboot; no disk may be wiped on it
+    /// The next machine may be stopped, for example to reboot. Do not wipe a disk based on this
     Next,
 }
 
 /// A duration as Kubernetes tools write it.
 fn timeout(text: &str) -> Result<std::time::Duration, String> {
-    let wrong = || format!("{text:?} is not a duration; write, for example, 90s, 30m or 12h");
+    let wrong = || format!("{text:?} is not a duration; use a value such as 90s, 30m or 12h");
     let duration: jiff::SignedDuration = text.parse().map_err(|_| wrong())?;
     if duration.is_zero() {
         return Err(wrong());

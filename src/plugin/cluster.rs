@@ -1,4 +1,4 @@
-//! The one place that talks to the API server.
+//! All of the plugin's calls to the API server.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -29,7 +29,7 @@ const ATTEMPTS: u32 = 5;
 const CONCURRENCY: usize = 8;
 /// How to look in another namespace than the one that is named.
 const ELSEWHERE: &str =
-    "-n NAMESPACE looks in another one, `kubectl holdfast status -A` shows the sites of all";
+    "use -n NAMESPACE for another namespace, or `kubectl holdfast status -A` to list all sites";
 
 /// A GarageCluster with the GarageNodes of its namespace.
 pub struct Site {
@@ -94,7 +94,9 @@ impl Cluster {
             // This is no Pod for most: what was tried first, its variables and files, is not what is missing.
             None => Config::infer().await.map_err(|error| {
                 let why = std::error::Error::source(&error).map_or_else(|| all(&error), all);
-                Failure::error(format!("no way to a cluster: {why}; set KUBECONFIG or --kubeconfig"))
+                Failure::error(format!(
+                    "no Kubernetes cluster is configured: {why}; set KUBECONFIG or --kubeconfig"
+                ))
             })?,
         };
         config.connect_timeout = Some(Duration::from_secs(10));
@@ -105,8 +107,9 @@ impl Cluster {
             .flatten()
             .find(|namespace| !namespace.is_empty())
             .unwrap_or_else(|| "default".to_owned());
-        let client = proxy::client(config)
-            .map_err(|error| Failure::error(format!("the Kubernetes client could not be made: {error}")))?;
+        let client = proxy::client(config).map_err(|error| {
+            Failure::error(format!("the Kubernetes client could not be created: {error}"))
+        })?;
         Ok(Self { client, namespace })
     }
 
@@ -114,7 +117,7 @@ impl Cluster {
     pub async fn sites(&self, name: Option<&str>, all: bool) -> Result<Vec<Site>, Failure> {
         if let Some(name) = name {
             if all {
-                return Err(Failure::error("a name and --all-namespaces do not go together; use -n"));
+                return Err(Failure::error("a name cannot be combined with --all-namespaces; use -n"));
             }
             return Ok(vec![self.site(name).await?]);
         }
@@ -245,7 +248,8 @@ impl Cluster {
             left -= 1;
             site = Box::pin(self.site(name)).await?;
             if plan(&site)? != planned {
-                let what = format!("{} changed meanwhile, and nothing was done: run it again", site.name());
+                let what =
+                    format!("{} changed in the meantime, so nothing was done: run it again", site.name());
                 return Err(Failure::error(what));
             }
         }
@@ -315,7 +319,7 @@ fn told(site: &Site, plan: &Plan, dry_run: bool) -> Result<(), Failure> {
 
 fn explain(resource: &str, name: &str, namespace: &str, error: &kube::Error) -> Failure {
     let kube::Error::Api(status) = error else {
-        return Failure::away(format!("the API server could not be asked for {resource}: {}", all(error)));
+        return Failure::away(format!("the API server could not be queried for {resource}: {}", all(error)));
     };
     let message = one_line(&status.message);
     match status.code {
@@ -325,11 +329,12 @@ fn explain(resource: &str, name: &str, namespace: &str, error: &kube::Error) -> 
             || !message.contains(name) =>
         {
             Failure::error(format!(
-                "the API server does not know {resource} of garage.rajsingh.info: install the CRDs, by the chart or with `garage-holdfast crds`"
+                "the API server does not know {resource} of garage.rajsingh.info: install the CRDs with the chart or with \
+                 `garage-holdfast crds`"
             ))
         }
         404 => Failure::error(format!("{message} in namespace {namespace:?}; {ELSEWHERE}")),
-        409 => Failure::error(format!("{name} was changed by somebody else in this moment; run it again")),
+        409 => Failure::error(format!("{name} was changed by another client at the same time; run it again")),
         403 if message.contains("admission webhook") => Failure::with(code::ACT, message),
         429 | 500.. => Failure::away(message),
         _ => Failure::error(message),
@@ -451,7 +456,7 @@ mod tests {
         assert!(missing.what.contains("install the CRDs"), "{}", missing.what);
         let absent = said(404, "garageclusters \"site-a\" not found", "site-a");
         let told =
-            "garageclusters \"site-a\" not found in namespace \"objects\"; -n NAMESPACE looks in another";
+            "garageclusters \"site-a\" not found in namespace \"objects\"; use -n NAMESPACE for another";
         assert!(absent.what.starts_with(told), "{}", absent.what);
         // The path itself is unknown: the group was never installed.
         let bare = said(404, "404 page not found", "site-a");

@@ -1,4 +1,4 @@
-//! `explain`: the table of reasons, one at a time.
+//! `explain`: prints entries from the table of reasons.
 
 use std::fmt::Write as _;
 
@@ -38,7 +38,7 @@ fn list(entries: &[Explanation], style: Style) -> String {
             Cell(e.reason.to_owned(), Some(e.urgency)),
             match e.urgency {
                 Urgency::Good | Urgency::Working => "nothing",
-                Urgency::Waiting => "wait, or mend what it names",
+                Urgency::Waiting => "wait, or fix the cause",
                 Urgency::Act => "act",
             }
             .into(),
@@ -59,7 +59,7 @@ fn unknown(word: &str) -> String {
         format!("did you mean {}?", near.join(", "))
     };
     format!(
-        "{:?} is no reason and no condition of this release; {hint}",
+        "{:?} is not a reason or a condition in this release; {hint}",
         word.chars().take(64).collect::<String>()
     )
 }

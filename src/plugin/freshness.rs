@@ -105,7 +105,7 @@ impl<'a> Checker<'a> {
 
 fn unchecked(failure: &Failure) -> String {
     format!(
-        "Do not rely on this status: it cannot be checked whether it is current ({}). The check needs permission to list the site's \
+        "Do not rely on this status: the plugin cannot check that it is current ({}). The check needs permission to list the site's \
          Pods, to get Nodes and the operator's Lease, and to list Deployments unless --operator-lease names the Lease",
         failure.what
     )
@@ -217,7 +217,7 @@ mod tests {
                 end.code == code::ERROR && end.what.contains(&format!("{forbidden} is forbidden")),
                 "{end:?}"
             );
-            assert!(first_line(world).await.contains("cannot be checked"), "{forbidden}");
+            assert!(first_line(world).await.contains("cannot check that it is current"), "{forbidden}");
             waited(world, None, true).await.unwrap();
         }
         waited(World { forbidden: "deployments", ..HEALTHY }, Some("system/ours"), false).await.unwrap();

@@ -1,4 +1,4 @@
-//! Shell completions and man pages, from the command line's own definition.
+//! Shell completions and man pages, generated from the command-line definition.
 
 use std::path::Path;
 

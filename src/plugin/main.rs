@@ -1,5 +1,5 @@
-//! `kubectl holdfast`: sees and operates sites. Thin: the rules and the words are those of `holdfast-crds`, and
-//! everything that it changes is one annotation, which the webhooks judge like anybody's.
+//! `kubectl holdfast`: inspects and operates sites. The rules and explanations come from `holdfast-crds`. The plugin changes only
+//! annotations, which the webhook validates like any other change.
 
 mod cli;
 mod cluster;
@@ -58,7 +58,7 @@ impl Failure {
 fn main() -> ExitCode {
     if rustls::crypto::ring::default_provider().install_default().is_err() {
         return end(Err(Failure::error(
-            "another TLS provider was installed first; this is a defect of this build",
+            "another TLS provider was installed first; this is a bug in this build",
         )));
     }
     let mut words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
@@ -102,7 +102,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
     if target.all_namespaces && !matches!(command, Command::Status { .. }) {
         return Err(Failure::with(
             code::USAGE,
-            "-A goes with status only: every other command is about one GarageCluster; name its namespace with -n",
+            "-A works only with status: other commands act on one GarageCluster, so select its namespace with -n",
         ));
     }
     let api = cluster::Cluster::connect(target).await?;

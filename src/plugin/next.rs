@@ -1,5 +1,4 @@
-//! The next step as a person can type it: the table of reasons writes `kubectl holdfast release CLUSTER`, and here it is
-//! known which one.
+//! Makes a next step ready to run, by filling the site and the member into commands such as `kubectl holdfast release CLUSTER`.
 
 use holdfast_crds::v1beta2::GarageCluster;
 

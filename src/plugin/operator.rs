@@ -1,4 +1,4 @@
-//! H22: whether an operator maintains a site's status, judged by its Lease. No two clocks are compared.
+//! H22: checks the operator's Lease to tell whether a site's status is maintained. No two clocks are compared.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -38,7 +38,7 @@ impl FromStr for LeaseName {
             Some((namespace, name)) if is_name(namespace) && is_name(name) => {
                 Ok(Self { namespace: namespace.to_owned(), name: name.to_owned() })
             }
-            _ => Err("write NAMESPACE/NAME, such as garage-holdfast/garage-holdfast"),
+            _ => Err("use NAMESPACE/NAME, such as garage-holdfast/garage-holdfast"),
         }
     }
 }

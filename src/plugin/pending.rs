@@ -1,4 +1,4 @@
-//! Requests that the controller has not taken up yet: what the annotations ask for and status does not answer.
+//! Pending requests: annotations that the operator has not yet reflected in the status.
 
 use holdfast_crds::conditions::{ConditionType, OutOfServiceReason};
 use holdfast_crds::names::annotation::cluster as key;

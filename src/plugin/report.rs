@@ -1,4 +1,4 @@
-//! What is shown of a site, as data: read from the objects, with the table of reasons beside each condition.
+//! The data that `status` shows for a site, with the next step for each condition.
 
 use std::collections::BTreeMap;
 
@@ -207,7 +207,7 @@ fn proof(cluster: &GarageCluster, redundancy: &Redundancy) -> Option<Proof> {
 }
 
 /// What follows from a hold's True that answers an older request.
-const OUTDATED: &str = "Do not touch the disk: the request was changed or removed, and the controller has not looked at that yet.";
+const OUTDATED: &str = "Do not touch the disk: the request was changed or removed, and the operator has not processed the change yet.";
 
 fn condition(
     c: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition,

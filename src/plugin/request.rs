@@ -1,5 +1,5 @@
-//! `hold`, `release`, `replace`, `verify`: each becomes a change of annotations, judged here by the rules of admission
-//! before the API server judges it again.
+//! `hold`, `release`, `replace` and `verify`. Each changes annotations, and is validated against the admission rules before it is
+//! sent.
 
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 
@@ -46,9 +46,9 @@ pub fn hold(site: &Site, member: &str) -> Result<Plan, Failure> {
     let mut plan = plan(
         site,
         Change { key: key::OUT_OF_SERVICE, value: Some(pair.clone()), also: in_the_way(site).collect() },
-        format!("{pair} is to be taken out of service"),
+        format!("{pair} will be taken out of service"),
         format!(
-            "wait with `kubectl holdfast wait{} --for hold`; do not touch the disk before it says that it is safe",
+            "do not touch the disk until `kubectl holdfast wait{} --for hold` reports that it is safe",
             site.arguments()
         ),
     )?;
@@ -68,7 +68,9 @@ pub fn hold_unverified(site: &Site, member: &str) -> Result<Plan, Failure> {
     let Some(identity) = node.status.as_ref().and_then(|s| s.node_id) else {
         return Err(Failure::with(
             code::ACT,
-            format!("the GarageNode of {pair} records no identity (status.nodeId), so nobody can be named"),
+            format!(
+                "the GarageNode of {pair} records no identity (status.nodeId), so it cannot be held without a proof"
+            ),
         ));
     };
     let spent = spent_replacement(site).map(|key| (key, None));
@@ -81,20 +83,19 @@ pub fn hold_unverified(site: &Site, member: &str) -> Result<Plan, Failure> {
             also: spent.into_iter().chain([acknowledged]).collect(),
         },
         format!(
-            "{pair} ({}) is stopped without a proof, as soon as the other members can carry the site",
+            "{pair} ({}) will be stopped without a proof, as soon as the other members can serve the site",
             identity.short()
         ),
         format!(
-            "wait with `kubectl holdfast wait{} --for hold`: it ends when its process has ended, and says what may be done with \
-             the disk",
+            "run `kubectl holdfast wait{} --for hold`. It returns when Garage has stopped, and says what you may do with the disk",
             site.arguments()
         ),
     )?;
-    plan.cost = "What its disk holds alone is missing while it is off, and lost if you wipe it.";
+    plan.cost = "Data that exists only on its disk is unavailable while it is stopped, and is lost if you wipe the disk.";
     for other in site.members().filter(|other| pair_of(other) != pair) {
         if !other.status.as_ref().is_some_and(|status| status.connected) {
             plan.warnings.push(format!(
-                "Garage last saw {} down: this member is not stopped before that one is back, or the site would be down",
+                "Garage last saw {} down: the hold waits until that member is back, because the site would otherwise be down",
                 pair_of(other)
             ));
         }
@@ -121,7 +122,7 @@ fn spent_replacement(site: &Site) -> Option<&'static str> {
 /// Ends a hold.
 pub fn release(site: &Site) -> Result<Plan, Failure> {
     let Some(held) = site.cluster.annotation(key::OUT_OF_SERVICE) else {
-        return Err(Failure::with(code::NOTHING, format!("{} holds no member out of service", site.name())));
+        return Err(Failure::with(code::NOTHING, format!("{} has no hold to release", site.name())));
     };
     let acknowledged =
         site.cluster.annotation(key::ACKNOWLEDGE_UNVERIFIED).map(|_| key::ACKNOWLEDGE_UNVERIFIED);
@@ -132,12 +133,12 @@ pub fn release(site: &Site) -> Result<Plan, Failure> {
             value: None,
             also: acknowledged.map(|key| (key, None)).into_iter().collect(),
         },
-        format!("the hold of {held} ends"),
-        format!("wait with `kubectl holdfast wait{} --for release`", site.arguments()),
+        format!("the hold of {held} will end"),
+        format!("run `kubectl holdfast wait{} --for release`", site.arguments()),
     )?;
     if let Some(manager) = writers::applied_by(&site.cluster, key::OUT_OF_SERVICE) {
         plan.warnings.push(format!(
-            "{manager:?} applies {} from a manifest: remove it there too, or {held} is held again",
+            "{manager:?} applies {} from a manifest: remove it there too, or {held} will be held again",
             key::OUT_OF_SERVICE
         ));
     }
@@ -159,16 +160,13 @@ pub fn replace(site: &Site, member: &str) -> Result<Plan, Failure> {
     let mut plan = plan(
         site,
         Change::one(key::REPLACE_IDENTITY, Some(format!("{pair}/{old}"))),
-        format!("the identity of {pair} is replaced; the old one is {old}"),
-        format!(
-            "wait with `kubectl holdfast wait{} --for replacement`, then request a proof",
-            site.arguments()
-        ),
+        format!("the identity of {pair} will be replaced; the old one is {old}"),
+        format!("run `kubectl holdfast wait{} --for replacement`, then request a proof", site.arguments()),
     )?;
-    plan.cost = "Its data on that disk is given up and copied anew from the other nodes.";
+    plan.cost = "The data on the old disk is abandoned, and the member is refilled from the other nodes.";
     if node.status.as_ref().is_some_and(|s| s.connected) {
         plan.warnings.push(format!(
-            "Garage last saw {} up: if its disk is alive, nothing needs replacing, and the replacement will wait",
+            "Garage last saw {} up: if its disk still works, nothing needs replacing, and the replacement will wait",
             old.short()
         ));
     }
@@ -181,11 +179,11 @@ pub fn verify(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Failure>
     let verification =
         site.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref()?.verification.as_ref());
     if let Some(running) = verification.filter(|v| v.phase.is_active() && !again) {
-        let since = running.started_at.map(|at| format!(" since {at}")).unwrap_or_default();
+        let since = running.started_at.map(|at| format!(" (started at {at})")).unwrap_or_default();
         return Err(Failure::with(
             code::NOTHING,
             format!(
-                "a proof of {} runs{since}: wait for it with `kubectl holdfast wait{}`, or add --again to begin it anew",
+                "a proof of {} is already running{since}: wait for it with `kubectl holdfast wait{}`, or add --again to restart it",
                 site.name(),
                 site.arguments()
             ),
@@ -196,7 +194,7 @@ pub fn verify(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Failure>
         site,
         Change::one(key::VERIFY_REDUNDANCY, Some(token)),
         "a full proof is requested".to_owned(),
-        format!("wait with `kubectl holdfast wait{}`", site.arguments()),
+        format!("run `kubectl holdfast wait{}`", site.arguments()),
     )
 }
 
@@ -205,10 +203,10 @@ pub fn confirm(plan: &Plan) -> Result<(), Failure> {
     if !std::io::stdin().is_terminal() {
         return Err(Failure::with(
             code::ACT,
-            "nobody to ask: standard input is no terminal; run it again with --yes, or look first with --dry-run",
+            "cannot ask for confirmation, because standard input is not a terminal; add --yes, or preview with --dry-run",
         ));
     }
-    eprint!("{}.\n{} Go on? [y/N] ", plan.means, plan.cost);
+    eprint!("{}.\n{} Continue? [y/N] ", plan.means, plan.cost);
     let _ = std::io::stderr().flush();
     let mut answer = String::new();
     let read = std::io::stdin().lock().read_line(&mut answer);
@@ -300,12 +298,12 @@ fn plan(site: &Site, change: Change, means: String, then: String) -> Result<Plan
         return Err(Failure::with(
             code::ACT,
             format!(
-                "{key}={value} stands already and does nothing more: remove the annotation, from a manifest in Git too, \
-                 and ask again after some seconds"
+                "{key}={value} is already set and has no further effect: remove the annotation, also from any manifest in Git, \
+                 wait a few seconds and try again"
             ),
         ));
     }
-    let unreadable = |error: String| Failure::error(format!("{} cannot be judged: {error}", site.name()));
+    let unreadable = |error: String| Failure::error(format!("{} cannot be validated: {error}", site.name()));
     let old = serde_json::to_value(&site.cluster).map_err(|e| unreadable(e.to_string()))?;
     let mut new = old.clone();
     // Who wrote the value before says nothing of this one.

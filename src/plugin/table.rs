@@ -1,4 +1,4 @@
-//! `status`: a table for people, JSON or YAML for programs.
+//! The output of `status`: a table, JSON or YAML.
 
 use std::fmt::Write as _;
 
@@ -100,7 +100,7 @@ pub fn whole(r: &Report, style: Style, now: Timestamp) -> String {
         if let Some(n) = p.storage_nodes {
             let _ = write!(line, "  {}/{} nodes", n.verified, n.local);
             if n.remote > 0 {
-                let _ = write!(line, " (and {} of other sites)", n.remote);
+                let _ = write!(line, " (and {} in other sites)", n.remote);
             }
         }
         if let (Some(t), true) = (p.phase_started_at, !matches!(p.phase, Phase::Idle | Phase::Verified)) {
@@ -111,7 +111,7 @@ pub fn whole(r: &Report, style: Style, now: Timestamp) -> String {
         }
         let _ = writeln!(out, "{line}");
         if p.request_pending {
-            let _ = writeln!(out, "         a new proof is requested; the controller has not seen it yet");
+            let _ = writeln!(out, "         a new proof is requested; the operator has not seen it yet");
         }
     }
     if let Some(s) = &r.service {
@@ -131,7 +131,7 @@ pub fn whole(r: &Report, style: Style, now: Timestamp) -> String {
     }
     for p in &r.pending {
         let text = format!(
-            "{} of {} is requested; the controller has not taken it up yet: do not touch its disk",
+            "do not touch the disk: {} of {} is requested, and the operator has not processed it yet",
             p.request.word(),
             p.member
         );
@@ -238,7 +238,7 @@ Foreign=True Whatever (4m5s)
     fn a_hold_that_nobody_looked_at_is_shown_as_requested_and_never_as_safe() {
         let asked = json!({"garage.rajsingh.info/node-local-out-of-service": "fast/kn-2"});
         let text = show(&[site(&asked, &proving())], None, false, Style::PLAIN, now()).unwrap();
-        let line = "request  hold of fast/kn-2 is requested; the controller has not taken it up yet: do not touch its disk\n";
+        let line = "request  do not touch the disk: hold of fast/kn-2 is requested, and the operator has not processed it yet\n";
         assert!(text.contains(line), "{text}");
         let both = vec![site(&asked, &proving()), site(&json!({}), &json!({}))];
         let text = show(&both, None, false, Style::PLAIN, now()).unwrap();
@@ -295,7 +295,7 @@ Foreign=True Whatever (4m5s)
         let mut status = proving();
         status["conditions"][0]["reason"] = json!("NotObserved");
         let text = show(&[site(&json!({}), &status)], None, false, Style::PLAIN, now()).unwrap();
-        assert_eq!(text.matches("did not answer; its figures are older").count(), 2, "{text}");
+        assert_eq!(text.matches("did not answer; counters are outdated").count(), 2, "{text}");
         assert!(text.contains("Down, retried in"), "{text}");
         // Before Garage ever answered, GarageNodes have no status.
         let mut fresh = member(1);

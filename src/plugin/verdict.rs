@@ -1,14 +1,14 @@
-//! What a look at a GarageCluster says of an outcome that somebody waits for: a pure function of the object.
+//! Decides whether the outcome that `wait` waits for is reached. A pure function of a site's objects.
 
 use holdfast_crds::conditions::{ConditionType, DisruptionReason, PoolsReason};
 use holdfast_crds::explain::{Urgency, explain};
-use holdfast_crds::ids::is_named_in;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::requests::ReplaceRequest;
 use holdfast_crds::status::{NodeLocalService, ServicePhase};
 use holdfast_crds::v1beta2::GarageCluster;
 
 use crate::cli::Goal;
+use crate::cluster::Site;
 use crate::next::addressed;
 use crate::pending::proof_is_pending;
 
@@ -35,7 +35,8 @@ impl Verdict {
 }
 
 /// Judges one look.
-pub fn judge(cluster: &GarageCluster, goal: Goal) -> Verdict {
+pub fn judge(site: &Site, goal: Goal) -> Verdict {
+    let cluster = &site.cluster;
     for bad in [ConditionType::AnotherController, ConditionType::StatusPruned] {
         if let Some(c) = condition(cluster, bad).filter(|c| c.status == "True") {
             return Verdict::Act(words(c));
@@ -44,7 +45,7 @@ pub fn judge(cluster: &GarageCluster, goal: Goal) -> Verdict {
     match goal {
         Goal::Redundancy => redundancy(cluster),
         Goal::Hold => hold(cluster),
-        Goal::Release => release(cluster),
+        Goal::Release => release(site),
         Goal::Replacement => replacement(cluster),
         Goal::Next => next(cluster),
     }
@@ -63,7 +64,7 @@ fn words(c: &Condition) -> String {
 /// A condition that is not True: a person's turn, or not yet.
 fn not_yet(cluster: &GarageCluster, c: Option<&Condition>) -> Verdict {
     let Some(c) = c else {
-        return Verdict::Waiting("the controller has not looked at it yet".to_owned());
+        return Verdict::Waiting("the operator has not reconciled this site yet".to_owned());
     };
     match explain(&c.type_, &c.reason) {
         Some(e) if e.urgency == Urgency::Act => {
@@ -73,19 +74,24 @@ fn not_yet(cluster: &GarageCluster, c: Option<&Condition>) -> Verdict {
     }
 }
 
-/// What keeps a returning member away, where that is the pools' to say and a person's to mend: a missing marker, a
-/// Garage that ends again and again. A machine that is still booting is waited for.
-fn kept_away(cluster: &GarageCluster, service: &NodeLocalService) -> Option<Verdict> {
-    let pools = condition(cluster, ConditionType::NodeLocalPoolsReady)
+/// Ends the wait if the returning member is still down and the pools report a fault that an administrator must fix, such as a missing
+/// marker file. A machine that is still booting is waited for.
+fn kept_away(site: &Site, service: &NodeLocalService) -> Option<Verdict> {
+    let pair = service.pair()?;
+    let node = site.members().find(|node| node.pair().as_ref() == Some(&pair));
+    if node.and_then(|node| node.status.as_ref()).is_some_and(|status| status.connected) {
+        return None;
+    }
+    let pools = condition(&site.cluster, ConditionType::NodeLocalPoolsReady)
         .filter(|c| c.reason != PoolsReason::NodeNotReady.as_str())?;
-    let verdict = not_yet(cluster, Some(pools).filter(|c| is_named_in(&c.message, &service.member())));
+    let verdict = not_yet(&site.cluster, Some(pools));
     matches!(verdict, Verdict::Act(_)).then_some(verdict)
 }
 
 fn redundancy(cluster: &GarageCluster) -> Verdict {
     if cluster.spec.connect_to.is_some() {
         return Verdict::Nothing(
-            "it only connects to another cluster: ask there, where the storage is".to_owned(),
+            "this GarageCluster only connects to another cluster: run the command on the site that has the storage".to_owned(),
         );
     }
     let c = condition(cluster, ConditionType::FullyReplicated);
@@ -94,7 +100,7 @@ fn redundancy(cluster: &GarageCluster) -> Verdict {
         return not_yet(cluster, Some(c));
     }
     if proof_is_pending(cluster) {
-        return Verdict::Waiting("the controller has not seen the request yet".to_owned());
+        return Verdict::Waiting("the operator has not seen the request yet".to_owned());
     }
     match c {
         Some(c) if c.status == "True" => Verdict::Reached(words(c)),
@@ -105,23 +111,24 @@ fn redundancy(cluster: &GarageCluster) -> Verdict {
 
 fn hold(cluster: &GarageCluster) -> Verdict {
     let Some(asked) = cluster.annotation(key::OUT_OF_SERVICE) else {
-        return Verdict::Nothing("no hold is requested; `kubectl holdfast hold` does".to_owned());
+        return Verdict::Nothing("no hold is requested; request one with `kubectl holdfast hold`".to_owned());
     };
     let c = condition(cluster, ConditionType::NodeLocalOutOfService);
     let ours = cluster.service().is_some_and(|s| s.is_hold() && s.member() == asked);
     match c {
         Some(c) if c.status == "True" && ours => Verdict::Reached(words(c)),
         Some(c) if c.status == "True" => {
-            Verdict::Waiting("the controller has not seen the request yet".to_owned())
+            Verdict::Waiting("the operator has not seen the request yet".to_owned())
         }
         c => not_yet(cluster, c),
     }
 }
 
-fn release(cluster: &GarageCluster) -> Verdict {
+fn release(site: &Site) -> Verdict {
+    let cluster = &site.cluster;
     if let Some(held) = cluster.annotation(key::OUT_OF_SERVICE) {
         return Verdict::Nothing(format!(
-            "the hold of {held} still stands; `kubectl holdfast release` ends it"
+            "the hold of {held} is still set; end it with `kubectl holdfast release`"
         ));
     }
     let service = cluster.service();
@@ -133,10 +140,10 @@ fn release(cluster: &GarageCluster) -> Verdict {
         }
         Some(s) => match c {
             Some(c) if c.status == "True" => {
-                Verdict::Waiting("the controller has not seen the release yet".to_owned())
+                Verdict::Waiting("the operator has not seen the release yet".to_owned())
             }
             c => match not_yet(cluster, c) {
-                Verdict::Waiting(message) => kept_away(cluster, s).unwrap_or(Verdict::Waiting(message)),
+                Verdict::Waiting(message) => kept_away(site, s).unwrap_or(Verdict::Waiting(message)),
                 verdict => verdict,
             },
         },
@@ -152,9 +159,9 @@ fn replacement(cluster: &GarageCluster) -> Verdict {
         return match service {
             Some(s) if s.phase == ServicePhase::Completed => completed("the identity is replaced"),
             Some(_) => not_yet(cluster, c),
-            None => {
-                Verdict::Nothing("no replacement is requested; `kubectl holdfast replace` does".to_owned())
-            }
+            None => Verdict::Nothing(
+                "no replacement is requested; request one with `kubectl holdfast replace`".to_owned(),
+            ),
         };
     };
     let asked = match asked.parse::<ReplaceRequest>() {
@@ -173,7 +180,9 @@ fn replacement(cluster: &GarageCluster) -> Verdict {
 
 fn next(cluster: &GarageCluster) -> Verdict {
     if cluster.spec.storage.is_none() || cluster.spec.connect_to.is_some() {
-        return Verdict::Nothing("it has no storage of its own, so that no machine waits for it".to_owned());
+        return Verdict::Nothing(
+            "this GarageCluster has no storage, so there is nothing to wait for".to_owned(),
+        );
     }
     match condition(cluster, ConditionType::DisruptionAllowed) {
         Some(c) if c.status == "True" => Verdict::Reached(words(c)),
@@ -188,7 +197,11 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::report::tests::{cluster, id};
+    use crate::report::tests::{cluster, id, member, service};
+
+    fn judge(cluster: &GarageCluster, goal: Goal) -> Verdict {
+        super::judge(&Site::new(cluster.clone(), Vec::new()), goal)
+    }
 
     fn with(annotations: &Value, kind: &str, status: &str, reason: &str, rest: Value) -> GarageCluster {
         let mut all = rest;
@@ -267,32 +280,37 @@ mod tests {
         assert!(matches!(judge(&held, Goal::Release), Verdict::Nothing(_)));
     }
 
-    /// It waited out its time for a disk that nobody was told to mount.
     #[test]
-    fn a_release_ends_where_a_marker_keeps_the_member_away() {
-        let at = |pair: &str, reason: &str| {
+    fn a_release_ends_on_a_fault_of_the_pools_only_while_its_member_is_down() {
+        let at = |down: u8, reason: &str, message: &str| {
             let condition = |kind: &str, reason: &str, message: &str| {
                 json!({"type": kind, "status": "False", "reason": reason, "message": message,
                     "lastTransitionTime": "2026-01-02T03:00:00Z"})
             };
-            let site = cluster(
-                &json!({}),
-                &json!({
-                    "nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-1", "operation": "OutOfService",
-                        "phase": "Restoring"},
-                    "conditions": [condition("NodeLocalOutOfService", "Restoring", "it returns"),
-                        condition("NodeLocalPoolsReady", reason, &format!("{pair}: no marker"))],
-                }),
-            );
-            judge(&site, Goal::Release)
+            let status = json!({
+                "nodeLocalService": service("kn-1", "OutOfService", "Restoring"),
+                "conditions": [condition("NodeLocalOutOfService", "Restoring", "it returns"),
+                    condition("NodeLocalPoolsReady", reason, message)],
+            });
+            let node = |n| {
+                let mut node = member(n);
+                node.status.as_mut().unwrap().connected = n != down;
+                node
+            };
+            super::judge(&Site::new(cluster(&json!({}), &status), [1, 2, 10].map(node).into()), Goal::Release)
         };
-        let Verdict::Act(message) = at("fast/kn-1", "MarkerMissing") else { panic!("waits") };
-        assert!(message.starts_with("MarkerMissing: fast/kn-1: no marker; next: Mount"), "{message}");
-        for other in ["fast/kn-2", "fast/kn-10"] {
-            assert_eq!(at(other, "MarkerMissing"), Verdict::Waiting("Restoring: it returns".into()));
-        }
-        for reason in ["WaitingForMembers", "NodeNotReady"] {
-            assert_eq!(at("fast/kn-1", reason), Verdict::Waiting("Restoring: it returns".into()));
+        let waiting = Verdict::Waiting("Restoring: it returns".into());
+        // The verdict is the same whichever member the message names.
+        for message in ["fast/kn-1: no marker", "fast/kn-2: no marker", "no marker"] {
+            let Verdict::Act(said) = at(1, "MarkerMissing", message) else { panic!("waits: {message}") };
+            assert!(said.starts_with(&format!("MarkerMissing: {message}; next: Mount")), "{said}");
+            for other in [2, 10] {
+                assert_eq!(at(other, "MarkerMissing", message), waiting);
+            }
+            // A crash loop has the first of these reasons.
+            for reason in ["WaitingForMembers", "NodeNotReady"] {
+                assert_eq!(at(1, reason, message), waiting);
+            }
         }
     }
 

@@ -1,4 +1,4 @@
-//! `wait`: looks until an outcome is there, every two seconds, which is as often as a pass changes anything.
+//! `wait`: polls a site every two seconds until an outcome is reached.
 
 use std::time::{Duration, Instant};
 
@@ -78,7 +78,7 @@ fn look(
             // An operator comes back after a reboot and updates the status, so a stale one is waited out.
             let verdict = match site.notices.iter().find(|notice| notice.is_stale()) {
                 Some(stale) => Verdict::Waiting(stale.message.clone()),
-                None => judge(&site.cluster, watch.wish.goal),
+                None => judge(&site, watch.wish.goal),
             };
             // What may be the end is said once, by the end itself.
             if !watch.may_end(&verdict) || screen.live {
@@ -168,10 +168,10 @@ impl Watch {
             return None;
         }
         let until = match self.wish.timeout {
-            Some(_) => "until the time of --timeout is over".to_owned(),
+            Some(_) => "until --timeout expires".to_owned(),
             None => format!("for {}", span(i64::try_from(AWAY.as_secs()).unwrap_or(i64::MAX))),
         };
-        Some(format!("the API server is away ({}); it is asked again {until}", failure.what))
+        Some(format!("the API server is unavailable ({}); retrying {until}", failure.what))
     }
 
     /// That the API server is back, where it was said that it is away.
@@ -183,7 +183,7 @@ impl Watch {
     fn out_of_time(&self, name: &str, now: Duration) -> Option<Result<String, Failure>> {
         self.wish.timeout.filter(|timeout| now >= *timeout)?;
         let waited = span(i64::try_from(now.as_secs()).unwrap_or(i64::MAX));
-        let what = format!("{name}: not there after {waited}: {}", self.last);
+        let what = format!("{name}: timed out after {waited}: {}", self.last);
         Some(Err(Failure::with(code::TIMEOUT, what)))
     }
 
@@ -255,11 +255,11 @@ mod tests {
 
     #[test]
     fn it_is_said_once_that_the_api_server_is_away_and_once_that_it_is_back() {
-        for (timeout, until) in [(Some(60), "until the time of --timeout is over"), (None, "for 2m")] {
+        for (timeout, until) in [(Some(60), "until --timeout expires"), (None, "for 2m")] {
             let mut watch = watch(timeout, false);
             assert_eq!(watch.is_back(), None);
             let said = watch.is_away(&Failure::away("refused")).unwrap();
-            assert!(said.contains("away (refused)") && said.contains(until), "{said}");
+            assert!(said.contains("unavailable (refused)") && said.contains(until), "{said}");
             assert_eq!(watch.is_away(&Failure::away("refused")), None);
             assert!(watch.is_back().is_some());
             assert_eq!(watch.is_back(), None);
@@ -296,7 +296,7 @@ mod tests {
     #[test]
     fn a_log_gets_lines_that_change_only_with_the_state() {
         let site = Site::new(cluster(&json!({}), &proving()), vec![member(1), member(2), member(3)]);
-        let verdict = judge(&site.cluster, Goal::Redundancy);
+        let verdict = judge(&site, Goal::Redundancy);
         let now = "2026-01-02T03:04:05Z".parse().unwrap();
         let text = picture(&site, Goal::Redundancy, &verdict, Style::PLAIN, false, now);
         assert_eq!(

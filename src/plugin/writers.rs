@@ -1,4 +1,4 @@
-//! Who wrote a request of a GarageCluster, by its `managedFields`.
+//! Finds the field manager that set a request on a GarageCluster, from its `managedFields`.
 
 use holdfast_crds::names::{FIELD_MANAGER, HAND_FIELD_MANAGER, is_taken_over_by_flux};
 use holdfast_crds::v1beta2::GarageCluster;

@@ -1,5 +1,5 @@
-//! Admission cases, one a file under `fixtures/admission`: the same files are judged offline by the rules alone
-//! (`crds/tests/admission.rs` includes this module), and sent to a real API server in front of the real webhooks.
+//! The admission cases, one per file under `fixtures/admission`. The same files are validated offline (`crds/tests/admission.rs`
+//! includes this module) and sent to a real API server with the real webhooks.
 //!
 //! A case has a base object (`base/<name>.yaml`), `old`, a JSON merge patch that makes the stored object of it, and
 //! `new`, a JSON merge patch that makes the requested one of that. On `create` there is no stored object, and both

@@ -1,4 +1,4 @@
-//! What can go wrong in the bed.
+//! Errors of the test environment.
 
 use std::path::PathBuf;
 

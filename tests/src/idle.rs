@@ -1,4 +1,4 @@
-//! An idle site: nothing of it is written.
+//! Checks that the operator writes nothing for an idle site.
 
 use std::time::Duration;
 

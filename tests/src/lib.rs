@@ -1,7 +1,7 @@
-//! The test bed and the suites that run on it.
+//! The test environment (the "bed") and the suites that run in it.
 //!
-//! A real Kubernetes control plane, real Garage processes, and the product installed by its own chart,
-//! inside namespaces of their own: no cluster, no container runtime, no root. Everything ends with the bed.
+//! It runs a real Kubernetes control plane, real Garage processes, and the operator installed from its chart, in private
+//! namespaces. It needs no cluster, container runtime or root. Every process ends with the environment.
 
 pub mod admission_api;
 pub mod admission_cases;

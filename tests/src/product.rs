@@ -1,4 +1,4 @@
-//! The product as it runs in the bed: who leads, what it wrote, what it said.
+//! Inspects the operator in the test environment: its leader, its writes and its logs.
 
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Faults of one Garage Pod's Admin API, without touching the product, Garage or their configuration.
+//! Injects faults into one Garage Pod's Admin API, without changing the operator, Garage or their configuration.
 //!
 //! The Admin port of the Pod's own address is routed, inside the Pod's network namespace, to one more
 //! namespace that has the same address on its loopback. There a proxy of ours answers; it passes calls on to

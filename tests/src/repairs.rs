@@ -1,4 +1,4 @@
-//! What a site's Garage processes say in their logs of repairs: what they were made to do, whoever asked.
+//! Reads from Garage's logs which repairs ran, regardless of who started them.
 
 use crate::bed::Bed;
 use crate::error::{Doing as _, Result};

@@ -1,4 +1,4 @@
-//! What the product may do by its roles, and what it asked the API server for.
+//! Compares the operator's RBAC permissions with its requests to the API server.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! What nobody may see, and everything that somebody sees: to compare the two at the end of a suite.
+//! Collects secrets and all visible output, to check at the end of a suite that no secret leaked.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,4 @@
-//! What an administrator does to service a machine's disks: the requests, and what is waited for. Shared by the
-//! demo, which shows it, and by the suites, which assert it.
+//! The requests and waits of disk maintenance, shared by the demo and the suites.
 
 use std::time::Duration;
 

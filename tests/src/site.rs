@@ -1,5 +1,4 @@
-//! A Garage site on the bed's Nodes: what an administrator prepares, writes and applies, and what Garage
-//! itself says of it (independently of the product's own client).
+//! A Garage site on the test Nodes: its preparation, its manifest, and Garage's view of it, read without the operator's client.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;

@@ -1,8 +1,8 @@
-//! The soak: a site under object load, and one disruption after the other, chosen by a seed.
+//! The soak test: a seeded sequence of disruptions on a site under object load.
 //!
-//! Each disruption ends with the site well again, or the soak ends with an error. At the end every object that
-//! Garage ever acknowledged is read back, and what happened is printed. Before a hold, after a swap and around lost files a
-//! proof must end True, and no conversion and no review may fail while certificates rotate.
+//! The site must recover from each disruption. At the end, every object that Garage acknowledged is read back and a summary is
+//! printed. A proof must succeed before a hold, after a disk swap and around lost files. No conversion or admission review may fail
+//! while certificates rotate.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;

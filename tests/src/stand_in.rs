@@ -1,6 +1,5 @@
-//! The product's own binary without a cluster: an API server that only keeps objects, and Garage processes that give
-//! the recorded answers. For what looks at the product from outside and asks nothing of Kubernetes or Garage: its
-//! traces, its metrics page. Everything else has the bed.
+//! Runs the operator's binary without a cluster, against an API server that only stores objects and recorded Garage responses. It
+//! serves the tests of traces and metrics. All other tests use the full test environment.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

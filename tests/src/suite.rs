@@ -1,4 +1,4 @@
-//! A suite: tests that share one bed, one after the other, printed like any Rust tests.
+//! A suite: tests that run in sequence in one test environment, with the usual Rust test output.
 //!
 //! ```ignore
 //! fn main() -> std::process::ExitCode {

@@ -1,5 +1,4 @@
-//! Where the time of a suite goes: what each test took, and how much of that it only waited. A wait is what passes
-//! while a test looks for something to happen: watches, pauses, and commands that wait by themselves.
+//! Reports how long each test took, and how much of that it spent in watches, pauses and commands that wait.
 
 use std::fmt::Write as _;
 use std::future::Future;

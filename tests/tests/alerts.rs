@@ -1,5 +1,5 @@
-//! The chart's alerts, judged by Prometheus' own promtool: `tests/prometheus/alerts.yaml` says when each fires and when
-//! not. And the words that alerts and dashboard look for in labels are words that the product writes.
+//! Tests the chart's alerts with promtool and `tests/prometheus/alerts.yaml`. Also checks that the operator writes every label
+//! value that the alerts and the dashboard select.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
-//! `verify`, `status` and `may-stop` on real Garage processes without anything around them: no control plane, no bed.
+//! `verify`, `status` and `may-stop` on real Garage processes, without Kubernetes.
 //!
-//! This program is also the one that is tested: with the name of a command it is `garage-holdfast`, with the waiting times of
-//! the test bed, which a released program does not have.
+//! This binary is also the program under test. Given a command name, it acts as `garage-holdfast` with short waits, which the
+//! released program does not offer.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 #[path = "alone/calls.rs"]
@@ -408,13 +408,16 @@ async fn a_node_may_stop_only_while_the_others_carry_the_cluster() -> Result<(),
     assert!(said.starts_with("yes: ") && said.contains("leave its disk as it is"), "{said}");
     let (code, said, _) = end(program("status", &all, &state).spawn()?).await?;
     assert_eq!(code, Some(0), "{said}");
-    assert!(said.contains("not proven: no proof was made from here"), "{said}");
+    assert!(said.contains("not proven: no proof is recorded on this machine"), "{said}");
 
     let two = format!("{},{}", ground.garages.nodes[0].admin, ground.garages.nodes[1].admin);
     let (code, said, _) = end(ask(&ids[0], &two)?).await?;
-    assert!(code == Some(3) && said.starts_with("no: nobody asked node"), "{said}");
+    assert!(
+        code == Some(3) && said.starts_with("no: node") && said.contains("was not queried directly"),
+        "{said}"
+    );
     let (code, _, said) = end(ask("nobody", &all)?).await?;
-    assert!(code == Some(2) && said.contains("no node is called"), "{said}");
+    assert!(code == Some(2) && said.contains("no node matches"), "{said}");
 
     ground.garages.nodes[1].kill()?;
     let (code, said, log) = end(ask(&ids[0], &all)?).await?;

@@ -1,5 +1,5 @@
-//! The direction of dependencies: `src -> {webhook, reconciler, certs} -> crds`; the three never import each other, and
-//! `crds` does no I/O. Inside of the reconciler each room uses only those below it.
+//! Checks the direction of dependencies: `src -> {webhook, reconciler, certs} -> crds`. The three middle crates never import each
+//! other, and `crds` does no I/O. Each module of the reconciler uses only the layers below it.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,5 @@
-//! The bed itself: a real control plane, Nodes that run Pods, a network and disks that can fail, and a real
-//! Garage site made of hand-written manifests, without the product.
+//! Tests the test environment itself, without the operator: the control plane, Nodes that run Pods, network and disk faults, and a
+//! Garage site from hand-written manifests.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::BTreeMap;
@@ -113,7 +113,10 @@ async fn serve_names_what_is_missing_at_its_start(bed: Arc<Bed>) -> TestResult {
     };
     let (code, said) = run(18_443, Some(&bed.root.join("nowhere")), 20).await?;
     assert_eq!(code, Some(1), "{said}");
-    assert!(said.contains("no way to a Kubernetes API server") && said.contains("set KUBECONFIG"), "{said}");
+    assert!(
+        said.contains("no Kubernetes API server is configured") && said.contains("set KUBECONFIG"),
+        "{said}"
+    );
 
     let broken = bed.root.join("broken-kubeconfig");
     std::fs::write(&broken, "clusters: {")?;

@@ -1,5 +1,5 @@
-//! Every way in which a disk breaks at night, each on a site of its own: the member is held without a proof, the others are
-//! proven without it, its disk is swapped, and every object reads back. `make soak` runs it.
+//! Each kind of disk failure, on its own site: the member is held without a proof, the others are verified, the disk is swapped,
+//! and every object is read back. `make soak` runs it.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::process::ExitCode;

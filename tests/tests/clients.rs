@@ -1,4 +1,4 @@
-//! Clients of a site while its members come and go: whoever asks any endpoint of its Service gets the right answer.
+//! Every endpoint of a site's Service answers correctly while members stop and start.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::BTreeMap;

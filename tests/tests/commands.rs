@@ -1,4 +1,4 @@
-//! The commands that need no cluster, as a person or a pipeline runs them: exit codes, and what is on which stream.
+//! The exit codes and output streams of the commands that need no cluster.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};

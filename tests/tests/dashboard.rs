@@ -1,6 +1,5 @@
-//! The queries of the dashboard, of the alerts and of the documentation, on a real Prometheus that scrapes the product's
-//! own page and a recorded one of Garage: none is refused, each finds what it looks for, and every name is of a metric
-//! that is there, or that is known to appear only after something happened.
+//! Runs the queries of the dashboard, the alerts and the manual on a real Prometheus, which scrapes the operator and a recorded
+//! Garage page. Each query must be valid and return data. Each metric must exist, or be known to appear only after an event.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::collections::BTreeSet;

@@ -1,5 +1,5 @@
-//! A hold by hand on a site that Flux applies. Before each apply Flux takes over what a field manager wrote whose name begins
-//! with `kubectl`, and the apply removes it; here the same is done by hand.
+//! A manual hold on a site that Flux applies. Before each apply, Flux takes over the fields of managers whose name begins with
+//! `kubectl`, and the apply removes them. The test imitates that.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::process::ExitCode;

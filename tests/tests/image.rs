@@ -1,5 +1,5 @@
-//! The container image that `make image` puts together: unpacked as a container runtime would, checked, and run. Made of
-//! the binaries that the tests were built with; the ones that are released differ in nothing that is looked at here.
+//! Unpacks, checks and runs the image that `make image` builds. It contains the test binaries, which match the released ones in
+//! everything that is checked here.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::collections::BTreeMap;
@@ -142,7 +142,7 @@ fn serve_starts_inside_the_image_and_says_what_it_lacks_outside_of_a_cluster() {
     let serve = run(entrypoint(), &["serve", "--webhook-listen=[::1]:0", "--metrics-listen=[::1]:0"]);
     let said = String::from_utf8_lossy(&serve.stderr);
     assert_eq!(serve.status.code(), Some(1), "{said}");
-    assert!(said.contains("no way to a Kubernetes API server"), "{said}");
+    assert!(said.contains("no Kubernetes API server is configured"), "{said}");
 }
 
 /// What a static binary of glibc could not do: Kubernetes mounts `hosts` and `resolv.conf`, the C library reads them.

@@ -1,4 +1,4 @@
-//! Whatever ends a bed, nothing of it is left; and beds do not see each other.
+//! Test environments are isolated from each other, and leave nothing behind however they end.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! The night on which a disk dies: its member is broken, and no proof of the site can end with it.
+//! A disk fails: its member is broken, so no proof that includes it can complete.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::process::ExitCode;

@@ -1,6 +1,5 @@
-//! What an administrator does with the product itself: installs it by the real helm, asks it by the plugin, swaps a
-//! disk with nothing but the plugin's commands, upgrades, rolls back, uninstalls and installs again; and what the
-//! product asks the API server for meanwhile.
+//! An administrator's tasks: install with helm, use the plugin, swap a disk, upgrade, roll back, uninstall and reinstall. Also
+//! checks the operator's requests to the API server.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::BTreeSet;

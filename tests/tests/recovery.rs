@@ -1,6 +1,5 @@
-//! How long a site is one failure away from an outage: a member starts with empty disks and gets every block again, once as the
-//! product fills it and once with Garage's own settings. `make suite NAME=recovery` runs it and prints the figures; nothing here is
-//! asserted about time.
+//! Measures how long a member with empty disks takes to refill, with the operator's settings and with Garage's defaults. `make
+//! suite NAME=recovery` prints the results. No duration is asserted.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 #[path = "recovery/clients.rs"]

@@ -1,4 +1,4 @@
-//! A member that lost its disks gets its blocks fast, and Garage's settings are what they were afterwards, whoever was killed.
+//! A member that lost its disks is refilled quickly, and Garage's settings are restored even if a process is killed.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::process::ExitCode;

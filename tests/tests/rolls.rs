@@ -1,4 +1,4 @@
-//! Machines that go away one after the other, on a real Garage site under object load.
+//! Machines go down one at a time, on a real Garage site under object load.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! A hold and a replacement on a real Garage site while calls fail, machines lose power and other hands meddle.
+//! A hold and a replacement on a real Garage site while calls fail, machines lose power and other clients interfere.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::process::ExitCode;

@@ -1,5 +1,5 @@
-//! The product brings up real Garage sites, sees what happens to them, and touches nothing that it should
-//! not: installed by its own chart, driven by `kubectl apply`, on a network and disks that fail.
+//! The operator creates real Garage sites, observes them, and changes nothing else. It is installed from its chart and driven by
+//! `kubectl apply`, with network and disk faults.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::BTreeSet;

@@ -1,5 +1,4 @@
-//! How soon the product is ready, and what it takes while it has nothing to do but to look at one site. `make bench` runs
-//! it with a release build and prints both.
+//! Measures the operator's startup time and its resource use with one idle site. `make bench` runs it with a release build.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::cast_precision_loss)]
 
 use std::time::Duration;

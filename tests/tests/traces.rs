@@ -1,5 +1,4 @@
-//! The product's traces: what reaches a real collector, what a bad one changes (nothing), and what there is without one
-//! (nothing).
+//! The operator's traces reach a real collector. A faulty collector affects nothing, and no span is created without one.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::net::SocketAddr;
@@ -187,7 +186,7 @@ async fn the_spans_of_requests_and_of_a_pass_reach_a_collector() {
     let requests = crate::spans(&sent).iter().filter(|span| span.name == "webhook request").count();
     assert_eq!(requests, 5);
     assert!(!product.log().contains("webhook request"), "a span in the log:\n{}", product.log());
-    assert!(!product.log().contains("does not take our spans"), "{}", product.log());
+    assert!(!product.log().contains("does not accept spans"), "{}", product.log());
 }
 
 /// Requests are answered and passes go on with this collector; the log says once what is wrong, and the end is not held
@@ -202,7 +201,7 @@ async fn changes_nothing(endpoint: &str, why: &str) {
     ];
     let mut product = StandIn::start(&environment).await.unwrap();
     let client = WebhookClient::new(product.ca.as_bytes(), SERVICE).unwrap();
-    let told = |log: String| log.matches("does not take our spans").count();
+    let told = |log: String| log.matches("does not accept spans").count();
     let mut slowest = Duration::ZERO;
     let begun = Instant::now();
     while begun.elapsed() < Duration::from_secs(12) {
@@ -242,7 +241,7 @@ async fn a_collector_that_answers_nonsense_changes_nothing() {
     let mut servers = JoinSet::new();
     let nonsense = || async { ([(header::CONTENT_TYPE, "text/html")], "<html>") };
     let address = serve(Router::new().fallback(nonsense), &mut servers).await.unwrap();
-    changes_nothing(&format!("http://{address}"), "its answer is not one of OTLP").await;
+    changes_nothing(&format!("http://{address}"), "its response is not OTLP").await;
 }
 
 #[tokio::test]
@@ -269,7 +268,7 @@ fn a_malformed_url_is_one_clear_error() {
         let said = String::from_utf8(output.stderr).unwrap();
         assert_eq!(said.lines().count(), 1, "{said}");
         for part in
-            ["--otlp-endpoint", "OTEL_EXPORTER_OTLP_ENDPOINT", "\"collector:4318\"", "write http://HOST:4318"]
+            ["--otlp-endpoint", "OTEL_EXPORTER_OTLP_ENDPOINT", "\"collector:4318\"", "use http://HOST:4318"]
         {
             assert!(said.contains(part), "{part} is missing: {said}");
         }

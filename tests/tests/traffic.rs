@@ -130,7 +130,7 @@ async fn a_member_that_was_without_power_for_days_undoes_nothing_on_the_newest_a
             std::fs::read_to_string(log).map_err(|error| Error::other(error.to_string()))
         };
         let before = said("postpone-lifecycle")?;
-        assert!(before.contains("goes on when"), "{before}");
+        assert!(before.contains("resumes after"), "{before}");
         let garage = said("garage")?;
         assert!(!garage.contains("Lifecycle"), "{garage}");
         Ok(())

@@ -1,5 +1,5 @@
-//! Writes that one member misses while every client is told that they succeeded: what another member's disk then holds may
-//! be one of two copies, and nobody may be told that it can be wiped.
+//! One member misses writes that succeed for the clients. Another member may then have one of only two copies, so its disk must not
+//! be reported as safe to wipe.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::process::ExitCode;

@@ -242,7 +242,7 @@ fn writes_that_cannot_be_checked_are_never_passed_over_in_silence() {
 #[test]
 fn a_fault_of_another_node_is_a_no_and_status_reports_it() {
     let changes: [(Change, &str); 16] = [
-        (|look| unask(look, 2), "nobody asked"),
+        (|look| unask(look, 2), "was not queried directly"),
         (|look| kill(look, 2), "is down"),
         (|look| core(look).layout.staged_parameters = Some(core(look).layout.parameters.clone()), "staged"),
         (
@@ -300,11 +300,11 @@ fn a_fault_of_another_node_is_a_no_and_status_reports_it() {
 fn a_cluster_without_a_known_spare_node_is_a_no() {
     let changes: [(Change, &str); 6] = [
         (|look| look.factor = None, "replication factor"),
-        (|look| look.factor = Some(1), "nowhere else"),
-        (|look| look.factor = Some(2), "nothing can be written"),
+        (|look| look.factor = Some(1), "only copy of its data"),
+        (|look| look.factor = Some(2), "writes fail while"),
         (|look| drop(look.marks.remove(&id(2))), "metrics page"),
         (|look| drop(look.garage.missed_writes.remove(&id(2))), "which of its writes failed"),
-        (|look| worker(look, 3, 0).state = WorkerState::Busy, "still fetches"),
+        (|look| worker(look, 3, 0).state = WorkerState::Busy, "is still fetching"),
     ];
     for (change, why) in changes {
         let said = asked(1, &[&changed(change)]).unwrap_err();

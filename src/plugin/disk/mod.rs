@@ -1,5 +1,4 @@
-//! `disk`: what has to be done on the disk of a member that is out of service, as a command for a shell on its Node, or as a
-//! Job for a machine without one.
+//! `disk`: prepares the disks of a held member, with a shell command for its Node or with a Job.
 
 mod job;
 mod script;
@@ -19,11 +18,11 @@ use crate::{Failure, code, request};
 /// What is new on the member's disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum New {
-    /// The metadata disk, and with it every other: the member comes back as another identity
+    /// The metadata disk and all data disks. The member gets a new identity
     All,
-    /// A data disk only: the identity stays
+    /// Only a data disk. The member keeps its identity
     Data,
-    /// The metadata database only, which Garage recreates and fills from the others: the identity stays
+    /// Only the metadata database, which Garage restores from the other nodes. The member keeps its identity
     Database,
 }
 
@@ -71,8 +70,8 @@ fn is_out(site: &Site, pair: &Pair) -> Result<(), Failure> {
     Err(Failure::with(
         code::ACT,
         format!(
-            "{pair} is not out of service, and nothing on its disks may be changed while Garage may run there: \
-             `kubectl holdfast hold{} {pair}`, then `kubectl holdfast wait{} --for hold`",
+            "do not change the disks yet: {pair} is not out of service, so Garage may be running. Run `kubectl holdfast hold{} \
+             {pair}`, then `kubectl holdfast wait{} --for hold`",
             site.arguments(),
             site.arguments()
         ),

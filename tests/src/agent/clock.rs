@@ -1,4 +1,4 @@
-//! A Node whose clock is days ahead: nobody waits that long for a machine that was away.
+//! Sets a Node's clock days ahead, to simulate a machine that was down for that long.
 
 use std::path::PathBuf;
 

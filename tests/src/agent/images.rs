@@ -1,4 +1,4 @@
-//! What an image name means in a bed: no image is ever pulled, a table says which binary stands where.
+//! Maps image names to local binaries. The test environment never pulls an image.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,9 +1,9 @@
-//! The node agent: a stand-in for a kubelet, one for each Kubernetes Node of a bed.
+//! The node agent: a simulated kubelet, one for each Node of the test environment (the "bed").
 //!
 //! It runs the Pods bound to its Node as plain processes, each container in a root of its own (the
 //! machine's programs read-only, the image's files, the volumes) and each Pod in a network namespace of its
-//! own. What a Pod sees and what the API server sees follow the kubelet; what the agent does not do it
-//! refuses with an event and a waiting container that says so (`support.rs`), never in silence.
+//! own. What a Pod sees and what the API server sees follow the kubelet; the agent refuses unsupported features
+//! with an event and a waiting container (`support.rs`).
 //!
 //! Where a bed differs from a cluster, on purpose:
 //! - No image is pulled: [`ImageTable`] says which binary an image is.

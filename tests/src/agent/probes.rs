@@ -1,5 +1,5 @@
-//! Probes: HTTP, HTTPS and TCP from inside the Pod's own network namespace (a kubelet stands on the Node,
-//! so that a pulled cable does not fail a probe), and commands inside the container.
+//! Probes. HTTP, HTTPS and TCP probes run inside the Pod's network namespace, so that, as with a kubelet, a disconnected cable does
+//! not fail them. Command probes run inside the container.
 
 use std::fmt::Write as _;
 use std::io::{Read as _, Write as _};

@@ -1,6 +1,5 @@
-//! The script that turns a shell into a container: made here as text, run by `container.rs` inside the
-//! Pod's network namespace and in fresh mount, PID, UTS and IPC namespaces. A person can read it in the
-//! Pod's folder and run it by hand.
+//! Generates the script that turns a shell into a container. `container.rs` runs it in the Pod's network namespace and in new
+//! mount, PID, UTS and IPC namespaces. It is saved in the Pod's directory, where you can read it and run it manually.
 //!
 //! It tells the agent on standard output `pid N` (the main process in the bed's PID namespace, read from
 //! the bed's own `/proc`, which is still there at that moment) and `started`, and then closes it: the

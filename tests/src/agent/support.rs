@@ -1,5 +1,5 @@
-//! What the agent can do, decided before anything of a Pod is started: every field of a Pod is either
-//! handled, without bearing in a bed, noted as not applied, or refused. Nothing is ignored in silence.
+//! Checks a Pod before it starts. Every field is handled, irrelevant in the test environment, noted as not applied, or refused. No
+//! field is ignored silently.
 
 use k8s_openapi::api::core::v1::PodSpec;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! Where the programs are that a bed runs: those that `tests/assets.sh` built, unless `HOLDFAST_PROGRAMS` names a directory with others.
+//! Locates the programs of the test environment: those that `tests/assets.sh` built, or those in the directory `HOLDFAST_PROGRAMS`.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! The certificates and keys of the bed's control plane, made anew for each bed.
+//! The control plane's certificates and keys, generated for each test environment.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};

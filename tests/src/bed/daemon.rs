@@ -1,4 +1,4 @@
-//! A long-running process of the bed, its log and what can be done to it.
+//! A long-running process of the test environment, with its log and its controls.
 
 use std::fs::OpenOptions;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
-//! The disks of the bed's Nodes: a tmpfs of bounded size for each HostPath, and what can happen to it.
+//! The Nodes' disks and their faults. Each HostPath is a tmpfs of limited size.
 //!
-//! With `HOLDFAST_DISKS=FOLDER` each is a folder there instead, without a bound: for figures of a real disk.
+//! With `HOLDFAST_DISKS=FOLDER` each is an unlimited directory there instead, to measure a real disk.
 //!
 //! A Node's file system root is a folder of the bed; its `/srv/x` is `<folder>/srv/x`. All paths here are the
 //! Node's own, absolute ones.

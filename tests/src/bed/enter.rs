@@ -1,4 +1,4 @@
-//! Entering the bed: the program runs itself again in mount, network and PID namespaces of its own.
+//! Enters the test environment: the program runs itself again in new mount, network and PID namespaces.
 //!
 //! Nothing outside is touched and nothing is left behind, whatever ends the program:
 //!

@@ -1,4 +1,4 @@
-//! The bed: one control plane, one network, the Nodes with their disks, in namespaces of their own.
+//! The test environment, or "bed": a control plane, a network, and Nodes with disks, in private namespaces.
 
 pub mod assets;
 pub mod certificates;

@@ -1,4 +1,4 @@
-//! Starts the test bed, plays the demo on it, or soaks it.
+//! Starts the test environment, or runs the demo or the soak test in it.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -19,33 +19,33 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum What {
-    /// Start a bed with the product and a site; print how to reach it, and wait for Ctrl-C
+    /// Start a test environment with the operator and a site, print how to reach it, and wait for Ctrl-C
     Up {
         /// Garage's version
         #[arg(long, default_value = assets::GARAGE)]
         garage: String,
-        /// Only the control plane: no Nodes, no product, no site
+        /// Only the control plane: no Nodes, operator or site
         #[arg(long)]
         bare: bool,
     },
-    /// Tell the product's story, step by step
+    /// Demonstrate a disk replacement, step by step
     Demo {
-        /// Leave the bed running at the end and print how to reach it with kubectl
+        /// Leave the environment running at the end and print how to reach it with kubectl
         #[arg(long)]
         keep: bool,
-        /// Use the product's own waiting times (hours) instead of short ones
+        /// Use the production waits (hours) instead of short ones
         #[arg(long)]
         real_times: bool,
         /// Garage's version
         #[arg(long, default_value = assets::GARAGE)]
         garage: String,
     },
-    /// Disrupt a site under object load, one disruption after the other, and say what was lost
+    /// Disrupt a site under object load, one disruption at a time, and report any loss
     Soak {
-        /// How long disruptions begin
+        /// How long to keep starting disruptions
         #[arg(long, default_value_t = 60)]
         minutes: u64,
-        /// Chooses what happens
+        /// Seed that selects the disruptions
         #[arg(long, default_value_t = 1)]
         seed: u64,
         /// Garage's version

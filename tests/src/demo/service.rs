@@ -1,4 +1,4 @@
-//! The second half of the story: refused requests, a proof, and the service of one machine's disks.
+//! The second half of the demo: refused requests, a proof, and the replacement of one machine's disks.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Requests by hand on an object that Flux applies.
+//! Manual requests on an object that Flux applies.
 
 use std::sync::Arc;
 use std::time::Duration;

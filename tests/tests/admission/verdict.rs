@@ -1,4 +1,4 @@
-//! What the rules alone say of a case. The crate of the rules includes this file in its own tests.
+//! Evaluates a case against the rules, without an API server. The tests of `holdfast-crds` include this file.
 
 use holdfast_crds::convert::{self, Version};
 use holdfast_crds::validate::{

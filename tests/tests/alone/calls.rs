@@ -81,7 +81,7 @@ pub async fn a_program_that_is_killed_at_every_call_goes_on_and_ends_proven() ->
                 let running = command.spawn()?;
                 trap.victim.store(running.id(), Ordering::SeqCst);
                 let (code, said, log) = end(running).await?;
-                went_on += usize::from(log.contains("The proof goes on where it was"));
+                went_on += usize::from(log.contains("Resuming the unfinished proof"));
                 if code.is_none() {
                     kills += 1;
                     break;

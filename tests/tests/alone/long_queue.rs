@@ -1,5 +1,4 @@
-//! A resync queue of millions of blocks: what Garage pays for it when it is asked for its blocks in error, and what the product
-//! then says.
+//! A resync queue of millions of blocks: what listing the block errors costs Garage, and what the commands report.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -98,7 +97,7 @@ async fn says(ground: &Ground, in_error: u64) -> Result<(), Error> {
     let state = ground.state("state.json");
     let (_, said, log) = end(program("status", &ground.garages.addresses(), &state).spawn()?).await?;
     let lacks = format!("is missing {in_error} block");
-    let well = "none of them knows of a block that it lacks";
+    let well = "no storage node reports a missing block";
     assert!(said.contains(if in_error == 0 { well } else { &lacks }), "{said}{log}");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! What a person does wrong, and what stands in the way.
+//! Invalid input and unmet preconditions.
 
 use std::process::{Command, Stdio};
 
@@ -28,19 +28,23 @@ pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<
     // A port that nobody has any more.
     let closed = TcpListener::bind("127.0.0.1:0").await?.local_addr()?.to_string();
     refused(verify(&closed), 1, &["no node answers", &closed, "could not connect"]).await?;
-    refused(verify(&format!("{nodes},{closed}")), 3, &["nobody answers at", &closed, "nothing was launched"])
-        .await?;
+    refused(
+        verify(&format!("{nodes},{closed}")),
+        3,
+        &["no node answers at", &closed, "no repair was started"],
+    )
+    .await?;
     let mut wrong = verify(&nodes);
     wrong.env("GARAGE_ADMIN_TOKEN", "wrong");
     refused(wrong, 1, &["the admin token was refused"]).await?;
     let mut without = verify(&nodes);
     without.env_remove("GARAGE_ADMIN_TOKEN");
     refused(without, 2, &["no admin token", "--admin-token-file"]).await?;
-    refused(verify(&old_garage().await?), 1, &["it needs Garage 2.0.0 or newer"]).await?;
+    refused(verify(&old_garage().await?), 1, &["Garage 2.0.0 or newer is required"]).await?;
 
     let single = tempfile::tempdir()?;
     let one = Garages::start(&assets::garage(assets::GARAGE)?, single.path(), 1).await?;
-    refused(verify(&one.addresses()), 5, &["one storage node", "nothing to prove"]).await?;
+    refused(verify(&one.addresses()), 5, &["one storage node", "no redundancy to verify"]).await?;
 
     // Another cluster's evidence, a file that is none, and a disk without room for it.
     let other = ground.state("other.json");
@@ -48,7 +52,7 @@ pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<
     refused(program("verify", &nodes, &other), 3, &["other.json", "another cluster", "--state"]).await?;
     let text = ground.state("text.json");
     std::fs::write(&text, "what is this")?;
-    refused(program("verify", &nodes, &text), 1, &["text.json", "no evidence"]).await?;
+    refused(program("verify", &nodes, &text), 1, &["text.json", "not a state file"]).await?;
     refused(on_a_full_disk(&ground, &nodes)?, 1, &["No space left on device", "--state"]).await?;
 
     let client = ground.garages.client(0);
@@ -65,7 +69,7 @@ pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<
     refused(
         verify(&nodes),
         3,
-        &["a role change of node", &node.id.short(), "staged", "nothing was launched"],
+        &["a role change of node", &node.id.short(), "staged", "no repair was started"],
     )
     .await?;
     // Back as it was but for the tags of an operator.
@@ -77,7 +81,7 @@ pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<
     // The flag gets past the tags, as far as the next refusal.
     let mut left_behind = verify(&format!("{nodes},{closed}"));
     left_behind.arg("--ignore-operator-tags");
-    refused(left_behind, 3, &["nobody answers at", &closed]).await?;
+    refused(left_behind, 3, &["no node answers at", &closed]).await?;
 
     assert_eq!(ground.repairs().await?, [0, 0, 0]);
     Ok(())

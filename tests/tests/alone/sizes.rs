@@ -1,4 +1,4 @@
-//! Where the time of a proof goes at three sizes of a real site: the product itself, with its own waiting times.
+//! Measures the phases of a proof at three site sizes, with the production waits.
 
 use std::process::Stdio;
 use std::time::{Duration, Instant};

@@ -42,7 +42,7 @@ async fn says(ground: &Ground, args: &[&str], code: i32, words: &[&str]) -> Resu
         "does not report",
         "did not report",
         "not known",
-        "no node tells",
+        "no node reports",
     ];
     let mut tries = 5;
     loop {
@@ -125,7 +125,7 @@ async fn with_a_leaving_node() -> Result<Ground, Error> {
 pub async fn a_node_that_left_the_layout_may_not_stop_while_it_has_blocks() -> Result<(), Error> {
     let ground = with_a_leaving_node().await?;
     let ids = ids(&ground);
-    says(&ground, &["status"], 3, &[&format!("NO  keep node {}", ids[3])]).await?;
+    says(&ground, &["status"], 3, &["NO  keep node ", &format!("({}) running", ids[3])]).await?;
     // Each of the others now has more to store.
     says(&ground, &["may-stop", &ids[0]], 3, &["Keep this node running"]).await?;
     Ok(())
@@ -227,13 +227,8 @@ pub async fn a_busy_cluster_gets_yes_and_one_with_an_empty_node_gets_no_until_it
     ground.garages.connect().await?;
     let (new, client) = (&ground.garages.nodes[2], ground.garages.client(0));
     until("the old identity is down", async || Ok(!client.status().await?.1[&old].is_up)).await?;
-    says(
-        &ground,
-        &["status"],
-        3,
-        &[&format!("NO  node {}", old.short()), "is down", "has no role in the layout"],
-    )
-    .await?;
+    says(&ground, &["status"], 3, &["NO  node ", &old.short(), "is down", "has no role in the layout"])
+        .await?;
     let role = Role { zone: "here".to_owned(), capacity: Some(1_000_000_000), tags: Vec::new() };
     let changes = [StagedChange { id: new.id, role: Some(role) }, StagedChange { id: old, role: None }];
     client.update_layout(&changes, None).await?;

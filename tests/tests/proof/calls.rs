@@ -1,4 +1,4 @@
-//! Launches counted: undisturbed, with failing Admin calls, and with the product killed.
+//! Counts repair launches: without faults, with failing Admin API calls, and when the operator is killed.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Disks that fill, go away and lose what is on them.
+//! Disks that fill up, disappear or lose data.
 
 use std::fs;
 use std::sync::Arc;

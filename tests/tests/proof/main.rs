@@ -1,5 +1,5 @@
-//! The proof on real Garage: what it is told by disks that fill or go away, nodes that go down, links that
-//! break, blocks that are nowhere, calls that fail and processes that are killed, and that it is True only when it is.
+//! The proof on real Garage, with full or missing disks, nodes that are down, broken links, lost blocks, failing calls and killed
+//! processes. It may report True only when the data is fully replicated.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod calls;

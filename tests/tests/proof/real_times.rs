@@ -1,4 +1,4 @@
-//! The product's own waiting times, once (`make soak`).
+//! One proof with the production waits (`make soak`).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! Garage processes on this machine without anything around them: three nodes, each with folders for its disks. The suite
-//! `alone` has them too.
+//! Plain Garage processes on this machine, with directories as their disks. The `alone` suite uses them too.
 
 use std::fs::{self, File};
 use std::io;
@@ -155,7 +154,7 @@ impl Garages {
                 }
                 if begun.elapsed() > WITHIN {
                     return Err(
-                        format!("node {} does not call the cluster healthy: {health:?}", n + 1).into()
+                        format!("node {} does not report a healthy cluster: {health:?}", n + 1).into()
                     );
                 }
                 tokio::time::sleep(Duration::from_millis(200)).await;
