@@ -166,9 +166,9 @@ impl Report {
                     || is(ConditionType::NodeLocalPoolsReady)
                         && c.reason == PoolsReason::WaitingForMembers.as_str();
                 // Any other reason that needs an administrator has a cause of its own.
-                let is_own =
+                let has_own_cause =
                     c.weight == Some(Urgency::Act) && c.reason != FullyReplicatedReason::NotVerified.as_str();
-                (is_down && follows && !is_own).then_some(DOWN)
+                (is_down && follows && !has_own_cause).then_some(DOWN)
             };
             if let Some(next) = next {
                 c.next = Some(next.to_owned());

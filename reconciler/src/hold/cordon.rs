@@ -1,6 +1,7 @@
 //! A cordon on another member's Node announces a reboot or a drain. With this member stopped, that would cost the site its quorum.
 
 use holdfast_crds::conditions::OutOfServiceReason as Reason;
+use holdfast_crds::ids::KubernetesNodeName;
 use holdfast_crds::status::ServicePhase as Phase;
 
 use super::{Condition, Facts, is_away};
@@ -8,7 +9,7 @@ use super::{Condition, Facts, is_away};
 /// "Node a" or "Nodes a, b", with the verb that follows it; `None` if no other member's Node is cordoned.
 fn nodes(facts: &Facts) -> Option<(String, &'static str)> {
     const NAMED: usize = 4;
-    let names: Vec<&str> = facts.cordoned.iter().take(NAMED).map(|node| node.as_str()).collect();
+    let names: Vec<&str> = facts.cordoned.iter().take(NAMED).map(KubernetesNodeName::as_str).collect();
     let names = names.join(", ");
     match facts.cordoned.len() {
         0 => None,
