@@ -120,6 +120,10 @@ async fn a_machine_without_power_is_held_and_its_disk_is_kept_until_it_was_seen_
     // Not proven since the last disk was in somebody's hands.
     let machine = bed.agent("kn-2")?;
     machine.power_off().await;
+    site.wait_reason(&bed, POOLS, "NodeNotReady", STEP).await?;
+    let (_, said) = type_in(&bed, &site, "status").await?;
+    assert!(said.lines().next().unwrap().contains("Node kn-2 of member fast/kn-2 is down"), "{said}");
+    assert!(!said.contains("next: Wait") && !said.contains("holdfast verify"), "{said}");
     let (code, said) = type_in(&bed, &site, &format!("hold {} kn-2 --unverified --yes", site.name)).await?;
     assert_eq!(code, Some(0), "{said}");
     site.wait_reason(&bed, OUT_OF_SERVICE, "TerminationUnconfirmed", STEP).await?;
