@@ -39,6 +39,8 @@ esac
 if [[ $target =~ ^(test|soak)$ ]]; then
   need bsdutils script
   need_faketime
+  need busybox busybox
+  need lua5.1 lua5.1
   # Without it, instructions are not counted.
   has valgrind || optional+=(valgrind)
 fi

@@ -9,6 +9,11 @@ use crate::ids::NodeId;
 use crate::schema;
 use crate::status::Time;
 
+/// An entry of [`Disruption::runs`]. The operator records it, and the plugin compares it with the live Pods.
+pub fn run_hash(pod_uid: &str, restarts: impl std::fmt::Display, boot_id: &str) -> String {
+    crate::names::h16(&format!("{pod_uid}/{restarts}/{boot_id}"))
+}
+
 /// The state that the `DisruptionAllowed` condition keeps between reconciliations.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::conditions::{ConditionType, PoolsReason};
+use holdfast_crds::disruption::run_hash;
 use holdfast_crds::ids::{NodeId, Pair};
-use holdfast_crds::names::{h16, label};
+use holdfast_crds::names::label;
 use holdfast_crds::status::NodeLocalService;
 use holdfast_reconciler::observe::kubernetes::ready_condition;
 use holdfast_reconciler::pool::identity::incarnation;
@@ -104,7 +105,7 @@ impl Machines {
         let process = incarnation(pod)?;
         let info = self.nodes.get(node_of(pod)?).and_then(|node| node.status.as_ref()?.node_info.as_ref());
         let boot = info.map_or("", |info| info.boot_id.as_str());
-        Some(h16(&format!("{}/{}/{boot}", process.pod_uid, process.restarts)))
+        Some(run_hash(&process.pod_uid, process.restarts, boot))
     }
 }
 
@@ -153,7 +154,8 @@ pub(crate) mod tests {
 
     /// A status with one condition, written while the three Pods ran.
     pub fn status(kind: &str, value: &str) -> Value {
-        let runs: BTreeMap<_, _> = (1..=3).map(|n| (id(n), h16(&format!("uid-{n}/0/boot")))).collect();
+        let runs: BTreeMap<_, _> =
+            (1..=3).map(|n| (id(n), run_hash(&format!("uid-{n}"), 0, "boot"))).collect();
         json!({"disruption": {"phase": "CaughtUp", "runs": runs}, "conditions": [{"type": kind, "status": value,
             "reason": "R", "message": "m", "observedGeneration": 1, "lastTransitionTime": "2026-01-02T03:00:00Z"}]})
     }

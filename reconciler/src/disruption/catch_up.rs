@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use holdfast_crds::disruption::{Disruption, DisruptionPhase as Phase};
+use holdfast_crds::disruption::{Disruption, DisruptionPhase as Phase, run_hash};
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::names::h16;
 use holdfast_crds::status::Time;
 
 use super::Input;
@@ -114,7 +113,7 @@ fn runs(input: &Input<'_>, facts: &Facts<'_>, before: &Disruption) -> BTreeMap<N
     let run = |id: &NodeId| {
         let Some(pod) = facts.site.pods.get(id) else { return Some((*id, before.runs.get(id)?.clone())) };
         let boot = input.machines.get(id).map_or("", |machine| machine.boot_id.as_str());
-        Some((*id, h16(&format!("{}/{}/{boot}", pod.uid, pod.restarts))))
+        Some((*id, run_hash(&pod.uid, pod.restarts, boot)))
     };
     facts.local.iter().filter_map(run).collect()
 }
