@@ -97,7 +97,6 @@ async fn the_chart_installs_and_a_site_serves_clients_through_its_service(bed: A
         vec!["install", "garage-holdfast", &chart, "--namespace", NAMESPACE, "--create-namespace"];
     install.extend(["--values", file.to_str().unwrap(), "--wait", "--timeout", "10m"]);
     bed.helm(&install).await?;
-    let installed = api_server_log(&bed)?.len();
 
     for node in &pool.nodes {
         nodes.shell(node, &format!("touch {}/{MARKER} {}/{MARKER}", pool.metadata(), pool.data())).await?;
@@ -105,6 +104,8 @@ async fn the_chart_installs_and_a_site_serves_clients_through_its_service(bed: A
     }
     let manifest = site.manifest()?;
     eventually("the site is admitted", async || Ok(bed.apply(&manifest).await?)).await?;
+    // The API server has reached the webhooks, which it may not when the Deployment has only just become available.
+    let installed = api_server_log(&bed)?.len();
     site.wait_up_within(&bed, WITHIN).await?;
 
     let members = site.members(&bed).await?;
@@ -132,8 +133,7 @@ async fn the_chart_installs_and_a_site_serves_clients_through_its_service(bed: A
 async fn a_proof_ends_verified_under_load(story: &mut Story) -> TestResult {
     story.load.run(PACE);
     story.prove().await?;
-    println!("{}", story.holdfast("status site-a").await?);
-    Ok(())
+    story.holdfast("status site-a").await.map(drop)
 }
 
 async fn garage_has_ended_when_a_hold_says_safe_to_service(story: &mut Story) -> TestResult {
@@ -178,7 +178,6 @@ async fn the_new_disk_is_refilled_and_no_request_has_failed(story: &mut Story) -
     assert_eq!((blocks, story.blocks_of_first_objects("kn-2").await?), (40, 40));
 
     let report = story.load.stop().await;
-    println!("{report:?}");
     assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
     story.load.verify().await?;
     Ok(())
@@ -207,6 +206,8 @@ async fn no_machine_may_go_during_a_power_cut_whether_or_not_the_operator_runs(
         .await?;
 
     story.nodes.power_on("kn-3").await?;
+    // By now, the calls that the API server made while no operator ran have ended.
+    story.operated.push(api_server_log(&bed)?.len()..usize::MAX);
     site.wait_up_within(&bed, WITHIN).await?;
     story.wait_for("next").await?;
     assert_eq!(site.identity(&bed, "kn-3").await?, identity);
@@ -280,8 +281,11 @@ async fn the_api_server_logged_no_conversion_or_webhook_error(story: &mut Story)
     Ok(())
 }
 
-/// A refusal is an answer. Everything else that the API server says about a webhook is an error.
+/// Not a refusal, which is an answer, and not the trace of a slow call, which is logged as information.
 fn is_webhook_error(line: &str) -> bool {
+    if !line.starts_with(['E', 'W']) {
+        return false;
+    }
     let line = line.to_lowercase();
     [
         "conversion webhook",
@@ -381,11 +385,10 @@ impl Story {
         Ok(wait::until(pods, "the end of the operator", WITHIN, gone).await?)
     }
 
-    async fn start_operator(&mut self) -> Result<()> {
+    async fn start_operator(&self) -> Result<()> {
         let deployment = "deployment/garage-holdfast";
         self.bed.kubectl(&["-n", NAMESPACE, "scale", deployment, "--replicas=1"]).await?;
         self.bed.kubectl(&["-n", NAMESPACE, "rollout", "status", deployment, "--timeout=10m"]).await?;
-        self.operated.push(api_server_log(&self.bed)?.len()..usize::MAX);
         Ok(())
     }
 }
