@@ -430,7 +430,7 @@ table! {
             "Some members run an older configuration, and you must delete their Pods manually. Either spec.updateStrategy says so, or no member can restart without failing requests."
             "Delete the Pods one at a time, as the message says.";
         Refused False Act
-            "The spec requests another disk, an older Garage or another major version. The operator does not roll this out, and the running members are unchanged."
+            "The spec contains a change that would harm running members, such as another disk, an older Garage or another database engine. The operator does not roll it out, and the running members are unchanged."
             "Follow the message.";
     }
 }
