@@ -398,7 +398,7 @@ mod tests {
         let plan = hold_unverified(&plain(), "kn-2").unwrap();
         let annotations = json!({key::OUT_OF_SERVICE: "fast/kn-2", key::ACKNOWLEDGE_UNVERIFIED: id(2)});
         assert_eq!(patch(&plain(), &plan)["metadata"]["annotations"], annotations);
-        assert!(plan.warnings.iter().any(|w| w.contains("keep all of it")), "{:?}", plan.warnings);
+        assert!(plan.warnings.iter().any(|w| w.contains("keep all data on the disk")), "{:?}", plan.warnings);
         let held = site(&annotations, &json!({}));
         let both = json!({key::OUT_OF_SERVICE: null, key::ACKNOWLEDGE_UNVERIFIED: null});
         assert_eq!(patch(&held, &release(&held).unwrap())["metadata"]["annotations"], both);

@@ -197,7 +197,7 @@ fast/kn-3  0303030303030303  deferred  -      ?       ?     ?       Down, retrie
 
 FullyReplicated=False Verifying (4m5s)
   scanning blocks of node 0202020202020202
-  next: Wait: `kubectl holdfast wait -n objects site-a`. Do not service another node meanwhile.
+  next: Do not start maintenance on any node. Wait with `kubectl holdfast wait -n objects site-a`.
 Foreign=True Whatever (4m5s)
 ";
         assert_eq!(text, expected);
