@@ -57,7 +57,9 @@ pub async fn load(
     if settings.manage {
         view.refused_pods = refused_pods(&view, client, &namespace).await;
     }
-    if let Err(why) = read_config_maps(&mut view, client, &namespace).await {
+    if !settings.manage
+        && let Err(why) = read_config_maps(&mut view, client, &namespace).await
+    {
         view.unread = Some(why);
         return view;
     }
@@ -83,7 +85,7 @@ pub async fn load(
     view
 }
 
-/// Reads the mounted configurations that the cache lacks. ConfigMaps are watched only where the operator runs the pools.
+/// Reads the mounted configurations by name. ConfigMaps are watched only where the operator runs the pools.
 async fn read_config_maps(
     view: &mut KubernetesView,
     client: &kube::Client,

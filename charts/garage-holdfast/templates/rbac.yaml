@@ -118,7 +118,7 @@ rules:
   # The garage.toml that a Pod mounts determines its quorum. With pools.manage=false it is read by name only.
   - apiGroups: [""]
     resources: [configmaps]
-    verbs: [get{{ if .Values.pools.manage }}, list, watch, create, delete{{ end }}]
+    verbs: [{{ if .Values.pools.manage }}list, watch, create, delete{{ else }}get{{ end }}]
   {{- if .Values.pools.manage }}
   # Objects that the operator creates, and watches, only for the pools.
   - apiGroups: [""]
