@@ -1,5 +1,6 @@
 //! What a proof does while metadata may be lost: no blocks repair, and never True (P34, P38, P39).
 
+use holdfast_crds::conditions::FullyReplicatedReason;
 use holdfast_crds::databases::{DatabaseRecord, LossSign, SuspectedLoss};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::cluster::ACCEPT_METADATA_LOSS;
@@ -30,6 +31,10 @@ impl Pass<'_> {
     /// Takes back what was proven of a suspect node. Tables turns continue if they can refill it.
     pub(super) fn take_metadata_losses(&mut self) {
         if !self.suspects_metadata_loss() {
+            // The time that the proof waited for its metadata is not a stall.
+            let waited = FullyReplicatedReason::MetadataMayBeLost.as_str();
+            self.notes.progressed |=
+                self.facts.site.condition.as_ref().is_some_and(|said| said.reason == waited);
             return;
         }
         (self.verification.was_whole, self.verification.others_were_whole) = (None, None);

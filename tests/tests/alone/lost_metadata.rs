@@ -22,7 +22,8 @@ pub async fn block_files_survive_a_change_of_the_database_engine() -> Result<(),
 
     switch_engine(&mut ground, "sqlite", "lmdb").await?;
     assert_eq!(ground.load.verify().await? as u64, OBJECTS);
-    let (code, said, log) = end(ground.verify(STATE).spawn()?).await?;
+    // After a restart of all nodes their table syncs back off, which can outlast the shortened limit for a stall.
+    let (code, said, log) = end(ground.verify(STATE).arg("--keep-waiting").spawn()?).await?;
     assert_eq!(code, Some(0), "{said}{log}");
     assert!(said.contains("the oldest block scan dates from"), "{said}");
     assert_eq!(ground.load.verify().await? as u64, OBJECTS);

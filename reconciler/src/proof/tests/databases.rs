@@ -70,6 +70,22 @@ fn the_proof_continues_once_the_old_databases_are_back() {
 }
 
 #[test]
+fn a_proof_that_waited_for_its_metadata_is_not_reported_as_stalled_when_it_continues() {
+    let mut w = world();
+    w.request("one");
+    until(&mut w, Phase::SyncingMetadata, 60);
+    w.garage.empty_databases(true);
+    w.run(7200, 60).unwrap();
+    assert_eq!(w.reason(), LOST);
+    w.garage.restore_databases();
+    for _ in 0..10 {
+        w.run(20, 20).unwrap();
+        assert_ne!(w.reason(), "Stalled", "{}", message(&w));
+    }
+    until(&mut w, Phase::Verified, 60);
+}
+
+#[test]
 fn a_code_accepts_one_loss_and_no_later_one() {
     let mut w = verified();
     w.garage.empty_databases(false);
