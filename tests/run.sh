@@ -31,7 +31,7 @@ again=' agent '
 before=$(($(date +%s) - ${HOLDFAST_BEGAN:-$(date +%s)}))
 # In CI the compiler works beside them, on all that it has not built yet, and a late answer there is a failed test. Where it had to
 # build the assets too, there is less time.
-[ -z "${HOLDFAST_BEGAN:-}" ] || at_once=$((before > 1200 ? 4 : 3))
+[ -z "${HOLDFAST_BEGAN:-}" ] || at_once=$((before > 1200 ? 5 : 4))
 
 fail() { echo "$1" >>"$logs/failed"; }
 took() { printf 'took %d 0 step %s\n' "$2" "${1// /_}" >>"$logs/times"; }

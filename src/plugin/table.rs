@@ -282,7 +282,8 @@ Foreign=True Whatever (4m5s)
         };
         let text = show(&[stale()], None, false, Style::PLAIN, now()).unwrap();
         assert!(!text.contains("safe to service") && text.contains("next: Do not stop a machine"), "{text}");
-        let summary = show(&vec![stale(), stale()], None, false, Style::PLAIN, now()).unwrap();
+        let two: Vec<_> = std::iter::repeat_with(stale).take(2).collect();
+        let summary = show(&two, None, false, Style::PLAIN, now()).unwrap();
         assert!(summary.starts_with("objects/site-a: stopped\n"), "{summary}");
         let json = show(&[stale()], Some(Output::Json), false, Style::PLAIN, now()).unwrap();
         let json: Value = serde_json::from_str(&json).unwrap();

@@ -62,7 +62,7 @@ impl Pass<'_> {
             match (self.verification.phase, self.verification.trigger) {
                 (Phase::Idle, _) => self.evidence = Evidence::default(),
                 (Phase::Verified, _) | (_, None) => {
-                    self.stop("the evidence of the last proof cannot be read")
+                    self.stop("the evidence of the last proof cannot be read");
                 }
                 (_, Some(trigger)) => {
                     self.restart(trigger);

@@ -84,8 +84,8 @@ pub async fn lint_names_exactly_the_nulls_that_a_server_side_apply_refuses(bed: 
                     .iter()
                     .any(|words| said.contains(words));
                 let report = lint("nulls.json", &object.to_string(), &Offline);
-                let named = report.findings.iter().filter(|finding| finding.rule == "null").count();
-                assert_eq!(named, usize::from(rejects_null), "{object}\n{said}\n{}", report.to_text());
+                let findings = report.findings.iter().filter(|finding| finding.rule == "null").count();
+                assert_eq!(findings, usize::from(rejects_null), "{object}\n{said}\n{}", report.to_text());
                 *(if rejects_null { &mut refused } else { &mut accepted }) += 1;
             }
         }
