@@ -251,7 +251,7 @@ fn a_fault_of_another_node_is_a_no_and_status_reports_it() {
         ),
         (
             |look| {
-                core(look).nodes.get_mut(&id(2)).unwrap().metadata_partition.as_mut().unwrap().available = 0
+                core(look).nodes.get_mut(&id(2)).unwrap().metadata_partition.as_mut().unwrap().available = 0;
             },
             "no free space",
         ),
