@@ -44,6 +44,14 @@ const LISTS: [(Kind, &str, &str); 9] = [
     (Kind::Secret, "v1", "secrets"),
 ];
 
+/// The metrics page of a node without failed calls.
+const METRICS: &str = r#"# TYPE rpc_netapp_error_counter counter
+table_size{table_name="bucket_v2"} 1
+table_size{table_name="object"} 100000
+table_size{table_name="block_ref"} 100000
+block_rc_size 100000
+"#;
+
 /// Serves `clusters` sites of `nodes` nodes each, until standard input ends.
 pub fn serve(clusters: usize, nodes: usize) {
     let garage = TcpListener::bind("0.0.0.0:0").unwrap();
@@ -88,6 +96,7 @@ fn add(served: &mut Served, cluster: usize, nodes: usize, port: u16) {
     spec["metadata"]["name"] = json!(name);
     spec["metadata"]["uid"] = json!(format!("2b7c9e10-4d3f-4a6b-8c21-{cluster:012}"));
     spec["spec"]["storage"]["nodeLocalPools"][0]["selector"]["matchLabels"] = json!({ "site": name });
+    spec["spec"]["admin"]["bindPort"] = json!(port);
     let names: Vec<String> = (0..nodes).map(|n| format!("kn-{cluster}-{n:03}")).collect();
     let mut world = World::with(spec, &names.iter().map(String::as_str).collect::<Vec<_>>());
     world.settle();
@@ -107,13 +116,6 @@ fn add(served: &mut Served, cluster: usize, nodes: usize, port: u16) {
         let pod = world.of(Kind::Pod).iter().find(of_node).unwrap()["metadata"]["name"].clone();
         world.edit(Kind::Pod, pod.as_str().unwrap(), |pod| {
             pod["status"]["podIP"] = json!(at.to_string());
-            for container in pod["spec"]["containers"].as_array_mut().unwrap() {
-                for open in container["ports"].as_array_mut().into_iter().flatten() {
-                    if open["name"] == "admin" {
-                        open["containerPort"] = json!(port);
-                    }
-                }
-            }
         });
     }
     let core = world.garage().core.unwrap();
@@ -160,6 +162,8 @@ fn answers(core: &Core) -> HashMap<&'static str, String> {
             core.layout.roles.keys().map(|id| (id.to_string(), value.clone())).collect();
         json!({"success": success, "error": {}})
     };
+    let infos: serde_json::Map<_, _> =
+        core.layout.roles.keys().map(|id| (id.to_string(), node_info(*id))).collect();
     HashMap::from([
         (
             "GetClusterHealth",
@@ -177,12 +181,17 @@ fn answers(core: &Core) -> HashMap<&'static str, String> {
             json!({"currentVersion": version, "minAck": version, "updateTrackers": null,
                 "versions": [{"version": version, "status": "Current", "storageNodes": count, "gatewayNodes": 0}]}),
         ),
+        ("GetNodeInfo", json!({"success": infos, "error": {}})),
         ("ListWorkers", each(workers)),
         ("ListBlockErrors", each(&json!([]))),
     ])
     .into_iter()
     .map(|(call, answer)| (call, answer.to_string()))
     .collect()
+}
+
+fn node_info(id: NodeId) -> Value {
+    json!({"nodeId": id.to_string(), "garageVersion": "cargo:2.5.0", "dbEngine": "LMDB"})
 }
 
 struct Request {
@@ -294,13 +303,14 @@ fn admin(served: &Served, stream: &TcpStream, request: &Request) -> Option<(u16,
     served.calls.fetch_add(1, Ordering::Relaxed);
     let (site, id) = served.identities[&stream.local_addr().unwrap().ip()];
     if request.path == "/metrics" {
-        return Some((200, "# TYPE rpc_netapp_error_counter counter\n".to_owned()));
+        return Some((200, METRICS.to_owned()));
     }
     let call = request.path.trim_start_matches("/v2/");
     if call == "GetNodeInfo" {
-        let id = id.to_string();
-        let info =
-            json!({"success": {id.clone(): {"nodeId": id, "garageVersion": "cargo:2.5.0"}}, "error": {}});
+        if !request.query.contains("self") {
+            return Some((200, served.sites[site].by_call[call].clone()));
+        }
+        let info = json!({"success": {id.to_string(): node_info(id)}, "error": {}});
         return Some((200, info.to_string()));
     }
     match served.sites[site].by_call.get(call) {
