@@ -70,6 +70,11 @@ pub enum Mutation {
     ForgetDatabases,
 }
 
+/// Free space of a disk that is almost empty. A half-full one would stop the proof as a sign of lost metadata, and hide the bug.
+const fn nearly_all(total: u64) -> u64 {
+    total - total / 200
+}
+
 impl Mutation {
     /// All bugs.
     pub const ALL: [Self; 27] = [
@@ -140,7 +145,7 @@ impl Mutation {
                     for p in core.nodes.values_mut() {
                         for p in [&mut p.data_partition, &mut p.metadata_partition].into_iter().flatten() {
                             if self == Self::IgnoreRoom {
-                                p.available = p.total / 2;
+                                p.available = nearly_all(p.total);
                             }
                         }
                         if self == Self::ForgetUnscrubbed {
@@ -153,7 +158,7 @@ impl Mutation {
                 if let Ok(core) = &mut view.core {
                     for p in core.nodes.values_mut() {
                         if let Some(p) = &mut p.data_partition {
-                            p.available = if p.available < 10_000 { 0 } else { 1 << 39 };
+                            p.available = if p.available < 10_000 { 0 } else { nearly_all(1 << 40) };
                             p.total = 1 << 40;
                         }
                     }

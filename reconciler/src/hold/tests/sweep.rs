@@ -102,7 +102,7 @@ fn a_cordon_after_any_write_stops_no_member_that_still_serves() {
             |w| w.cordoned = true,
             |w| w.cordoned = false,
             |_, safe| {
-                assert!(!safe || at > 0, "safe, although the cordon came before the member was stopped")
+                assert!(!safe || at > 0, "safe, although the cordon came before the member was stopped");
             },
         );
     }

@@ -28,7 +28,7 @@ fn edit(world: &mut World, spec: &Value) {
 
 fn set_template(world: &mut World, template: &Value) {
     world.edit(Kind::GarageCluster, NAME, |c| {
-        c["spec"]["storage"]["nodeLocalPools"][0]["podTemplate"] = template.clone()
+        c["spec"]["storage"]["nodeLocalPools"][0]["podTemplate"] = template.clone();
     });
     world.settle();
 }
@@ -220,7 +220,7 @@ fn a_toleration_is_removed_only_if_no_member_needs_it(
     let all = json!([{"operator": "Exists"}]);
     set_template(&mut world, &json!({"tolerations": all}));
     world.edit(Kind::Node, "kn-3", |node| {
-        node["spec"] = json!({"taints": [{"key": "storage", "effect": effect}]})
+        node["spec"] = json!({"taints": [{"key": "storage", "effect": effect}]});
     });
     set_template(&mut world, &json!({"tolerations": next}));
     assert_eq!(template(&world)["spec"]["tolerations"] != all, applied);
@@ -281,7 +281,7 @@ fn a_removed_pull_policy_returns_to_the_default() {
 fn keys_from_a_mutating_webhook_or_another_operators_hash_cause_no_write() {
     let mut world = site(&json!({}));
     world.edit(Kind::DaemonSet, SET, |set| {
-        set["spec"]["template"]["spec"]["securityContext"] = json!({"fsGroup": 7})
+        set["spec"]["template"]["spec"]["securityContext"] = json!({"fsGroup": 7});
     });
     assert_eq!(world.plan().actions, []);
     world.edit(Kind::DaemonSet, SET, |set| {

@@ -342,7 +342,7 @@ fn a_garage_that_ends_again_and_again_is_named_with_its_exit_code_and_where_its_
 fn a_member_that_is_down_with_its_node_is_reported_by_that_node() {
     let mut world = site();
     world.edit(Kind::Node, "kn-3", |n| {
-        n["status"] = json!({"conditions": [{"type": "Ready", "status": "Unknown"}]})
+        n["status"] = json!({"conditions": [{"type": "Ready", "status": "Unknown"}]});
     });
     // Only its kubelet is silent.
     shows(&world, PoolsReason::Converged, &[]);

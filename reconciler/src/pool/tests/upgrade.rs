@@ -264,7 +264,7 @@ fn a_version_that_was_recorded_by_mistake_can_be_reset() {
     let is_its = |node: &&Value| node["spec"]["kubernetesNodeName"] == "kn-2";
     let name = world.of(Kind::GarageNode).into_iter().find(is_its).unwrap()["metadata"]["name"].clone();
     world.edit(Kind::GarageNode, name.as_str().unwrap(), |node| {
-        node["status"]["newestVersion"] = "2.5.0".into()
+        node["status"]["newestVersion"] = "2.5.0".into();
     });
     patch(&mut world, &json!({"spec": {"maintenance": null}}));
     assert_eq!(template_image(&world), OLD);
