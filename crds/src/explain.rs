@@ -143,7 +143,7 @@ table! {
             "Nothing on this site. Request a proof on each other site, because no site reports on the whole federation.";
         NotVerified Unknown Act
             "There is no valid proof. Either none was requested, or a change or an outage invalidated it. The message says which."
-            "Request one with `kubectl holdfast verify CLUSTER`, or set the annotation that the message names.";
+            "Request one with `kubectl holdfast verify CLUSTER`, or set the annotation that the message names. If a member is down or broken, fix that first: see NodeLocalPoolsReady.";
     }
     NodeLocalOutOfService {
         SafeToService True Good
@@ -157,7 +157,7 @@ table! {
             "Do not wipe any of its disks. If the correct disk was missing, put it back. Release the hold, and request a proof before the next hold. If a disk is lost, release the hold and replace the identity.";
         Stopped False Act
             "The member was stopped without a proof, as you acknowledged. Its process has ended and stays stopped, even after a reboot. Its disk may hold the only copy of some data."
-            "Keep the old disk unchanged until a proof completes after the refill. Repair the machine or install a new disk, then run `kubectl holdfast release CLUSTER`. See 'The disk is dead already' in the disk replacement runbook.";
+            "Mount the new disk and prepare it with `kubectl holdfast disk CLUSTER MEMBER --new all` (or --new data), then run `kubectl holdfast release CLUSTER`. Keep the old disk unchanged. See 'The disk is dead already' in the runbook.";
         WaitingForCopies False Waiting
             "The member is out of service, and another member missed writes or cannot confirm that it has them all. This disk may hold one of the last copies."
             "Do not touch the disk. Fix the node that the message names. Garage then copies the missing data, and the message says when that is certain to be complete. If you cannot fix that node, release the hold to bring this member back.";
@@ -199,7 +199,7 @@ table! {
             "Request a proof before the next maintenance. The downtime invalidated the last one.";
         DifferentIdentity False Act
             "The member came back with a different identity, because its metadata disk is new or was wiped. It does not get a role automatically."
-            "If you replaced or wiped the disk, run `kubectl holdfast replace CLUSTER MEMBER`. Otherwise the wrong disk is mounted: hold the member again with `kubectl holdfast hold`, and put the correct disk back when the hold says that it is safe.";
+            "If you replaced or wiped the disk, run `kubectl holdfast replace CLUSTER MEMBER`. Otherwise the wrong disk is mounted: hold the member again with `kubectl holdfast hold CLUSTER MEMBER`, and put the correct disk back when the hold says that it is safe.";
         Spent False Act
             "The annotation was in the manifest that created the cluster, so it has no effect. The member is running and is not held."
             "Remove the annotation, also from the manifest in Git. To hold the member now, set it again afterwards.";
@@ -210,7 +210,7 @@ table! {
     NodeLocalIdentityReplaced {
         Replaced True Good
             "The new identity has the old identity's role. Its data is still being copied."
-            "Do not touch another node until a new proof completes. Request one with `kubectl holdfast verify CLUSTER` and wait for FullyReplicated. You can remove the annotation.";
+            "Do not touch another node unless FullyReplicated is True. If it is not, request a proof with `kubectl holdfast verify CLUSTER`. You can remove the annotation.";
         Refused False Act
             "The request is not allowed, or does not name the member's current identity. The message names the rule."
             "Correct or remove the annotation as the message says. Nothing was changed.";
@@ -284,7 +284,7 @@ table! {
             "Wait. If this persists, check the Pod and the Node that the message names.";
         WaitingForReplacement False Waiting
             "A member started with an identity other than the recorded one, or a replacement is not finished."
-            "See NodeLocalIdentityReplaced. If you replaced a disk, run `kubectl holdfast replace`.";
+            "If the member's disk is only unmounted, mount it. If it is dead, run `kubectl holdfast hold CLUSTER POOL/NODE --unverified` and follow 'The disk is dead already' in the runbook. If the new disk is in place, run `kubectl holdfast replace CLUSTER POOL/NODE` and watch NodeLocalIdentityReplaced.";
         WaitingForLayoutSync False Waiting
             "The layout is still changing, or something else controls it: another client's staged changes, a drain or a Manual layout policy."
             "If the message names staged changes, apply them with `garage layout apply` while every node is up, or revert them with `garage layout revert --yes`. With a Manual policy, apply the layout manually. Other causes resolve automatically.";
@@ -293,7 +293,7 @@ table! {
             "Wait for the Pod to terminate. A Pod on a dead Node remains until the Node is removed.";
         IdentityCollision False Act
             "Two records of a member's identity differ, or the identity on the disk differs from the recovery pin."
-            "Put the correct disk back, or replace the identity with `kubectl holdfast replace`. The operator never adds the new identity to the layout automatically.";
+            "Put the correct disk back, or replace the identity with `kubectl holdfast replace CLUSTER POOL/NODE`. The operator never adds the new identity to the layout automatically.";
         SelectorConflict False Act
             "A Node is selected by two pools."
             "Change the selectors or the Node's labels so that each Node is in one pool.";
@@ -402,7 +402,7 @@ table! {
             "Finish or fix what the message names. The condition then updates automatically.";
         NodeAway False Waiting
             "A storage node is down or has just started, or two storage nodes cannot reach each other."
-            "Wait for the rebooting machine. If it does not come back, check its Node and its Pod. NodeLocalPoolsReady shows what is missing.";
+            "If a machine is rebooting, wait for it. Otherwise, NodeLocalPoolsReady shows what is wrong with the member.";
         BlocksMissing False Waiting
             "A storage node reports blocks that it needs and could not fetch."
             "Wait: Garage retries automatically, at intervals of up to an hour. If the errors persist, see 'A block missing on every replica'.";

@@ -163,7 +163,7 @@ pub fn replace(site: &Site, member: &str) -> Result<Plan, Failure> {
         format!("the identity of {pair} will be replaced; the old one is {old}"),
         format!("run `kubectl holdfast wait{} --for replacement`, then request a proof", site.arguments()),
     )?;
-    plan.cost = "The data on the old disk is abandoned, and the member is refilled from the other nodes.";
+    plan.cost = "The member is refilled from the other nodes. If you still have the old disk, keep it until the next proof completes.";
     if node.status.as_ref().is_some_and(|s| s.connected) {
         plan.warnings.push(format!(
             "Garage last saw {} up: if its disk still works, nothing needs replacing, and the replacement will wait",

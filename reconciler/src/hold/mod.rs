@@ -511,10 +511,7 @@ fn contested(facts: &Facts, returns: i32) -> Condition {
 fn terminating(facts: &Facts) -> Condition {
     Condition::no(
         Reason::Terminating,
-        format!(
-            "do not touch the disk of {} until this condition is True/SafeToService: its Pod is terminating",
-            facts.pair
-        ),
+        format!("do not touch the disk of {} yet: its Pod is terminating", facts.pair),
     )
 }
 

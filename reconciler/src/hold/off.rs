@@ -72,7 +72,7 @@ pub(super) fn confirm_end(facts: &Facts, next: &mut NodeLocalService) -> Conditi
         Ok(Alive::Pod(pod)) if facts.pods.iter().flatten().any(|pod| pod.overdue) => Condition::no(
             Reason::Terminating,
             format!(
-                "do not touch the disk of {} until this condition is True/SafeToService: Pod {pod} should \
+                "do not touch the disk of {} yet: Pod {pod} should \
                  have terminated by now, and its process is probably hanging on the disk. Restart the \
                  machine. Do not force-delete the Pod",
                 facts.pair
@@ -81,7 +81,7 @@ pub(super) fn confirm_end(facts: &Facts, next: &mut NodeLocalService) -> Conditi
         Ok(Alive::Pod(pod)) => Condition::no(
             Reason::Terminating,
             format!(
-                "do not touch the disk of {} until this condition is True/SafeToService: Pod {pod} is \
+                "do not touch the disk of {} yet: Pod {pod} is \
                  terminating",
                 facts.pair
             ),
@@ -96,7 +96,7 @@ pub(super) fn confirm_end(facts: &Facts, next: &mut NodeLocalService) -> Conditi
             (None, Ok(_)) => Condition::no(
                 Reason::Terminating,
                 format!(
-                    "do not touch the disk of {} until this condition is True/SafeToService: its Pod is \
+                    "do not touch the disk of {} yet: its Pod is \
                      gone, but other nodes still see it as up",
                     facts.pair
                 ),

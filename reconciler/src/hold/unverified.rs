@@ -63,8 +63,8 @@ pub(super) fn stopped(facts: &Facts, next: &mut NodeLocalService) -> Option<Cond
         Reason::Stopped,
         format!(
             "do not wipe the disk of {}: {keep}. Garage has exited there and stays stopped until you \
-             remove the annotation. You may repair the machine, or install a new disk and keep the old one \
-             unchanged until a proof of the site completes",
+             remove the annotation. You may repair the machine or install a new disk, but keep the old one \
+             until a proof of the site completes",
             facts.pair
         ),
     ))

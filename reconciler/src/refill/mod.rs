@@ -206,8 +206,8 @@ pub fn completed(pair: &Pair, replacement: &Replacement, garage: &GarageView) ->
     Condition::yes(
         Reason::Replaced,
         format!(
-            "do not touch another node until a new proof completes: set {VERIFY_REDUNDANCY} to a new value \
-             and wait for FullyReplicated. The old identity of {pair} ({}) was replaced by a new one \
+            "do not touch another node unless FullyReplicated is True; a new value of {VERIFY_REDUNDANCY} \
+             requests that proof. The old identity of {pair} ({}) was replaced by a new one \
              ({new})",
             old.short(),
         ),

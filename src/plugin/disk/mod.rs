@@ -71,7 +71,7 @@ fn is_out(site: &Site, pair: &Pair) -> Result<(), Failure> {
         code::ACT,
         format!(
             "do not change the disks yet: {pair} is not out of service, so Garage may be running. Run `kubectl holdfast hold{} \
-             {pair}`, then `kubectl holdfast wait{} --for hold`",
+             {pair}` (with --unverified if the member is broken), then `kubectl holdfast wait{} --for hold`",
             site.arguments(),
             site.arguments()
         ),
