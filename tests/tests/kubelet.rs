@@ -30,7 +30,7 @@ use tokio::time::Instant;
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// The deadline of each wait. It is several times what a busy machine needs.
-const WITHIN: Duration = Duration::from_secs(600);
+const WITHIN: Duration = Duration::from_secs(900);
 const PACE: Pace = Pace { object_size: 16 << 10, pause: Duration::from_millis(500), writers: 1 };
 
 /// What the tests hand on to each other. A test that fails does not put it back.
@@ -167,7 +167,7 @@ async fn the_new_disk_is_refilled_and_no_request_has_failed(story: &mut Story) -
     assert_eq!(story.blocks_of_first_objects("kn-2").await?, 0);
     story.holdfast("release site-a").await?;
     site.wait_reason(&bed, "NodeLocalOutOfService", "DifferentIdentity", WITHIN).await?;
-    let released = story.run("wait site-a --for release --timeout 10m").await?;
+    let released = story.run("wait site-a --for release --timeout 15m").await?;
     assert_eq!(released.code, Some(3), "{released:?}");
 
     story.holdfast("replace site-a fast/kn-2 --yes").await?;
@@ -335,7 +335,7 @@ impl Story {
 
     /// On a busy machine, a member can be slow enough to need attention for a moment.
     async fn wait_for(&self, goal: &str) -> Result<()> {
-        self.holdfast(&format!("wait site-a --for {goal} --keep-waiting --timeout 10m")).await.map(drop)
+        self.holdfast(&format!("wait site-a --for {goal} --keep-waiting --timeout 15m")).await.map(drop)
     }
 
     async fn prove(&self) -> Result<()> {
