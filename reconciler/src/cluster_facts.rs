@@ -15,11 +15,11 @@ use kube::ResourceExt as _;
 
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::started_at;
-use crate::pool::{self, identity};
 use crate::proof::{Busy, Member, PodFacts, PreviousCondition, Site, SiteRole};
+use crate::site::{self, identity};
 
 /// What the proof needs to know of this cluster.
-pub fn for_proof(view: &KubernetesView, memory: &pool::Memory) -> Site {
+pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
     let cluster = &view.cluster;
     let spec = &cluster.spec;
     let running = cluster.status.as_ref().and_then(|status| status.running_config.as_ref());
@@ -72,7 +72,7 @@ pub fn for_proof(view: &KubernetesView, memory: &pool::Memory) -> Site {
 /// The running Pod of each identity: the one whose process answered with it, else the one in its member's place. Where
 /// another identity runs now, or a process that did not answer yet, that is another run than the one which was proven
 /// then, long before Garage's peers miss the one that is gone.
-fn pods(view: &KubernetesView, memory: &pool::Memory) -> BTreeMap<NodeId, PodFacts> {
+fn pods(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId, PodFacts> {
     let answered = |pod: &Arc<Pod>| {
         let run = identity::incarnation(pod)?;
         Some((*memory.identities.get(&run)?, running(pod)?))
@@ -308,9 +308,9 @@ mod tests {
         let [old, new] = ["0a", "0b"].map(|half| half.repeat(32).parse::<NodeId>().unwrap());
         let view = view(old);
         let run = identity::incarnation(&view.pods[0]).unwrap();
-        let mut memory = pool::Memory::default();
+        let mut memory = site::Memory::default();
         let facts =
-            |memory: &pool::Memory| pods(&view, memory).get(&old).cloned().map(|p| (p.uid, p.restarts));
+            |memory: &site::Memory| pods(&view, memory).get(&old).cloned().map(|p| (p.uid, p.restarts));
         let place = Some(("of-the-pod".to_owned(), 1));
         assert_eq!(facts(&memory), place, "nobody was asked yet");
         memory.identities.insert(run, new);
@@ -337,7 +337,7 @@ mod tests {
                 "pool": "fast", "kubernetesNode": "kn-1", "operation": operation, "phase": phase, "garageNodeId": id,
             }});
             view.cluster = read(cluster);
-            let facts = for_proof(&view, &pool::Memory::default());
+            let facts = for_proof(&view, &site::Memory::default());
             let held = operation == "OutOfService" && phase != "Waiting";
             assert_eq!((facts.serviced, facts.is_out), (held.then_some(id), phase == "OutOfService"));
             assert_eq!(busy(&view).map(|busy| busy.what).as_deref(), what, "{operation} {phase}");
@@ -387,6 +387,6 @@ mod tests {
         let mut pod = (*view.pods[0]).clone();
         pod.spec.as_mut().unwrap().node_name = Some("kn-2".to_owned());
         view.pods = vec![Arc::new(pod)];
-        assert_eq!(pods(&view, &pool::Memory::default()), BTreeMap::new());
+        assert_eq!(pods(&view, &site::Memory::default()), BTreeMap::new());
     }
 }

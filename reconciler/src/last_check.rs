@@ -28,8 +28,8 @@ mod tests {
     use super::*;
     use crate::garage::{Deadlines, Secret};
     use crate::observe::{Ask, Limits, observe_garage};
-    use crate::testing::garage::{Fake, Reply, TOKEN};
-    use crate::testing::node;
+    use crate::testing::fixtures::garage::{Fake, Reply, TOKEN};
+    use crate::testing::fixtures::node;
 
     /// A node without table sizes on its metrics page.
     fn runs(fake: &Fake, engine: &str, blocks: u64) {

@@ -37,32 +37,26 @@ pub mod act;
 pub mod caches;
 pub mod clock;
 mod cluster_facts;
-pub mod controller;
+mod compat;
+pub mod controllers;
 pub mod disruption;
 mod finalizers;
 pub mod garage;
-pub mod hold;
 pub mod last_check;
 pub mod lease;
-mod merging;
-#[cfg(test)]
-mod models;
+pub mod load;
+pub mod maintenance;
+mod node_names;
 pub mod observe;
-pub mod pace;
-mod places;
-pub mod pool;
 pub mod proof;
-pub mod reading;
-pub mod refill;
+pub mod requeue;
 pub mod rollout;
-pub mod service;
-pub mod serviced;
-#[cfg(any(test, feature = "simulation"))]
-pub mod sim;
+pub mod site;
 mod spans;
 pub mod status;
+mod status_merge;
+#[cfg(any(test, feature = "simulation"))]
+pub mod testing;
 
+pub use compat::*;
 pub use spans::SPANS;
-
-#[cfg(test)]
-mod testing;

@@ -10,10 +10,10 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::act::{Action, Kind, Target};
-pub use crate::merging::merge_conditions;
-pub(crate) use crate::merging::replacing;
-use crate::places::Places;
-use crate::pool::status::ClusterPart;
+use crate::node_names::Places;
+use crate::site::status::ClusterPart;
+pub use crate::status_merge::merge_conditions;
+pub(crate) use crate::status_merge::replacing;
 
 /// What one pass has to say, from all its parts.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -66,7 +66,7 @@ impl Parts {
     }
 
     /// Takes over what the pools decided.
-    pub fn pools(&mut self, step: &crate::pool::PoolStep) {
+    pub fn pools(&mut self, step: &crate::site::PoolStep) {
         self.set_or_remove(ConditionType::NodeLocalPoolsReady, step.condition.clone());
         self.removed_conditions.extend(step.left_behind.iter().map(ToString::to_string));
         self.records.insert("runningConfig", step.running.as_ref().map(|running| serde_json::json!(running)));

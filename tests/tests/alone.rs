@@ -6,7 +6,7 @@
 
 #[path = "alone/calls.rs"]
 mod calls;
-#[path = "../../alone/src/bin/holdfast-try/garages.rs"]
+#[path = "../../standalone/src/bin/holdfast-try/garages.rs"]
 mod garages;
 #[path = "alone/long_queue.rs"]
 mod long_queue;

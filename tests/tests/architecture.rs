@@ -159,30 +159,27 @@ fn the_typed_model_names_no_client_no_clock_and_no_file() {
 
 /// The reconciler's rooms, the lowest floor first: each uses only what stands before it. What a pass read live of a member, what
 /// Garage answered and what was observed stand below whoever decides from it, and the controller knows them all.
-const FLOORS: [&str; 23] = [
+const FLOORS: [&str; 20] = [
     "spans",
     "clock",
-    "pace",
-    "merging",
+    "requeue",
+    "status_merge",
     "finalizers",
     "lease",
     "garage",
     "act",
     "caches",
     "observe",
-    "hold",
     "rollout",
-    "pool",
-    "reading",
+    "site",
+    "load",
     "proof",
     "last_check",
     "disruption",
     "cluster_facts",
-    "places",
+    "node_names",
     "status",
-    "serviced",
-    "refill",
-    "service",
+    "maintenance",
 ];
 
 #[test]
@@ -197,7 +194,7 @@ fn the_rooms_of_the_reconciler_use_only_those_below_them() {
         let room = inside.iter().next().unwrap().to_str().unwrap().trim_end_matches(".rs");
         let is_for_tests =
             inside.iter().any(|part| part == "tests") || inside.ends_with("proof/transitions.rs");
-        if is_for_tests || ["lib", "controller", "sim", "models", "testing"].contains(&room) {
+        if is_for_tests || ["lib", "compat", "controllers", "testing"].contains(&room) {
             continue;
         }
         let own = floor(room).unwrap_or_else(|| panic!("{room} has no floor: give it one in FLOORS"));
@@ -205,7 +202,7 @@ fn the_rooms_of_the_reconciler_use_only_those_below_them() {
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
         let lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));
         for used in &rooms_in(&lines.collect::<String>()) {
-            if floor(used).is_some_and(|used| used > own) || used == "controller" {
+            if floor(used).is_some_and(|used| used > own) || used == "controllers" {
                 upwards.insert((room.to_owned(), used.clone()));
             }
         }

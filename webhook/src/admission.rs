@@ -15,8 +15,8 @@ use serde::Deserialize;
 use tokio::time::Instant;
 use tracing::Span;
 
+use crate::log_limit::Lines;
 use crate::lookup::Lookups;
-use crate::seldom::Lines;
 use crate::spans::shown;
 use crate::{spans, uid};
 

@@ -5,7 +5,7 @@ use holdfast_crds::convert::review::{self, Answered};
 use tokio::time::Instant;
 
 use crate::limits::Share;
-use crate::seldom::Seldom;
+use crate::log_limit::Seldom;
 use crate::spans::shown;
 use crate::uid;
 

@@ -14,7 +14,7 @@ use kube::core::DeserializeGuard;
 use kube::runtime::reflector::Store;
 use tokio::time::Instant;
 
-use crate::seldom::Seldom;
+use crate::log_limit::Seldom;
 
 /// Where the server gets facts. Whatever it cannot get it reports as [`Fact::Unknown`]: the rule then refuses.
 pub trait Lookups: Send + Sync + 'static {

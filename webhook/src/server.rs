@@ -16,9 +16,9 @@ use crate::cert::CertSlot;
 use crate::config::Config;
 use crate::connection;
 use crate::limits::{Budget, Places};
+use crate::log_limit::Lines;
 use crate::lookup::Lookups;
 use crate::metrics::Metrics;
-use crate::seldom::Lines;
 
 /// Long conversions at once. Each needs many times its longest object, and one thread cannot send the answers of more.
 const CONVERTING: usize = 2;

@@ -25,8 +25,8 @@ pub use catch_up::{Progress, progress};
 use crate::observe::KubernetesView;
 use crate::observe::judge;
 use crate::observe::kubernetes::ready_condition;
-use crate::pool::{self, identity};
 use crate::proof::{Facts, Timings};
+use crate::site::{self, identity};
 
 /// The Kubernetes Node under a storage node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -181,7 +181,7 @@ fn catching_up(record: &Disruption, waits: &catch_up::Waits) -> String {
 
 /// Explains why the site needs every node: by its spec, or by the settings that its processes still run with.
 pub(crate) fn needs_every_node(view: &KubernetesView) -> Option<String> {
-    no_spare(&view.cluster).or_else(|| pool::running::needs_every_node(view))
+    no_spare(&view.cluster).or_else(|| site::running::needs_every_node(view))
 }
 
 /// Explains why a site that runs as its spec says needs every node.
@@ -192,7 +192,7 @@ pub fn no_spare(cluster: &GarageCluster) -> Option<String> {
 }
 
 /// The machine of each storage node of this site, by its GarageNode and by the process that answered.
-pub fn machines(view: &KubernetesView, memory: &pool::Memory) -> BTreeMap<NodeId, Machine> {
+pub fn machines(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId, Machine> {
     let members = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
     let recorded = members
         .filter(|node| node.spec.external.is_none())

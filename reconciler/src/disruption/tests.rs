@@ -11,10 +11,10 @@ use serde_json::json;
 
 use super::{Input, Machine, Step, step};
 use crate::proof::{Facts, Settings, SiteRole, Timings};
-use crate::sim::observe::{ReadFault, observe};
-use crate::sim::rng::Rng;
-use crate::sim::world::time;
-use crate::sim::{Alive, Garage, GarageVersion, World};
+use crate::testing::sim::observe::{ReadFault, observe};
+use crate::testing::sim::rng::Rng;
+use crate::testing::sim::world::time;
+use crate::testing::sim::{Alive, Garage, GarageVersion, World};
 
 struct Looker {
     world: World,
@@ -28,7 +28,7 @@ impl Looker {
     fn new(seed: u64) -> Self {
         let mut garage = Garage::new(seed, GarageVersion::V250, 3, 0);
         garage.anti_entropy = true;
-        let machine = |n: &crate::sim::garage::Node| {
+        let machine = |n: &crate::testing::sim::garage::Node| {
             let name = format!("kn-{}", n.id.short());
             (n.id, Machine { name, is_ready: true, boot_id: "one".to_owned() })
         };

@@ -11,8 +11,8 @@ use crate::act::RepairKind;
 use crate::observe::{
     BlockErrors, HistoryStatus, Layout, Requests, Role, Silence, StagedChange, WorkerState,
 };
-use crate::testing::garage::{Fake, Reply, TOKEN};
-use crate::testing::{body, node, recorded};
+use crate::testing::fixtures::garage::{Fake, Reply, TOKEN};
+use crate::testing::fixtures::{body, node, recorded};
 
 const VERSIONS: [&str; 2] = ["2.0.0", "2.5.0"];
 

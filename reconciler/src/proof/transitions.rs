@@ -10,8 +10,8 @@ use std::fmt::Write as _;
 use holdfast_crds::status::Phase;
 
 use super::{Busy, SiteRole, Step};
-use crate::sim::observe::ReadFault;
-use crate::sim::{Garage, GarageVersion, PassFault, World, WriteFault};
+use crate::testing::sim::observe::ReadFault;
+use crate::testing::sim::{Garage, GarageVersion, PassFault, World, WriteFault};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/src/transitions.md");
 
@@ -39,7 +39,7 @@ const fn happens(what: &'static str, to: fn(&mut World)) -> Event {
         read: ReadFault::None,
         stale: false,
         write: WriteFault::None,
-        launch: crate::sim::LaunchFault::None,
+        launch: crate::testing::sim::LaunchFault::None,
         after: WriteFault::None,
         failing_scan: false,
         clock: 0,

@@ -6,8 +6,8 @@ use serde_json::json;
 
 use super::*;
 use crate::garage::{Deadlines, Secret};
-use crate::testing::garage::{Fake, Reply, TOKEN};
-use crate::testing::node;
+use crate::testing::fixtures::garage::{Fake, Reply, TOKEN};
+use crate::testing::fixtures::node;
 
 fn http() -> Http {
     // Longer than a busy machine takes for an answer.
@@ -291,12 +291,21 @@ async fn an_endpoint_that_answers_from_an_older_layout_is_not_believed() {
 async fn an_endpoint_without_any_layout_is_believed_only_when_no_other_knows_one() {
     let (blank, good) = (Fake::start(1, 3).await, Fake::start(2, 3).await);
     blank
-        .set("GetClusterStatus", Reply::Body(200, crate::testing::body("2.0.0", "roleless-GetClusterStatus")))
-        .set("GetClusterHealth", Reply::Body(200, crate::testing::body("2.0.0", "roleless-GetClusterHealth")))
-        .set("GetClusterLayout", Reply::Body(200, crate::testing::body("2.0.0", "roleless-GetClusterLayout")))
+        .set(
+            "GetClusterStatus",
+            Reply::Body(200, crate::testing::fixtures::body("2.0.0", "roleless-GetClusterStatus")),
+        )
+        .set(
+            "GetClusterHealth",
+            Reply::Body(200, crate::testing::fixtures::body("2.0.0", "roleless-GetClusterHealth")),
+        )
+        .set(
+            "GetClusterLayout",
+            Reply::Body(200, crate::testing::fixtures::body("2.0.0", "roleless-GetClusterLayout")),
+        )
         .set(
             "GetClusterLayoutHistory",
-            Reply::Body(200, crate::testing::body("2.0.0", "roleless-GetClusterLayoutHistory")),
+            Reply::Body(200, crate::testing::fixtures::body("2.0.0", "roleless-GetClusterLayoutHistory")),
         );
     let view = observe(&[&blank, &good], None, Ask::default()).await;
     assert_eq!(view.core.unwrap().answering, Some(node(2)));
@@ -398,7 +407,8 @@ fn garage_calls_a_site_whole_whenever_its_list_shows_every_node_up() {
         for moment in
             ["", "hold-", "new-connected-", "replace-3-draining-", "replace-5-settled-", "roleless-"]
         {
-            let body = |call: &str| crate::testing::body(version, &format!("{moment}{call}")).into_bytes();
+            let body =
+                |call: &str| crate::testing::fixtures::body(version, &format!("{moment}{call}")).into_bytes();
             let (layout, nodes) = crate::garage::wire::status(&body("GetClusterStatus")).unwrap();
             let said = crate::garage::wire::health(&body("GetClusterHealth")).unwrap();
             let Some(follows) = health_of_all_up(layout, &nodes) else { continue };

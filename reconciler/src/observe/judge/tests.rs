@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::garage::wire as parse;
 use crate::observe::{LayoutParameters, PeerView, Role, ZoneRedundancy};
-use crate::testing::{body, node};
+use crate::testing::fixtures::{body, node};
 
 const GIB: u64 = 1 << 30;
 const MIB: u64 = 1 << 20;

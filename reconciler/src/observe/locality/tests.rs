@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::observe::{LayoutParameters, ZoneRedundancy};
-use crate::testing::node;
+use crate::testing::fixtures::node;
 use holdfast_crds::ids::LayoutVersion;
 
 const UID: &str = "0b1e6f7c-0000-4000-8000-000000000001";

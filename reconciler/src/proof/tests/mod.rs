@@ -25,10 +25,10 @@ use holdfast_crds::status::{
 
 use super::*;
 use crate::act::RepairKind;
-use crate::sim::garage::{Set, identity};
-use crate::sim::observe::{ReadFault, observe, spare_lists};
-use crate::sim::world::time;
-use crate::sim::{Garage, GarageVersion, LaunchFault, PassFault, World, WriteFault};
+use crate::testing::sim::garage::{Set, identity};
+use crate::testing::sim::observe::{ReadFault, observe, spare_lists};
+use crate::testing::sim::world::time;
+use crate::testing::sim::{Garage, GarageVersion, LaunchFault, PassFault, World, WriteFault};
 
 fn world() -> World {
     World::new(Garage::new(7, GarageVersion::V250, 3, 0), SiteRole::Unset)

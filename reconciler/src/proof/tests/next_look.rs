@@ -1,7 +1,7 @@
 //! P23, in the model's seconds.
 
 use super::*;
-use crate::sim::timed::Looks;
+use crate::testing::sim::timed::Looks;
 
 #[test]
 fn a_proof_takes_its_floor_and_a_few_seconds_for_each_node() {

@@ -4,8 +4,8 @@
 use rstest::rstest;
 
 use super::*;
-use crate::sim::invariants::Broken;
-use crate::testing::faults::{Fault, Faults, pairs, sampled, singles};
+use crate::testing::fixtures::faults::{Fault, Faults, pairs, sampled, singles};
+use crate::testing::sim::invariants::Broken;
 
 /// Until another leads after a crash.
 const LEASE: i64 = 25;
@@ -112,7 +112,7 @@ impl Proof {
         panic!("{about:?}: {:?}, {:?}", self.world.phase(), self.world.site.condition);
     }
 
-    fn local(&self) -> impl Iterator<Item = &crate::sim::garage::Node> {
+    fn local(&self) -> impl Iterator<Item = &crate::testing::sim::garage::Node> {
         self.world.garage.nodes.iter().filter(|node| !node.remote)
     }
 

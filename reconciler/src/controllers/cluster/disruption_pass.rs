@@ -1,0 +1,46 @@
+//! Reads the inputs of `DisruptionAllowed` and writes the result.
+
+use holdfast_crds::conditions::ConditionType;
+use holdfast_crds::status::{NodeLocalService, Phase, Time};
+use jiff::Timestamp;
+
+use super::Error;
+use crate::disruption::{self, Step};
+use crate::observe::Observation;
+use crate::status::Parts;
+use crate::{proof, site};
+
+/// Judges whether one more node may go; `None` for a cluster without storage of its own.
+pub(super) fn judge(
+    observation: &Observation,
+    site: &proof::Site,
+    memory: &site::Memory,
+    service: Option<&NodeLocalService>,
+    proof: &proof::Step,
+    settings: &proof::Settings,
+    now: Timestamp,
+) -> Option<Step> {
+    if !site.storage_tier {
+        return None;
+    }
+    let kubernetes = &observation.kubernetes;
+    let facts = proof::Facts::read(site, &observation.garage, Time::new(now), settings);
+    let verification = proof.redundancy.as_ref().and_then(|redundancy| redundancy.verification.as_ref());
+    let input = disruption::Input {
+        facts: facts.as_ref().map_err(String::as_str),
+        machines: &disruption::machines(kubernetes, memory),
+        service,
+        no_spare: disruption::needs_every_node(kubernetes),
+        verified_at: verification.filter(|v| v.phase == Phase::Verified).and_then(|v| v.verified_at),
+        timings: &settings.timings,
+    };
+    let previous = kubernetes.cluster.status.as_ref().and_then(|status| status.disruption.as_ref());
+    Some(disruption::step(&input, previous))
+}
+
+/// Puts it into the pass's one status write.
+pub(super) fn add_to_status(step: Option<&Step>, parts: &mut Parts) -> Result<(), Error> {
+    parts.remember("disruption", step.and_then(|step| step.record.as_ref())).map_err(Error::Status)?;
+    parts.set_or_remove(ConditionType::DisruptionAllowed, step.map(|step| step.condition.clone()));
+    Ok(())
+}

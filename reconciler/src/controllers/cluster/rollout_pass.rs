@@ -1,0 +1,291 @@
+//! The I/O of a rollout: gathers its inputs, writes its status and performs its actions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use holdfast_crds::conditions::{Condition, ConditionType, DisruptionReason, RolloutReason};
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_IDENTITY, VERIFY_REDUNDANCY};
+use holdfast_crds::rollout::{MemberRollout, RenewalPhase};
+use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
+use holdfast_crds::v1beta2::GarageCluster;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
+use kube::{Api, ResourceExt as _};
+
+use super::pass::{kubernetes_only, perform, target};
+use super::read::{self, Live};
+use super::{Error, Shared};
+use crate::act::{Event, Outcome};
+use crate::garage::Client;
+use crate::node_names::Places;
+use crate::observe::{self, KubernetesView, Observation};
+use crate::rollout::{self, Copied, Facts, First, NamedPod, Pending, PodName, Pools, Step};
+use crate::status::Parts;
+use crate::{cluster_facts, disruption, load, maintenance, proof, site};
+
+/// Snapshot requests since this process leads, by run of the Garage process. Losing one costs another snapshot.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Copies(Arc<Mutex<BTreeMap<String, Copied>>>);
+
+impl Copies {
+    fn now(&self) -> BTreeMap<String, Copied> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns the previous state.
+    fn set(&self, run: &str, copied: Copied) -> Option<Copied> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(run.to_owned(), copied)
+    }
+
+    /// Forgets the processes that no longer need a snapshot.
+    fn retain(&self, pending: &[Pending]) {
+        let is_pending = |run: &String| pending.iter().any(|member| member.run.as_ref() == Some(run));
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|run, _| is_pending(run));
+    }
+
+    /// Sends a request. It takes as long as the database is large, so no reconcile waits for it.
+    fn begin(&self, client: Client, run: &str, node: NodeId) {
+        let before = self.set(run, Copied::Making);
+        let (copies, run) = (self.clone(), run.to_owned());
+        tokio::spawn(async move {
+            let asked = Time::new(Timestamp::now());
+            let answer = client.request_snapshot(node).await;
+            let state = Copied::after(before.as_ref(), asked, answer, Time::new(Timestamp::now()));
+            tracing::info!(node = %node.short(), ?state, "metadata snapshot before an upgrade");
+            copies.set(&run, state);
+        });
+    }
+}
+
+/// How long the API server may take to show one Pod.
+const DEADLINE: Duration = Duration::from_secs(5);
+
+/// What became of the Pod that `status.memberRollout` names. Where the cache has it for longer than a deletion takes, the API server
+/// is asked.
+pub(super) async fn look(shared: &Shared, view: &KubernetesView, now: Timestamp) -> NamedPod {
+    let record = view.cluster.status.as_ref().and_then(|status| status.member_rollout.as_ref());
+    let Some((record, pod)) = record.and_then(|record| Some((record, cluster_facts::named_by_roll(view)?)))
+    else {
+        return NamedPod::Gone;
+    };
+    if !rollout::is_overdue(record, Time::new(now)) {
+        return NamedPod::Cached { is_there: None };
+    }
+    let api: Api<Pod> = Api::namespaced(shared.client.clone(), &pod.namespace().unwrap_or_default());
+    let stands = |found: Option<Pod>| {
+        found.is_some_and(|found| {
+            found.metadata.uid == pod.metadata.uid && found.metadata.deletion_timestamp.is_none()
+        })
+    };
+    let is_there = match tokio::time::timeout(DEADLINE, api.get_opt(&pod.name_any())).await {
+        Ok(Ok(found)) => Some(stands(found)),
+        _ => None,
+    };
+    NamedPod::Cached { is_there }
+}
+
+/// What a person asked for and what goes before a roll.
+fn first(cluster: &GarageCluster, service: Option<&NodeLocalService>, proof: &proof::Step) -> Option<First> {
+    if let Some(service) = service.filter(|service| service.is_under_way()) {
+        let returns = !service.is_hold() || service.phase == ServicePhase::Restoring;
+        return Some(First {
+            what: format!("{} is under maintenance", service.member()),
+            is_under_way: true,
+            waits_for: service.successor().or_else(|| service.pair()).filter(|_| returns),
+        });
+    }
+    let asked = |what| First { what, is_under_way: false, waits_for: None };
+    if let Some(pair) = maintenance::subject(cluster) {
+        return Some(asked(format!("a hold or a replacement is requested for {pair}")));
+    }
+    let verification = proof.redundancy.as_ref().and_then(|redundancy| redundancy.verification.as_ref());
+    verification.is_some_and(|v| v.phase.is_active()).then(|| asked("a proof is running".to_owned()))
+}
+
+/// All storage nodes of the layout, where some are no members of these pools: another site may roll as well.
+fn shared_with(pools: &Pools, observation: &Observation) -> BTreeSet<NodeId> {
+    let Ok(core) = &observation.garage.core else { return BTreeSet::new() };
+    let own: BTreeSet<NodeId> = pools.members.iter().flatten().filter_map(|member| member.node).collect();
+    let all: BTreeSet<NodeId> = observe::judge::storage_nodes(core).collect();
+    if all.is_subset(&own) { BTreeSet::new() } else { all }
+}
+
+/// What a roll looks at beside the site.
+pub(super) struct Input<'a> {
+    /// What the pools tell; `None` where they are not run here.
+    pub(super) pools: Option<&'a Pools>,
+    /// Whether one more node may go.
+    pub(super) disruption: Option<&'a disruption::Step>,
+    /// The hold or the replacement as this pass leaves it.
+    pub(super) service: Option<&'a NodeLocalService>,
+    /// What this pass decided about the proof.
+    pub(super) proof: &'a proof::Step,
+    /// What [`look`] found.
+    pub(super) named: NamedPod,
+    /// Copies of metadata.
+    pub(super) copies: &'a Copies,
+    /// Waiting times.
+    pub(super) timings: &'a proof::Timings,
+}
+
+/// Decides one pass; `None` where the pools are not run here.
+pub(super) fn judge(observation: &Observation, input: &Input<'_>, now: Timestamp) -> Option<Step> {
+    let pools = input.pools?;
+    if pools.members.is_some() {
+        input.copies.retain(&pools.upgrade.pending);
+    }
+    let allowed = match (observation.kubernetes.clock, input.disruption) {
+        // How long ago a member was named is not known then.
+        (Some(why), _) => Err(why.to_owned()),
+        (None, Some(step)) if step.is_allowed() => Ok(()),
+        (None, Some(step)) => Err(step.condition.message.clone()),
+        (None, None) => Err("the site has no storage of its own".to_owned()),
+    };
+    let cluster = &observation.kubernetes.cluster;
+    let status = cluster.status.as_ref();
+    let facts = Facts {
+        now: Time::new(now),
+        generation: cluster.metadata.generation.unwrap_or_default(),
+        observed_generation: status.and_then(|status| status.observed_generation),
+        pools,
+        allowed,
+        no_spare: disruption::needs_every_node(&observation.kubernetes),
+        leaves: input.timings.leaves,
+        named: input.named,
+        first: first(cluster, input.service, input.proof),
+        shared_with: &shared_with(pools, observation),
+        copies: &input.copies.now(),
+    };
+    let previous = status.and_then(|status| status.member_rollout.as_ref());
+    Some(rollout::step(&facts, previous.map(|record| after_upgrade(record, cluster)).as_ref()))
+}
+
+/// A release that wrote no `runningConfig` refused to roll out a configuration in a Secret. Such a change is treated as settled,
+/// because an upgrade of the operator must not restart members.
+fn after_upgrade(record: &MemberRollout, cluster: &GarageCluster) -> MemberRollout {
+    let status = cluster.status.as_ref().filter(|status| status.running_config.is_none());
+    let condition = status.and_then(|status| status.condition(ConditionType::StorageRolloutReady.as_str()));
+    let was_refused = condition.is_some_and(|condition| condition.reason == RolloutReason::Refused.as_str());
+    let settled_generation = if was_refused { record.observed_generation } else { record.settled_generation };
+    MemberRollout { settled_generation, ..record.clone() }
+}
+
+/// Puts it into the pass's one status write. Where the pools are another operator's, so is the condition, and what this product
+/// left of it goes.
+pub(super) fn add_to_status(live: &Live, step: Option<&Step>, parts: &mut Parts) -> Result<(), Error> {
+    let Some(step) = step else {
+        if !live.raw["status"]["memberRollout"].is_null() {
+            parts.records.insert("memberRollout", None);
+            parts.removed_conditions.push(ConditionType::StorageRolloutReady.as_str().to_owned());
+        }
+        return Ok(());
+    };
+    parts.remember("memberRollout", Some(&step.record)).map_err(Error::Status)?;
+    parts.set(ConditionType::StorageRolloutReady, step.condition.clone());
+    // Whoever lets machines go is told before the Pod is deleted.
+    let next = step.record.member.as_ref().filter(|member| member.phase != RenewalPhase::Returning);
+    let allowed = ConditionType::DisruptionAllowed;
+    if let Some(next) = next
+        && parts.conditions.get(allowed.as_str()).is_some_and(Condition::is_true)
+    {
+        let message = format!("the rollout restarts {}/{} next", next.pool, next.kubernetes_node);
+        parts.set(allowed, Condition::no(DisruptionReason::PreconditionsNotMet, message));
+    }
+    Ok(())
+}
+
+/// Does what was decided, after it was written. Whether anything was done.
+pub(super) async fn act(
+    shared: &Shared,
+    live: &Live,
+    step: &Step,
+    observation: &Observation,
+    memory: &site::Memory,
+    copies: &Copies,
+    places: &Places,
+) -> Result<bool, Error> {
+    publish(shared, live, step, places).await?;
+    if let Some((run, node)) = &step.copy
+        && let endpoints = load::endpoints(&observation.kubernetes, memory)
+        && let Some(endpoint) = endpoints.iter().find(|endpoint| endpoint.node == Some(*node))
+    {
+        copies.begin(Client::new(&shared.http, endpoint.address, endpoint.admin.clone()), run, *node);
+    }
+    let namespace = observation.kubernetes.cluster.namespace().unwrap_or_default();
+    let Some(action) = step.action(&namespace) else { return Ok(step.copy.is_some()) };
+    // A request that came since this pass began goes first, and so does whoever leads since.
+    let Some(fresh) = read::live(&shared.client, &namespace, &live.cluster.name_any()).await? else {
+        return Ok(false);
+    };
+    let same = |key: &str| fresh.cluster.annotation(key) == live.cluster.annotation(key);
+    if fresh.cluster.metadata.uid != live.cluster.metadata.uid
+        || fresh.cluster.metadata.generation != live.cluster.metadata.generation
+        || !is_on_record(step, &fresh)
+        || ![OUT_OF_SERVICE, REPLACE_IDENTITY, VERIFY_REDUNDANCY].into_iter().all(same)
+    {
+        tracing::info!(cluster = %live.cluster.name_any(), "the spec, a request or the rollout status changed during reconciliation; reconciling again");
+        return Ok(true);
+    }
+    let outcome = perform(shared, &action, &kubernetes_only(shared)).await?;
+    if let (Some(PodName { name, .. }), Outcome::Executed(_)) = (&step.delete, &outcome) {
+        tracing::info!(cluster = %live.cluster.name_any(), pod = name, "Pod deleted for a rollout");
+    }
+    Ok(true)
+}
+
+/// Whether the API server has what was decided.
+fn is_on_record(step: &Step, fresh: &Live) -> bool {
+    fresh.cluster.status.as_ref().and_then(|status| status.member_rollout.as_ref()) == Some(&step.record)
+}
+
+/// An Event for each reason that is new, and for each member that is renewed.
+async fn publish(shared: &Shared, live: &Live, step: &Step, places: &Places) -> Result<(), Error> {
+    let Condition { reason, message, .. } = &step.condition;
+    let kind = ConditionType::StorageRolloutReady.as_str();
+    let before = live.cluster.status.as_ref().and_then(|status| status.condition(kind));
+    let is_new = before.is_some_and(|before| before.reason != reason.as_str());
+    if !is_new && step.delete.is_none() {
+        return Ok(());
+    }
+    let event = Event {
+        regarding: target(&live.cluster),
+        uid: live.cluster.metadata.uid.clone().unwrap_or_default(),
+        warning: *reason == RolloutReason::Refused,
+        reason: reason.as_str().to_owned(),
+        note: places.name(message),
+    };
+    let outcome = perform(shared, &crate::act::Action::Event(event), &kubernetes_only(shared)).await?;
+    if !outcome.executed() {
+        tracing::debug!(?outcome, "event");
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod upgrade_tests {
+    #![allow(clippy::unwrap_used)]
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_change_that_an_earlier_release_refused_is_not_rolled_out_by_the_upgrade() {
+        let settled = |reason: &str, running: Value| {
+            let condition = json!({"type": "StorageRolloutReady", "status": "False", "reason": reason, "message": "",
+                "lastTransitionTime": "2026-01-01T00:00:00Z"});
+            let cluster = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "metadata": {},
+                "spec": {}, "status": {"conditions": [condition], "runningConfig": running}});
+            let record =
+                MemberRollout { settled_generation: 4, observed_generation: 5, ..MemberRollout::default() };
+            after_upgrade(&record, &serde_json::from_value(cluster).unwrap()).settled_generation
+        };
+        let running =
+            json!({"databaseEngine": "lmdb", "replicationFactor": 3, "consistencyModes": ["consistent"]});
+        assert_eq!(settled("Refused", Value::Null), 5);
+        assert_eq!(settled("RollingOut", Value::Null), 4);
+        assert_eq!(settled("Refused", running), 4);
+    }
+}

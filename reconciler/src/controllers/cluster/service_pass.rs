@@ -1,0 +1,150 @@
+//! The I/O of a hold or a replacement: writes the status, publishes the Events and performs the actions of a
+//! [`ServiceStep`].
+
+use holdfast_crds::conditions::Condition;
+use holdfast_crds::explain::{Urgency, explain};
+use holdfast_crds::names::annotation::cluster::{ACKNOWLEDGE_UNVERIFIED, OUT_OF_SERVICE, REPLACE_IDENTITY};
+use holdfast_crds::status::NodeLocalService;
+use kube::ResourceExt as _;
+
+use super::pass::{kubernetes_only, perform, target};
+use super::read::{self, Live};
+use super::{Error, Shared};
+use crate::act::{Action, Answer, Clients, Endpoints, Event, Outcome, Refusal};
+use crate::maintenance::{self, ServiceStep};
+use crate::node_names::Places;
+use crate::status::Parts;
+
+/// So often a request is tried to be kept in one pass.
+const KEEP_TRIES: usize = 3;
+
+/// Asks the API server, and with it every admission webhook, whether it would accept writes that are to come.
+/// `None`: an object changed since it was read, or it has no time to say.
+pub(super) async fn check(shared: &Shared, checks: &[Action]) -> Result<Option<Result<(), String>>, Error> {
+    for action in checks {
+        match perform(shared, action, &kubernetes_only(shared)).await? {
+            Outcome::Executed(_) => {}
+            Outcome::NotExecuted(Refusal::Conflict(_) | Refusal::Later(_)) => return Ok(None),
+            // A fail-closed webhook that is down answers so: the real write would fail as well.
+            Outcome::Unknown(why) => return Ok(Some(Err(why))),
+            Outcome::NotExecuted(refusal) => return Ok(Some(Err(refusal.to_string()))),
+        }
+    }
+    Ok(Some(Ok(())))
+}
+
+/// Keeps the requests that Flux would take away, before anything rests on them. What became of it is read again.
+pub(super) async fn protect_from_flux(shared: &Shared, mut live: Live) -> Result<Live, Error> {
+    let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
+    // Somebody else may write at that very moment.
+    for _ in 0..KEEP_TRIES {
+        let Some(action) = maintenance::keep(&live.cluster, &live.raw) else { break };
+        match perform(shared, &action, &kubernetes_only(shared)).await? {
+            Outcome::Executed(_) => {
+                tracing::info!(cluster = %name, "protected a request set with plain kubectl from removal by Flux");
+            }
+            Outcome::NotExecuted(Refusal::Conflict(_)) => {}
+            outcome => {
+                tracing::warn!(cluster = %name, ?outcome, "could not protect a request set with plain kubectl from removal by Flux");
+                break;
+            }
+        }
+        match read::live(&shared.client, &namespace, &name).await? {
+            Some(fresh) if fresh.cluster.metadata.uid == live.cluster.metadata.uid => live = fresh,
+            _ => break,
+        }
+    }
+    Ok(live)
+}
+
+/// Puts the step into the pass's one status write.
+pub(crate) fn add_to_status(step: &ServiceStep, parts: &mut Parts) -> Result<(), Error> {
+    parts.remember("nodeLocalService", step.service.as_ref()).map_err(Error::Status)?;
+    let spent = Some(&step.spent).filter(|spent| !spent.is_empty());
+    parts.remember("spentRequests", spent).map_err(Error::Status)?;
+    for (kind, condition) in step.conditions() {
+        parts.set_or_remove(kind, condition.cloned());
+    }
+    Ok(())
+}
+
+/// An Event and a line in the log for each reason that is new: what a person waits for is told once.
+pub(super) async fn publish(
+    shared: &Shared,
+    live: &Live,
+    step: &ServiceStep,
+    places: &Places,
+) -> Result<(), Error> {
+    let before = live.cluster.status.as_ref();
+    for (kind, condition) in step.conditions() {
+        let Some(Condition { reason, message, .. }) = condition else { continue };
+        if before
+            .and_then(|status| status.condition(kind.as_str()))
+            .is_some_and(|condition| condition.reason == *reason)
+        {
+            continue;
+        }
+        let member = step.service.as_ref().and_then(NodeLocalService::pair);
+        let member = member.or_else(|| maintenance::subject(&live.cluster)).map(|pair| pair.to_string());
+        tracing::info!(
+            namespace = live.cluster.namespace(),
+            cluster = live.cluster.name_any(),
+            member,
+            condition = kind.as_str(),
+            reason,
+            "member maintenance"
+        );
+        let event = Event {
+            regarding: target(&live.cluster),
+            uid: live.cluster.metadata.uid.clone().unwrap_or_default(),
+            warning: asks_for_a_person(kind.as_str(), reason),
+            reason: (*reason).to_owned(),
+            note: places.name(message),
+        };
+        let outcome = perform(shared, &Action::Event(event), &kubernetes_only(shared)).await?;
+        if !outcome.executed() {
+            tracing::debug!(?outcome, "event");
+        }
+    }
+    Ok(())
+}
+
+/// Whether a person has to do something about it.
+fn asks_for_a_person(kind: &str, reason: &str) -> bool {
+    explain(kind, reason).is_some_and(|explanation| explanation.urgency == Urgency::Act)
+}
+
+/// Performs the step's actions in their order, and ends at the first that was not executed. Right before, the
+/// requests are read once more: one that changed since this pass began is judged by the next pass.
+pub(super) async fn act(
+    shared: &Shared,
+    live: &Live,
+    step: &ServiceStep,
+    clients: &Clients<Endpoints>,
+) -> Result<bool, Error> {
+    // R7: the cluster's memory is locked for the whole pass, so one hand of this process is on its layout; and a
+    // layout that several GarageClusters share is federated, where admission lets no service begin.
+    let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
+    let Some(fresh) = read::live(&shared.client, &namespace, &name).await? else { return Ok(false) };
+    let same = |key: &str| fresh.cluster.annotation(key) == live.cluster.annotation(key);
+    if fresh.cluster.metadata.uid != live.cluster.metadata.uid
+        || ![OUT_OF_SERVICE, ACKNOWLEDGE_UNVERIFIED, REPLACE_IDENTITY].into_iter().all(same)
+    {
+        tracing::info!(cluster = %name, "the request changed during reconciliation; reconciling again");
+        return Ok(true);
+    }
+    let replaced = step.service.as_ref().and_then(|service| service.replacement.as_ref());
+    for action in &step.actions {
+        let outcome = perform(shared, action, clients).await?;
+        if let Outcome::Executed(Answer::Skipped(acked)) = &outcome
+            && let Some(other) = acked.iter().find(|id| Some(**id) != replaced.map(|r| r.old_node_id))
+        {
+            // The layout history is what counts; but somebody else was down at that very moment.
+            tracing::warn!(node = %other.short(), "skipping dead nodes also acknowledged the layout for a node other than the replaced one");
+        }
+        if !outcome.executed() {
+            break;
+        }
+    }
+    Ok(true)
+}

@@ -1,0 +1,3 @@
+//! The controllers, one for each kind that the operator reconciles.
+
+pub mod cluster;

@@ -1,0 +1,262 @@
+//! Reads the Kubernetes objects that a reconciliation needs, and asks each new Garage process for its identity.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::v1beta2::GarageCluster;
+use jiff::Timestamp;
+use k8s_openapi::api::apps::v1::DaemonSet;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
+use k8s_openapi::api::events::v1::Event;
+use kube::api::{Api, ListParams};
+use serde::de::DeserializeOwned;
+
+use crate::garage::Http;
+use crate::observe::kubernetes::{Stores, container_port, ready_condition, started_at};
+use crate::observe::{Endpoint, KubernetesView};
+use crate::site::running::{self, Source};
+use crate::site::{Incarnation, Memory, Settings, identity, secrets_to_read};
+
+/// How long one read of a Secret may take.
+const SECRET_DEADLINE: Duration = Duration::from_secs(5);
+
+/// Reads what one pass needs of Kubernetes: the caches, and live and by name the Secrets that the pools and
+/// the running Pods name.
+pub async fn load(
+    cluster: Arc<GarageCluster>,
+    stores: &Stores,
+    client: &kube::Client,
+    settings: &Settings,
+) -> KubernetesView {
+    let namespace = cluster.metadata.namespace.clone().unwrap_or_default();
+    let name = cluster.metadata.name.clone().unwrap_or_default();
+    let mut view = KubernetesView {
+        // Where one of the namespace cannot be read, nobody knows whose it is.
+        garage_nodes: stores
+            .garage_nodes
+            .is_readable(&namespace)
+            .then(|| stores.garage_nodes.of(&namespace, &name)),
+        pods: stores.pods.of(&namespace, &name).values().cloned().collect(),
+        ended_pods: stores.ended.now(),
+        nodes: stores.nodes.of("", ""),
+        daemon_sets: stores.daemon_sets.of(&namespace, &name),
+        refused_pods: BTreeMap::new(),
+        config_maps: stores.config_maps.of(&namespace, &name),
+        services: stores.services.of(&namespace, &name),
+        disruption_budgets: stores.disruption_budgets.of(&namespace, &name),
+        secrets: BTreeMap::new(),
+        unread: None,
+        clock: None,
+        cluster,
+    };
+    if settings.manage {
+        view.refused_pods = refused_pods(&view, client, &namespace).await;
+    }
+    if !settings.manage
+        && let Err(why) = read_config_maps(&mut view, client, &namespace).await
+    {
+        view.unread = Some(why);
+        return view;
+    }
+    let api: Api<Secret> = Api::namespaced(client.clone(), &namespace);
+    // Twice: the name of the copied credentials follows from what the sources hold.
+    for _ in 0..2 {
+        let mut wanted = secrets_to_read(&view.cluster, settings, &view.secrets);
+        let of_pods = |which| view.pods.iter().filter_map(move |pod| token_key(pod, which));
+        wanted.extend(of_pods(ADMIN_TOKEN).chain(of_pods(METRICS_TOKEN)).map(|(secret, _)| secret));
+        wanted.extend(running::sources(&view).filter_map(|source| match source {
+            Source::Secret(name) => Some(name.to_owned()),
+            Source::ConfigMap(_) => None,
+        }));
+        wanted.retain(|name| !view.secrets.contains_key(name));
+        match read_by_name(&api, wanted).await {
+            Ok(read) => view.secrets.extend(read),
+            Err(why) => {
+                view.unread = Some(why);
+                break;
+            }
+        }
+    }
+    view
+}
+
+/// Reads the mounted configurations by name. ConfigMaps are watched only where the operator runs the pools.
+async fn read_config_maps(
+    view: &mut KubernetesView,
+    client: &kube::Client,
+    namespace: &str,
+) -> Result<(), String> {
+    let missing = running::sources(view).filter_map(|source| match source {
+        Source::ConfigMap(name) if !view.config_maps.contains_key(name) => Some(name.to_owned()),
+        _ => None,
+    });
+    let api: Api<ConfigMap> = Api::namespaced(client.clone(), namespace);
+    let missing = missing.collect();
+    for (name, map) in read_by_name(&api, missing).await? {
+        Arc::make_mut(&mut view.config_maps).insert(name, map);
+    }
+    Ok(())
+}
+
+/// Reads objects from the API server. One that does not exist is left out; one that cannot be read is an error.
+async fn read_by_name<K>(api: &Api<K>, names: BTreeSet<String>) -> Result<Vec<(String, Arc<K>)>, String>
+where
+    K: k8s_openapi::Resource + Clone + DeserializeOwned + Debug,
+{
+    let read = names.into_iter().map(|name| async {
+        let why = match tokio::time::timeout(SECRET_DEADLINE, api.get_opt(&name)).await {
+            Ok(Ok(found)) => return Ok(found.map(|found| (name, Arc::new(found)))),
+            Ok(Err(kube::Error::Api(status))) => status.message.clone(),
+            Ok(Err(_)) => "the connection to the API server failed".to_owned(),
+            Err(_) => "the API server did not answer in time".to_owned(),
+        };
+        Err(format!("{} {name} could not be read: {why}", K::KIND))
+    });
+    Ok(futures::future::try_join_all(read).await?.into_iter().flatten().collect())
+}
+
+/// Asks the Events of each DaemonSet that lacks a Pod why: nothing else says it. In steady state there is none to ask about.
+async fn refused_pods(
+    view: &KubernetesView,
+    client: &kube::Client,
+    namespace: &str,
+) -> BTreeMap<String, String> {
+    let lacks = |set: &DaemonSet| {
+        set.status
+            .as_ref()
+            .is_some_and(|status| status.current_number_scheduled < status.desired_number_scheduled)
+    };
+    let api: Api<Event> = Api::namespaced(client.clone(), namespace);
+    let mut refused = BTreeMap::new();
+    for (name, _) in view.daemon_sets.iter().filter(|(_, set)| lacks(set)) {
+        let of = format!("regarding.kind=DaemonSet,regarding.name={name},reason=FailedCreate");
+        let of = ListParams::default().fields(&of);
+        let asked = api.list(&of);
+        match tokio::time::timeout(SECRET_DEADLINE, asked).await {
+            Ok(Ok(events)) => {
+                let last = events.items.iter().max_by_key(|event| last_seen(event));
+                refused.extend(last.and_then(|event| Some((name.clone(), refusal(event.note.as_deref()?)))));
+            }
+            // It only explains: a member without a Pod is named without it too.
+            Ok(Err(error)) => tracing::debug!(%error, "Events of a DaemonSet"),
+            Err(_) => tracing::debug!("Events of a DaemonSet: no answer in time"),
+        }
+    }
+    refused
+}
+
+fn last_seen(event: &Event) -> Option<Timestamp> {
+    let series = event.series.as_ref().map(|series| series.last_observed_time.0);
+    let first = event.event_time.as_ref().map(|at| at.0);
+    series.or(event.deprecated_last_timestamp.as_ref().map(|at| at.0)).or(first)
+}
+
+/// The words of the API server in `Error creating: pods "NAME" is forbidden: WHY`. Each try has another name.
+fn refusal(note: &str) -> String {
+    let why = note.strip_prefix("Error creating: ").unwrap_or(note);
+    let why =
+        why.strip_prefix("pods \"").and_then(|rest| rest.split_once("\" ")).map_or(why, |(_, rest)| rest);
+    why.strip_prefix("is forbidden: ").unwrap_or(why).to_owned()
+}
+
+/// Environment variable and volume of the admin token, and of the metrics token.
+const ADMIN_TOKEN: (&str, &str) = ("GARAGE_ADMIN_TOKEN", "admin-token");
+const METRICS_TOKEN: (&str, &str) = ("GARAGE_METRICS_TOKEN", "metrics-token");
+
+/// The Secret and key that hold the token which a running Pod takes: what its environment names, on older
+/// Pods its volume.
+fn token_key(pod: &Pod, (variable, volume): (&str, &str)) -> Option<(String, String)> {
+    let spec = pod.spec.as_ref()?;
+    let container = spec.containers.iter().find(|container| container.name == "garage")?;
+    let from_env = container.env.iter().flatten().find(|env| env.name == variable).and_then(|env| {
+        let key = env.value_from.as_ref()?.secret_key_ref.as_ref()?;
+        Some((key.name.clone(), key.key.clone()))
+    });
+    from_env.or_else(|| {
+        let source = spec.volumes.iter().flatten().find(|v| v.name == volume)?.secret.as_ref()?;
+        Some((source.secret_name.clone()?, source.items.as_ref()?.first()?.key.clone()))
+    })
+}
+
+/// The admin token that this Pod takes.
+pub fn admin_token(view: &KubernetesView, pod: &Pod) -> Option<crate::garage::Secret> {
+    token(view, pod, ADMIN_TOKEN)
+}
+
+fn token(view: &KubernetesView, pod: &Pod, which: (&str, &str)) -> Option<crate::garage::Secret> {
+    let (name, key) = token_key(pod, which)?;
+    let bytes = &view.secrets.get(&name)?.data.as_ref()?.get(&key)?.0;
+    std::str::from_utf8(bytes).ok().map(crate::garage::Secret::new)
+}
+
+/// The Admin API address of a running Pod.
+pub fn admin_address(pod: &Pod) -> Option<SocketAddr> {
+    let run = identity::incarnation(pod)?;
+    let port = container_port(pod, "admin").unwrap_or(3903);
+    Some(SocketAddr::new(run.address, port))
+}
+
+/// Where this pass asks Garage: every running Pod whose token is known, each with its own. After a token was changed the
+/// Pods go on with the old one until somebody restarts them.
+///
+/// The process that has run for longest comes first: one that has just started calls its peers down for up to half a
+/// minute. Where all have, nothing that was proven before stands anyway. Those on Nodes that are not
+/// Ready come last: on a machine that is off each costs the time of a connection that nobody takes.
+pub fn endpoints(view: &KubernetesView, memory: &Memory) -> Vec<Endpoint> {
+    let mut pods: Vec<&Pod> = view.pods.iter().map(|pod| &**pod).collect();
+    pods.sort_by_key(|pod| (!is_on_ready_node(view, pod), started_at(pod)));
+    let endpoint = |pod: &Pod| {
+        Some(Endpoint {
+            address: admin_address(pod)?,
+            node: identity::incarnation(pod).and_then(|run| memory.identities.get(&run).copied()),
+            admin: admin_token(view, pod)?,
+            metrics: token(view, pod, METRICS_TOKEN),
+        })
+    };
+    pods.into_iter().filter_map(endpoint).collect()
+}
+
+fn is_on_ready_node(view: &KubernetesView, pod: &Pod) -> bool {
+    let node = pod.spec.as_ref().and_then(|spec| view.nodes.get(spec.node_name.as_ref()?));
+    node.and_then(|node| ready_condition(node)).is_some_and(|ready| ready.status == "True")
+}
+
+/// How many Pods are asked for their identity at once.
+const AT_ONCE: usize = 16;
+
+/// Asks every running process that was not asked since its start who it is, and files the answers: each at
+/// the exact Pod's own address with that Pod's token, and only if a live read of the Pod afterwards shows the
+/// same UID, address and run. In steady state there is nobody to ask.
+pub async fn read_identities(view: &KubernetesView, memory: &mut Memory, http: &Http, client: &kube::Client) {
+    identity::forget(view, memory);
+    let asked: Vec<_> = identity::unread(view, memory)
+        .into_iter()
+        .map(|(pod, run)| who_is(view, pod, run, http, client))
+        .collect();
+    let answers: Vec<_> = futures::stream::iter(asked).buffer_unordered(AT_ONCE).collect().await;
+    memory.identities.extend(answers.into_iter().flatten());
+}
+
+async fn who_is(
+    view: &KubernetesView,
+    pod: &Pod,
+    run: Incarnation,
+    http: &Http,
+    client: &kube::Client,
+) -> Option<(Incarnation, NodeId)> {
+    let token = admin_token(view, pod)?;
+    let asked = crate::garage::Client::new(http, admin_address(pod)?, token);
+    let id = asked.own_info().await.ok()?.node_id;
+    let api: Api<Pod> = Api::namespaced(client.clone(), pod.metadata.namespace.as_deref()?);
+    let now =
+        tokio::time::timeout(SECRET_DEADLINE, api.get(pod.metadata.name.as_deref()?)).await.ok()?.ok()?;
+    (identity::incarnation(&now).as_ref() == Some(&run)).then_some((run, id))
+}
+
+#[cfg(test)]
+mod tests;

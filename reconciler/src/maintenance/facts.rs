@@ -1,0 +1,510 @@
+//! Derives the inputs of a hold from an observation.
+
+use std::collections::BTreeSet;
+
+use holdfast_crds::conditions::{ConditionStatus, FullyReplicatedReason};
+use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::names::annotation;
+use holdfast_crds::requests::Acknowledgement;
+use holdfast_crds::status::{NodeLocalService, Time};
+use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_crds::validate::{self, ClusterView, Fact, Lookup};
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::ResourceExt as _;
+
+use super::{Input, Pairs, keep};
+use crate::caches::ended;
+use crate::cluster_facts;
+use crate::disruption;
+use crate::maintenance::hold::{Facts, Judged, NodeFacts, Others, PairPod, Request};
+use crate::observe::kubernetes::ready_condition;
+use crate::observe::{Core, GarageView, KubernetesView, judge};
+use crate::site::clients;
+use crate::site::condition::hindrance;
+use crate::site::gate;
+use crate::site::membership::Member;
+use crate::site::model::Site;
+use crate::site::running;
+
+/// Kubernetes' own statement that a machine is off.
+const OUT_OF_SERVICE_TAINT: &str = holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
+/// Said where it could not be kept.
+const TAKEN_AWAY: &str = "Flux applies this GarageCluster and removes what plain kubectl sets, and the operator could not \
+     protect the hold from that (see its log): add the annotation in Git";
+/// So many seconds after the end of its grace a Pod that is still there hangs.
+const OVERDUE: i64 = 60;
+
+pub(super) fn of_hold(
+    input: &Input<'_>,
+    pair: &Pair,
+    service: &NodeLocalService,
+    request: Request,
+    now: Time,
+) -> Facts {
+    let kubernetes = &input.observation.kubernetes;
+    let garage = &input.observation.garage;
+    let cluster = &kubernetes.cluster;
+    let label_key = cluster.id().map(|id| id.activation_label(&pair.pool)).unwrap_or_default();
+    let live = input.live.filter(|live| live.pair == *pair);
+    let mut facts = Facts {
+        now,
+        clock: kubernetes.clock,
+        pair: pair.clone(),
+        namespace: kubernetes.cluster.namespace().unwrap_or_default(),
+        request,
+        kept: keep(cluster, input.stored).map_or(Ok(()), |_| Err(TAKEN_AWAY.to_owned())),
+        acknowledged: acknowledged(cluster),
+        allowed: allowed(input),
+        free: cluster_facts::other_hands(kubernetes).map_or(Ok(()), |busy| Err(busy.what)),
+        observed: match &garage.core {
+            Ok(_) => Ok(()),
+            Err(why) => Err(format!("Garage Admin API did not answer ({})", why.what)),
+        },
+        health: unasked(),
+        layout: unasked(),
+        rest_layout: unasked(),
+        members: Err("the members of the pools are not known".to_owned()),
+        cordoned: Vec::new(),
+        room: unasked(),
+        proof: proof(input),
+        one_copy: has_one_copy(kubernetes),
+        rest: Err("the members of the pools are not known".to_owned()),
+        rest_proof: rest_proof(input, service.garage_node_id),
+        broken: None,
+        others: others(garage, &BTreeSet::new(), input.proof),
+        node: node(live, &label_key),
+        label_key,
+        token: Err("the members of the pools are not known".to_owned()),
+        pools_managed: input.settings.manage,
+        pods: pods(live, now),
+        process_ended: has_ended(kubernetes, live, service.pod_uid.as_deref()),
+        identity: service.garage_node_id,
+        is_up: None,
+        is_silent: false,
+        own_served: false,
+        is_back: unasked(),
+        other_identity: None,
+        other_serves: false,
+        has_clients: input.settings.manage && clients::can_leave(kubernetes, pair),
+    };
+    let Known { hindered, elsewhere } = with_members(input, &mut facts);
+    if let Ok(core) = &garage.core {
+        let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
+        facts.health = health(garage, core, &storage, facts.identity).map_err(|why| match &hindered {
+            Some(lacks) if is_down(garage, core, facts.identity) => format!("{why}; {lacks}"),
+            _ => why,
+        });
+        facts.layout = judge::settled(core).map_err(|why| judge::way_to_settle(core, &why));
+        facts.room = room(core, &storage, facts.identity);
+        if let Some(id) = facts.identity {
+            let other = facts.other_identity.or(service.returned_as).filter(|id| !elsewhere.contains(id));
+            let is_up = judge::is_seen_up(garage, core, id);
+            facts.own_served = is_up || seen_since(core, id, now, service.phase_started_at);
+            facts.is_up = Some(is_up || other.is_some_and(|id| judge::is_seen_up(garage, core, id)));
+            let within = silent_after(service, now);
+            facts.is_silent = !other.iter().chain([&id]).any(|id| judge::is_heard(garage, core, *id, within));
+            facts.broken = broken(garage, core, id).map(str::to_owned);
+            facts.rest_layout = judge::settled_but_for(core, id).map_err(|why| why.to_string());
+            facts.other_serves = other.is_some_and(|id| storage.contains(&id));
+            facts.is_back = is_back(garage, core, &storage, id);
+            let rest: BTreeSet<NodeId> = storage.iter().copied().filter(|other| *other != id).collect();
+            facts.rest = match disruption::needs_every_node(kubernetes) {
+                None => facts.rest.and_then(|()| keeps_quorum(garage, core, &rest)),
+                // Its quorum is lost already, and comes back with this member alone.
+                Some(_) if !is_up => facts.rest.and_then(|()| see_each_other(garage, &rest)),
+                Some(why) => {
+                    facts.allowed = facts.allowed.and_then(|()| Err(runs_and_is_needed(pair, &why)));
+                    facts.rest
+                }
+            };
+            facts.others = others(garage, &rest, input.proof);
+        }
+    }
+    // That its peers miss it is what follows; a person can mend what its own process lacks.
+    facts.is_back = facts.is_back.map_err(|why| hindered.unwrap_or(why));
+    facts
+}
+
+/// The identity that may be stopped without a proof.
+fn acknowledged(cluster: &GarageCluster) -> Option<NodeId> {
+    let value = cluster.annotation(annotation::cluster::ACKNOWLEDGE_UNVERIFIED)?;
+    value.parse::<Acknowledgement>().ok().map(|acknowledged| acknowledged.0)
+}
+
+/// Whether the kubelet of this Pod has said that all of it ended.
+fn has_ended(kubernetes: &KubernetesView, live: Option<&Pairs>, pod: Option<&str>) -> bool {
+    let Some(uid) = pod else { return false };
+    let pods = live.and_then(|live| live.pods.as_ref().ok()).into_iter().flatten();
+    kubernetes.ended_pods.iter().any(|ended| ended == uid)
+        || pods.into_iter().any(|pod| pod.metadata.uid.as_deref() == Some(uid) && ended::has_ended(pod))
+}
+
+/// For how many seconds nobody may have heard of the member. One whose exact process was seen to end has answered nobody since:
+/// what it answered until then does not count against it.
+fn silent_after(service: &NodeLocalService, now: Time) -> u64 {
+    // Garage counts whole seconds, and was asked a moment ago.
+    const ROUNDED: i64 = 3;
+    let since_end =
+        service.process_ended_at.and_then(|ended| u64::try_from(now.seconds_since(ended) - ROUNDED).ok());
+    match service.process_ended_at {
+        Some(_) => since_end.unwrap_or(0).min(judge::SILENT_AFTER),
+        None => judge::SILENT_AFTER,
+    }
+}
+
+/// What is wrong with the member itself, where Garage shows it.
+fn broken(garage: &GarageView, core: &Core, id: NodeId) -> Option<&'static str> {
+    if !judge::is_seen_up(garage, core, id) {
+        return Some("this member is down");
+    }
+    clients::wrong_with_database(garage, core, id).map(|_| "this member fails client requests")
+}
+
+/// Whether the activation label is back on the pair's Node: until then the hold puts it there.
+pub(super) fn is_active_again(input: &Input<'_>, pair: &Pair) -> bool {
+    let Some(id) = input.observation.kubernetes.cluster.id() else { return false };
+    let live = input.live.filter(|live| live.pair == *pair);
+    node(live, &id.activation_label(&pair.pool)).is_ok_and(|node| node.label.is_some())
+}
+
+/// Whether no Node is left that its activation could return to, and another member may take its role over.
+pub(super) fn is_gone(input: &Input<'_>, pair: &Pair) -> bool {
+    let live = input.live.filter(|live| live.pair == *pair);
+    input.settings.manage && live.is_some_and(|live| matches!(live.node, Ok(None)))
+}
+
+fn unasked() -> Judged {
+    Err("Garage was not observed".to_owned())
+}
+
+/// Whether admission would accept what stands, by its own rules.
+pub(super) fn allowed(input: &Input<'_>) -> Judged {
+    let stored = input.stored.to_string();
+    let view = ClusterView::from_json("the GarageCluster", &stored).map_err(|error| error.to_string())?;
+    let members = match &input.observation.kubernetes.garage_nodes {
+        None => Fact::Unknown("the GarageNodes could not be read".into()),
+        Some(nodes) => Fact::Known(
+            nodes
+                .values()
+                .filter_map(|node| {
+                    Some(validate::Member {
+                        pool: node.spec.node_local_pool_name.clone()?,
+                        kubernetes_node: node.spec.kubernetes_node_name.clone()?,
+                        node_id: node.node_id().map(|id| id.to_string()),
+                        pin: node
+                            .metadata
+                            .annotations
+                            .as_ref()
+                            .and_then(|all| all.get(annotation::node::RECOVERY_PIN))
+                            .filter(|pin| !pin.is_empty())
+                            .cloned(),
+                    })
+                })
+                .collect(),
+        ),
+    };
+    let lookup = Lookup { members, ..Lookup::default() };
+    let verdict = validate::validate(&validate::standing(&view), &lookup);
+    verdict.refusal.map_or(Ok(()), |refusal| Err(refusal.message))
+}
+
+/// H15: whether Garage acknowledges a write that a single node has. A process keeps the mode that it was started with,
+/// whatever the spec says since.
+fn has_one_copy(kubernetes: &KubernetesView) -> bool {
+    running::acknowledges_one_copy(kubernetes)
+}
+
+/// `FullyReplicated` is True/Verified for the layout that this pass saw.
+fn proof(input: &Input<'_>) -> Judged {
+    let stands = input.proof.condition.as_ref().is_some_and(|condition| {
+        condition.status == ConditionStatus::True && condition.reason == FullyReplicatedReason::Verified
+    });
+    let proven = input
+        .proof
+        .redundancy
+        .as_ref()
+        .and_then(|redundancy| redundancy.verification.as_ref())
+        .and_then(|verification| verification.layout_version);
+    let current = input.observation.garage.core.as_ref().ok().map(|core| core.layout.version);
+    if stands && proven.is_some() && proven == current {
+        return Ok(());
+    }
+    if input
+        .proof
+        .redundancy
+        .as_ref()
+        .and_then(|r| r.verification.as_ref())
+        .is_some_and(|v| v.phase.is_active())
+    {
+        return Err(
+            "FullyReplicated is not True/Verified for the current layout; a proof is running: wait for it, \
+             because a new request would restart it"
+                .to_owned(),
+        );
+    }
+    Err(format!(
+        "FullyReplicated is not True/Verified for the current layout; set {} to a new value and wait for it",
+        annotation::cluster::VERIFY_REDUNDANCY
+    ))
+}
+
+/// The proof that leaves this member out: whether the others can miss nothing that only its disk knows of.
+fn rest_proof(input: &Input<'_>, out: Option<NodeId>) -> Result<bool, String> {
+    let verification =
+        input.proof.redundancy.as_ref().and_then(|redundancy| redundancy.verification.as_ref());
+    let verification = verification.filter(|v| v.without_node_id.is_some() && v.without_node_id == out);
+    if verification.is_some_and(|v| v.others_verified_at.is_some()) {
+        return Ok(
+            verification.is_some_and(|v| v.serviced_node_id == out && v.others_were_whole == Some(true))
+        );
+    }
+    Err(if verification.is_some_and(|v| v.phase.is_active()) {
+        "a proof of the other members is running; FullyReplicated shows its progress".to_owned()
+    } else {
+        format!(
+            "to verify the other members, run `kubectl holdfast verify` or set {} to a new value",
+            annotation::cluster::VERIFY_REDUNDANCY
+        )
+    })
+}
+
+fn node(live: Option<&Pairs>, key: &str) -> Result<NodeFacts, String> {
+    let live = live.ok_or_else(|| "the Node was not read".to_owned())?;
+    Ok(live.node.clone()?.map(|node| node_facts(&node, key)).unwrap_or_default())
+}
+
+fn node_facts(node: &Node, key: &str) -> NodeFacts {
+    let ready = ready_condition(node);
+    let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
+    NodeFacts {
+        uid: node.uid().unwrap_or_default(),
+        resource_version: node.resource_version().unwrap_or_default(),
+        label: node.labels().get(key).cloned(),
+        has_labels: node.metadata.labels.is_some(),
+        ready: ready.is_some_and(|condition| condition.status == "True"),
+        ready_since: ready.and_then(|c| c.last_transition_time.as_ref()).map(|t| Time::new(t.0)),
+        heartbeat: ready.and_then(|condition| condition.last_heartbeat_time.as_ref()).map(|t| Time::new(t.0)),
+        boot_id: boot_id(node),
+        out_of_service: taints.any(|taint| taint.key == OUT_OF_SERVICE_TAINT),
+    }
+}
+
+fn boot_id(node: &Node) -> Option<String> {
+    let info = node.status.as_ref()?.node_info.as_ref()?;
+    Some(info.boot_id.clone()).filter(|id| !id.is_empty())
+}
+
+fn pods(live: Option<&Pairs>, now: Time) -> Result<Vec<PairPod>, String> {
+    let pods =
+        live.ok_or_else(|| "the Pods were not read".to_owned())?.pods.as_ref().map_err(Clone::clone)?;
+    let unscheduled = |pod: &Pod| {
+        pod.spec.as_ref().is_some_and(|spec| spec.node_name.as_ref().is_none_or(String::is_empty))
+    };
+    let pair_pod = |pod: &Pod| PairPod {
+        name: pod.name_any(),
+        uid: pod.uid().unwrap_or_default(),
+        gated: gate::is_gated(pod) && unscheduled(pod),
+        deleting: pod.metadata.deletion_timestamp.is_some(),
+        // The deletion's time is the end of its grace.
+        overdue: pod
+            .metadata
+            .deletion_timestamp
+            .as_ref()
+            .is_some_and(|end| now.seconds_since(Time::new(end.0)) > OVERDUE),
+    };
+    Ok(pods.iter().map(pair_pod).collect())
+}
+
+#[derive(Default)]
+struct Known {
+    /// What keeps the pair's own process from running.
+    hindered: Option<String>,
+    /// The identities that run as other members: of a copied disk, seen up says nothing about this one.
+    elsewhere: BTreeSet<NodeId>,
+}
+
+/// What the pools' membership knows of the pair and of the others.
+fn with_members(input: &Input<'_>, facts: &mut Facts) -> Known {
+    let now = facts.now.timestamp();
+    let mut known = Known::default();
+    let read = super::with_members(input, |site, members, problems| {
+        let absent = super::absent(input, site, members, problems, &facts.pair);
+        if let Some(member) = members.all.get(&facts.pair) {
+            facts.token = member.token.clone().ok_or_else(|| no_token(member));
+            facts.identity = facts.identity.or(member.recorded).or_else(|| member.record?.node_id());
+            let answered = member.process.as_ref().and_then(|process| process.id);
+            facts.other_identity =
+                answered.filter(|id| facts.identity.is_some_and(|recorded| recorded != *id));
+            known.hindered = hindrance(site, member, now);
+        }
+        let core = input.observation.garage.core.as_ref().ok();
+        let others = || members.all.values().filter(|member| member.pair != facts.pair);
+        facts.cordoned = others().filter(|it| it.is_cordoned()).map(|it| it.pair.node.clone()).collect();
+        known.elsewhere = others().filter_map(|member| member.process.as_ref()?.id).collect();
+        let wrong = others().find_map(|member| wrong_with(site, member, core, now));
+        facts.rest = wrong.clone().map_or(Ok(()), Err);
+        facts.members = if members.stopped || members.conflict {
+            let why = problems.first().map(|problem| problem.message.clone());
+            Err(why.unwrap_or_else(|| "the records of the pools' members conflict".to_owned()))
+        } else if let Some(why) = &absent {
+            Err(why.clone())
+        } else {
+            wrong.map_or(Ok(()), Err)
+        };
+        // Where the pools put the label back, what keeps them from it is what a person has to mend.
+        let alone = || super::left_alone(site, members, problems, &facts.pair);
+        if let Some(why) = absent.or_else(|| alone().filter(|_| facts.pools_managed)) {
+            facts.token = Err(why);
+        }
+    });
+    if let Err(why) = read {
+        (facts.members, facts.rest, facts.token) = (Err(why.clone()), Err(why.clone()), Err(why));
+    }
+    known
+}
+
+/// Why a member has no activation to return to.
+fn no_token(member: &Member<'_>) -> String {
+    match member.daemon_set {
+        None => format!("the DaemonSet of pool {} does not exist yet", member.pair.pool),
+        Some(_) => "its DaemonSet has no activation token yet".to_owned(),
+    }
+}
+
+fn wrong_with(site: &Site, member: &Member<'_>, core: Option<&Core>, now: Timestamp) -> Option<String> {
+    let pair = &member.pair;
+    if !member.is_active(site) {
+        return Some(format!("the Node of {pair} does not have the current activation label"));
+    }
+    let Some(id) = member.identity() else {
+        let why = hindrance(site, member, now);
+        return Some(why.unwrap_or_else(|| format!("{pair} is not running with its recorded identity")));
+    };
+    let core = core?;
+    if !judge::is_up(core, id) {
+        return Some(format!("{pair} ({}) is down", id.short()));
+    }
+    (!core.layout.roles.contains_key(&id)).then(|| format!("{pair} ({}) is not in the layout", id.short()))
+}
+
+/// Nobody sees it up: a node that answers may itself be the one that is cut off.
+fn is_down(garage: &GarageView, core: &Core, own: Option<NodeId>) -> bool {
+    own.is_some_and(|id| !judge::is_seen_up(garage, core, id))
+}
+
+/// The site is whole, in the view of every storage node.
+fn health(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, own: Option<NodeId>) -> Judged {
+    if let Some(id) = own.filter(|id| storage.contains(id) && is_down(garage, core, own)) {
+        return Err(format!("the member itself ({}) is already down", id.short()));
+    }
+    judge::all_healthy(garage.peer_views.as_ref(), storage, storage).map_err(|missed| missed.to_string())?;
+    if judge::is_healthy(&core.health) {
+        return Ok(());
+    }
+    let health = &core.health;
+    Err(format!(
+        "Garage is {}: {} of {} storage nodes are up, {} of {} partitions are complete",
+        health.status,
+        health.storage_nodes_up,
+        health.storage_nodes,
+        health.partitions_all_ok,
+        health.partitions
+    ))
+}
+
+fn room(core: &Core, storage: &BTreeSet<NodeId>, own: Option<NodeId>) -> Judged {
+    for id in storage.iter().filter(|id| Some(**id) != own) {
+        let state = core.nodes.get(id).map(judge::room);
+        match state {
+            Some(judge::Room::Enough) => {}
+            Some(judge::Room::None(disk)) => {
+                return Err(format!("storage node {} has no free space in its {disk}", id.short()));
+            }
+            Some(judge::Room::Unknown(disk)) => {
+                return Err(format!(
+                    "storage node {} does not report the free space in its {disk}",
+                    id.short()
+                ));
+            }
+            None => return Err(format!("storage node {} does not report its free space", id.short())),
+        }
+    }
+    Ok(())
+}
+
+/// Whether it was up after a moment, also where no pass saw it: its peers remember.
+fn seen_since(core: &Core, id: NodeId, now: Time, since: Option<Time>) -> bool {
+    let ago = core.nodes.get(&id).and_then(|node| i64::try_from(node.last_seen_secs_ago?).ok());
+    ago.is_some_and(|seconds| since.is_none_or(|since| now.plus_seconds(-seconds) > since))
+}
+
+/// Up in the view of every storage node that lives. One that died during the hold sees nobody, and its own
+/// replacement waits for this return.
+fn is_back(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, id: NodeId) -> Judged {
+    if !core.layout.roles.contains_key(&id) {
+        return Err(format!("its identity ({}) has no role in the layout", id.short()));
+    }
+    let everybody = BTreeSet::from([id]);
+    let viewers =
+        storage.iter().copied().filter(|viewer| *viewer == id || judge::is_seen_up(garage, core, *viewer));
+    let missed = judge::peers_missed(garage.peer_views.as_ref(), viewers, &everybody);
+    missed.first().map_or(Ok(()), |missed| Err(missed.to_string()))
+}
+
+/// What the others tell of writes that one of them missed. A block in error that is not referenced any more only waits to be
+/// deleted, for which Garage asks the member that is off too.
+fn others(garage: &GarageView, others: &BTreeSet<NodeId>, proof: &crate::proof::Step) -> Others {
+    let listed = |id: &NodeId| garage.block_errors.get(id).and_then(|answer| answer.as_ref().ok());
+    let silent = |id: &&NodeId| !garage.missed_writes.contains_key(id) || listed(id).is_none();
+    let lacks = others.iter().find_map(|id| {
+        let lacking = listed(id)?.missing;
+        let blocks = if lacking == 1 { "block" } else { "blocks" };
+        (lacking > 0).then(|| format!("storage node {} is missing {lacking} {blocks}", id.short()))
+    });
+    // The held disk may have the only copy of their metadata.
+    let mut databases = proof.redundancy.iter().flat_map(|redundancy| &redundancy.databases);
+    let emptied =
+        databases.find(|record| record.suspected_loss.is_some() && others.contains(&record.node_id));
+    let lacks = emptied
+        .map(|record| format!("storage node {} may have lost its metadata", record.node_id.short()))
+        .or(lacks);
+    let missed = judge::missed_writes(garage, others.iter().copied())
+        .map(|missed| others.iter().filter_map(|id| missed.get(id)).copied().fold(0, i64::saturating_add));
+    let unknown = || match others.iter().find(silent) {
+        Some(id) => format!("storage node {} does not report which writes were missed", id.short()),
+        None => "Garage was not observed".to_owned(),
+    };
+    let told = !others.is_empty() && others.iter().all(|id| !silent(&id));
+    Others { missed: missed.filter(|_| told).ok_or_else(unknown), lacks, made_up_after: proof.made_up_after }
+}
+
+/// V9, where an acknowledgement let the hold through.
+fn runs_and_is_needed(pair: &Pair, why: &str) -> String {
+    format!(
+        "{why}, and {pair} is still seen as up. The operator holds it as soon as it is down: stop the \
+         clients, then power off its machine"
+    )
+}
+
+fn see_each_other(garage: &GarageView, rest: &BTreeSet<NodeId>) -> Judged {
+    let missed = judge::peers_missed(garage.peer_views.as_ref(), rest.iter().copied(), rest);
+    missed.first().map_or(Ok(()), |missed| Err(missed.to_string()))
+}
+
+/// Without the member: the others see each other, and every partition has its quorum.
+fn keeps_quorum(garage: &GarageView, core: &Core, rest: &BTreeSet<NodeId>) -> Judged {
+    see_each_other(garage, rest)?;
+    // What a broken member thinks of the site says nothing of the others.
+    let of_rest = |id: &NodeId| rest.contains(id);
+    let views = garage.peer_views.iter().flatten().filter(|(id, _)| of_rest(id));
+    let views = views.filter_map(|(_, view)| Some(&view.as_ref().ok()?.health));
+    let believed = core.answering.as_ref().is_none_or(of_rest).then_some(&core.health);
+    let short = views.chain(believed).find(|health| health.partitions_quorum != health.partitions);
+    short.map_or(Ok(()), |health| {
+        Err(format!(
+            "only {} of {} partitions have their write quorum",
+            health.partitions_quorum, health.partitions
+        ))
+    })
+}

@@ -1,0 +1,389 @@
+//! The preconditions of a replacement, each with its own reason, in the order in which an administrator can fix them.
+
+use std::collections::BTreeSet;
+
+use holdfast_crds::conditions::IdentityReplacedReason as Reason;
+use holdfast_crds::ids::{LayoutVersion, NodeId, Pair};
+use holdfast_crds::names::tag;
+use holdfast_crds::status::Replacement;
+
+use super::{Facts, Successor, Waits};
+use crate::act::is_exactly_staged;
+use crate::observe::{Core, GarageView, Role, StagedChange, judge};
+use crate::site::layout::unsettled;
+
+/// What frees a layout that holds both identities while the old one is dead.
+pub(super) const BOTH: &str = "it cannot settle automatically while the old identity is down: see 'Both identities are in the \
+     layout' in the disk replacement runbook";
+
+/// A node's tables count as synced when a write quorum has them, in each live version: with factor 2 the dead one is half of
+/// it, and only a person may say that Garage shall go on without.
+const WITH_TWO: &str = ", and with replication.factor 2 this does not resolve automatically: see 'With two members' in the \
+     disk replacement runbook";
+
+/// Everything holds.
+pub(super) struct PlannedSwap {
+    /// The new identity.
+    pub(super) new: NodeId,
+    /// The version that the decision rests on.
+    pub(super) base: LayoutVersion,
+    /// What is to be staged: the new identity with the old one's role, and the removal of the old one.
+    pub(super) changes: Vec<StagedChange>,
+}
+
+/// R2: the two changes of the one version. An `rpc-address:` tag is the dead Pod's: dropped, or the new one where there is one.
+pub(super) fn changes(old: NodeId, role: &Role, new: NodeId, rpc_tag: Option<&str>) -> Vec<StagedChange> {
+    let mut role = role.clone();
+    role.tags.retain(|have| !have.starts_with(tag::RPC_ADDRESS));
+    role.tags.extend(rpc_tag.map(str::to_owned));
+    vec![StagedChange { id: new, role: Some(role) }, StagedChange { id: old, role: None }]
+}
+
+/// R12: on another Node the zone and the tags are that Node's, or the pools would make a second version for them.
+fn taken_over(old: NodeId, successor: &Successor, new: NodeId) -> Vec<StagedChange> {
+    vec![StagedChange { id: new, role: Some(successor.role.clone()) }, StagedChange { id: old, role: None }]
+}
+
+/// R1. With `intent` the replacement has begun: the process must be the recorded one, and admission is not asked again, since it refuses
+/// changes during a replacement.
+pub(super) fn judge(
+    facts: &Facts<'_>,
+    old: NodeId,
+    intent: Option<&Replacement>,
+) -> Result<PlannedSwap, Waits> {
+    if intent.is_none() {
+        facts.allowed.clone().map_err(|why| (Reason::Refused, why))?;
+    }
+    facts.free.clone().map_err(|why| (Reason::WaitingForOtherOperation, why))?;
+    let core = match &facts.garage.core {
+        Ok(core) => core,
+        Err(why) => {
+            return Err((
+                Reason::WaitingForQuorum,
+                format!("Garage Admin API did not answer ({})", why.what),
+            ));
+        }
+    };
+    if let Some(Err(why)) = &facts.successor {
+        return Err(why.clone());
+    }
+    let role = old_role(facts, core, old, intent)?;
+    let new = new_process(facts, core, old, intent)?;
+    if core.layout.roles.contains_key(&new) {
+        return Err((
+            Reason::BothIdentitiesInLayout,
+            format!(
+                "another client changed the layout, which now contains both the old identity ({}) and the \
+                 new one ({}); {BOTH}",
+                old.short(),
+                new.short()
+            ),
+        ));
+    }
+    counts(facts, core, old)?;
+    gateways(core)?;
+    quorum(facts, core, old)?;
+    if let Some(why) = unsettled(core).filter(|_| !is_kept_by(core, old)) {
+        return Err((Reason::WaitingForLayout, why));
+    }
+    let changes = match facts.taken_over_by() {
+        Some(successor) => taken_over(old, successor, new),
+        None => changes(old, role, new, facts.rpc_tag.as_deref()),
+    };
+    staging(core, &changes)?;
+    peers(facts.garage, core, old, new)?;
+    if let Some(other) = &facts.used_by {
+        return Err((
+            Reason::IdentityInUse,
+            format!("the new identity ({}) belongs to GarageNode {other} (was a disk copied?)", new.short()),
+        ));
+    }
+    let role = facts.taken_over_by().map_or(role, |successor| &successor.role);
+    room(core, new, role, old_disk(facts, core, old))?;
+    Ok(PlannedSwap { new, base: core.layout.version, changes })
+}
+
+/// R11: the swap is in the layout although no record says so: an intent whose answer and record were lost, or a person
+/// who applied it by hand. What must follow is the same.
+pub(super) fn applied_already(facts: &Facts<'_>, old: NodeId) -> Option<Replacement> {
+    if facts.allowed.is_err() || facts.free.is_err() || facts.used_by.is_some() {
+        return None;
+    }
+    let core = facts.garage.core.as_ref().ok()?;
+    let new = facts.process.as_ref().ok()?.id;
+    // Given by hand it may lack the tags, which the pools add; the process itself is proven to be the pair's.
+    let role = core.layout.roles.get(&new).filter(|role| role.is_storage() && !is_of_another(facts, role))?;
+    if new == old || core.layout.roles.contains_key(&old) || role.capacity.is_none() {
+        return None;
+    }
+    Some(swapped(old, new, Some(core.layout.version)))
+}
+
+/// Neither identity has a role: the old one was drained, or removed by another hand. Only the records are left to move;
+/// the new one joins as any new member does.
+pub(super) fn records_alone(facts: &Facts<'_>, old: NodeId) -> Option<Replacement> {
+    if facts.allowed.is_err() || facts.free.is_err() || facts.used_by.is_some() {
+        return None;
+    }
+    let core = facts.garage.core.as_ref().ok()?;
+    let new = facts.process.as_ref().ok()?.id;
+    let has_role = |id| core.layout.roles.contains_key(&id);
+    // A storage node that is down may be the one that had the role after the old one, by another hand.
+    let is_over = judge::settled(core).is_ok()
+        && judge::storage_nodes(core).next().is_some()
+        && judge::storage_nodes(core).all(|id| judge::is_up(core, id));
+    let alone = new != old && !has_role(old) && !has_role(new) && !judge::is_seen_up(facts.garage, core, old);
+    (alone && is_over).then(|| swapped(old, new, None))
+}
+
+/// During a replacement the old identity came back to its role: its disk is there again, and the one that took its place
+/// is gone. The same replacement, the other way round, settles and puts the pins back.
+pub(super) fn reverted(facts: &Facts<'_>, core: &Core, intent: &Replacement) -> Option<Replacement> {
+    let (old, new) = (intent.old_node_id, intent.new_node_id?);
+    let is_back = core.layout.roles.contains_key(&old) && !core.layout.roles.contains_key(&new);
+    let runs = facts.process.as_ref().is_ok_and(|process| process.id == old);
+    (is_back && runs).then(|| swapped(new, old, Some(core.layout.version)))
+}
+
+pub(super) const fn swapped(old: NodeId, new: NodeId, layout_version: Option<LayoutVersion>) -> Replacement {
+    Replacement {
+        old_node_id: old,
+        new_node_id: Some(new),
+        base_layout_version: None,
+        layout_version,
+        skipped_at: None,
+        completed_at: None,
+    }
+}
+
+/// Whether a role has the tags of a pair.
+pub(super) fn is_of_pair(pair: &Pair, role: &Role) -> bool {
+    let pool = format!("{}{}", tag::NODE_LOCAL_POOL, pair.pool);
+    let node = format!("{}{}", tag::KUBERNETES_NODE, pair.node);
+    role.tags.contains(&pool) && role.tags.contains(&node)
+}
+
+fn is_of_another(facts: &Facts<'_>, role: &Role) -> bool {
+    let is_tagged = |prefix: &str| role.tags.iter().any(|have| have.starts_with(prefix));
+    let successor = facts.taken_over_by().map(|successor| &successor.pair);
+    (is_tagged(tag::NODE_LOCAL_POOL) || is_tagged(tag::KUBERNETES_NODE))
+        && ![Some(&facts.pair), successor].into_iter().flatten().any(|pair| is_of_pair(pair, role))
+}
+
+/// What a person has to do before changes that are ours, and that will not be applied any more, are planned anew.
+fn revert(core: &Core) -> &'static str {
+    if core.layout.staged.is_empty() {
+        return "";
+    }
+    "; revert the staged layout changes (garage layout revert --yes), and the operator plans the \
+     replacement again"
+}
+
+/// The old identity holds the pair's role, and nobody sees it up.
+fn old_role<'a>(
+    facts: &Facts<'_>,
+    core: &'a Core,
+    old: NodeId,
+    intent: Option<&Replacement>,
+) -> Result<&'a Role, Waits> {
+    let lacks = |what: String| Err((Reason::WaitingForOldIdentity, what));
+    let Some(role) = core.layout.roles.get(&old).filter(|role| role.is_storage()) else {
+        return lacks(format!("the old identity ({}) has no storage role in the layout", old.short()));
+    };
+    if !is_of_pair(&facts.pair, role) {
+        return lacks(format!(
+            "the role of the old identity ({}) is not tagged as belonging to {}",
+            old.short(),
+            facts.pair
+        ));
+    }
+    if judge::is_seen_up(facts.garage, core, old) {
+        return lacks(format!(
+            "the old identity ({}) is still seen as up, and a running member is not replaced{}",
+            old.short(),
+            if intent.is_some() { revert(core) } else { "" },
+        ));
+    }
+    Ok(role)
+}
+
+fn new_process(
+    facts: &Facts<'_>,
+    core: &Core,
+    old: NodeId,
+    intent: Option<&Replacement>,
+) -> Result<NodeId, Waits> {
+    let lacks = |what: String| Err((Reason::WaitingForNewProcess, what));
+    let process = match &facts.process {
+        Ok(process) => process,
+        Err(why) => return lacks(why.clone()),
+    };
+    if process.id == old {
+        return lacks(format!(
+            "the process of {} still reports the old identity ({}): its disk was not replaced, so there is \
+             nothing to do",
+            facts.pair,
+            old.short()
+        ));
+    }
+    match intent.and_then(|intent| intent.new_node_id) {
+        Some(recorded) if recorded != process.id => lacks(format!(
+            "the process of {} now reports an identity ({}) that differs from the recorded new one ({}){}",
+            facts.pair,
+            process.id.short(),
+            recorded.short(),
+            revert(core),
+        )),
+        _ => Ok(process.id),
+    }
+}
+
+/// Exactly `factor` storage roles, and all of them but the old one up.
+fn counts(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
+    let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
+    if storage.len() != facts.factor {
+        return Err((
+            Reason::WaitingForLayoutRoles,
+            format!(
+                "the layout has {} storage roles and replication.factor is {}; on a site with more nodes \
+                 than the factor, drain the dead node instead",
+                storage.len(),
+                facts.factor
+            ),
+        ));
+    }
+    if let Some(down) = storage.iter().find(|id| **id != old && !judge::is_up(core, **id)) {
+        return Err((Reason::WaitingForQuorum, format!("storage node {} is down too", down.short())));
+    }
+    let up = usize::try_from(core.health.storage_nodes_up).unwrap_or(usize::MAX);
+    if up + 1 != facts.factor {
+        return Err((
+            Reason::WaitingForQuorum,
+            format!("Garage counts {up} storage nodes up, and {} are needed", facts.factor.saturating_sub(1)),
+        ));
+    }
+    Ok(())
+}
+
+/// Garage keeps the version before until every node of the new one has synced, gateways included, and a skip does not
+/// change that: with one down the new version would never settle.
+fn gateways(core: &Core) -> Result<(), Waits> {
+    let mut gateways = core.layout.roles.iter().filter(|(_, role)| !role.is_storage());
+    gateways.find(|(id, _)| !judge::is_up(core, **id)).map_or(Ok(()), |(id, _)| {
+        Err((
+            Reason::WaitingForQuorum,
+            format!(
+                "gateway {} is down, and the layout cannot settle without it: start it again. If it is \
+                 permanently gone, see 'A gateway is down' in the disk replacement runbook",
+                id.short()
+            ),
+        ))
+    })
+}
+
+/// Every living storage node sees every other, and every partition has its quorum in each of their views.
+fn quorum(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
+    let living: BTreeSet<NodeId> = judge::storage_nodes(core).filter(|id| *id != old).collect();
+    let lacks = |what: String| Err((Reason::WaitingForQuorum, what));
+    let views = facts.garage.peer_views.as_ref();
+    if let Some(missed) = judge::peers_missed(views, living.iter().copied(), &living).first() {
+        return lacks(missed.to_string());
+    }
+    let own = views.iter().flat_map(|views| living.iter().filter_map(|id| views.get(id)?.as_ref().ok()));
+    let short = own
+        .map(|view| &view.health)
+        .chain([&core.health])
+        .find(|health| health.partitions == 0 || health.partitions_quorum != health.partitions);
+    short.map_or(Ok(()), |health| {
+        let way = if facts.factor == 2 { WITH_TWO } else { "" };
+        lacks(format!(
+            "only {} of {} partitions have their quorum{way}",
+            health.partitions_quorum, health.partitions
+        ))
+    })
+}
+
+/// Whether only the dead identity holds up the current layout version, one of the same nodes with other tags or another capacity. Only
+/// the replacement ends that, so it does not wait for the layout to settle.
+fn is_kept_by(core: &Core, old: NodeId) -> bool {
+    let current = core.layout.version;
+    let agree = core.status_layout_version == current && core.history.current == current;
+    agree
+        && core.history.trackers.as_ref().is_some_and(|trackers| {
+            let late = trackers.iter().filter(|(_, tracker)| tracker.ack < current).map(|(id, _)| *id);
+            trackers.keys().eq(core.layout.roles.keys()) && late.eq([old])
+        })
+}
+
+/// Staging is empty, or exactly ours.
+fn staging(core: &Core, ours: &[StagedChange]) -> Result<(), Waits> {
+    let layout = &core.layout;
+    if (layout.staged.is_empty() && layout.staged_parameters.is_none()) || is_exactly_staged(layout, ours) {
+        return Ok(());
+    }
+    let told: Vec<String> = layout
+        .staged
+        .iter()
+        .map(|change| match &change.role {
+            Some(_) => format!("a role for {}", change.id.short()),
+            None => format!("the removal of {}", change.id.short()),
+        })
+        .chain(layout.staged_parameters.is_some().then(|| "layout parameters".to_owned()))
+        .collect();
+    Err((
+        Reason::ForeignStagedChanges,
+        format!(
+            "another client has staged changes ({}); revert them, because they may never settle if they \
+             are applied while a node is down",
+            told.join(", ")
+        ),
+    ))
+}
+
+/// Every living storage node sees the new identity up.
+fn peers(garage: &GarageView, core: &Core, old: NodeId, new: NodeId) -> Result<(), Waits> {
+    let lacks = |what: String| Err((Reason::WaitingForPeers, what));
+    if !judge::is_up(core, new) {
+        return lacks(format!("its peers do not see the new node {} up", new.short()));
+    }
+    let living = judge::storage_nodes(core).filter(|id| *id != old);
+    let missed = judge::peers_missed(garage.peer_views.as_ref(), living, &BTreeSet::from([new]));
+    missed.first().map_or(Ok(()), |missed| lacks(missed.to_string()))
+}
+
+/// Size of the file system under the old identity's data, as it was last told.
+fn old_disk(facts: &Facts<'_>, core: &Core, old: NodeId) -> Option<u64> {
+    let told = core.nodes.get(&old).and_then(|state| state.data_partition);
+    told.map(|partition| partition.total).filter(|total| *total > 0).or(facts.old_disk)
+}
+
+/// The new disks are there, and the one for data is not clearly smaller than the old one was, nor than the role
+/// promises: whichever is less, since a capacity may be more than any disk here ever had.
+fn room(core: &Core, new: NodeId, role: &Role, before: Option<u64>) -> Result<(), Waits> {
+    let lacks = |what: String| Err((Reason::WaitingForRoom, what));
+    let Some(state) = core.nodes.get(&new) else {
+        return lacks(format!("the new node {} reports nothing about its disks", new.short()));
+    };
+    match judge::room(state) {
+        judge::Room::Enough => {}
+        judge::Room::None(disk) => {
+            return lacks(format!("the new node {} has no free space in its {disk}", new.short()));
+        }
+        judge::Room::Unknown(disk) => {
+            return lacks(format!(
+                "the new node {} does not report the free space in its {disk}",
+                new.short()
+            ));
+        }
+    }
+    let total = state.data_partition.map_or(0, |partition| partition.total);
+    let promised = role.capacity.unwrap_or(0);
+    let wanted = before.map_or(promised, |before| before.min(promised));
+    if judge::is_clearly_smaller(total, wanted) {
+        return lacks(format!(
+            "the new data disk has {total} bytes, but about {wanted} are expected: is the correct disk \
+             mounted?"
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,153 @@
+//! Reads the requests in the two annotations. A spent request is ignored.
+
+use holdfast_crds::conditions::{Condition, ConditionType, IdentityReplacedReason, OutOfServiceReason};
+use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_IDENTITY};
+use holdfast_crds::requests::{HoldRequest, ReplaceRequest};
+use holdfast_crds::status::{NodeLocalService, ServicePhase, SpentRequests};
+use holdfast_crds::v1beta2::GarageCluster;
+use kube::ResourceExt as _;
+
+use crate::maintenance::refill;
+use crate::observe::KubernetesView;
+
+/// The two requests that stand on a cluster.
+pub(super) struct Requests {
+    pub(super) hold: Option<Result<Pair, String>>,
+    pub(super) replace: Option<Result<ReplaceRequest, String>>,
+}
+
+impl Requests {
+    /// Those that are not spent.
+    pub(super) fn read(cluster: &GarageCluster, spent: &SpentRequests) -> Self {
+        let hold = cluster.annotation(OUT_OF_SERVICE).filter(|value| !spent.is_spent_hold(value));
+        let replace = cluster.annotation(REPLACE_IDENTITY).map(str::parse::<ReplaceRequest>);
+        // A replacement that is done keeps its condition while `status.nodeLocalService` is about it and no hold is requested.
+        let is_answered = |request: &ReplaceRequest| {
+            hold.is_none()
+                && cluster.service().is_some_and(|service| refill::is_answered(Some(request), service))
+        };
+        let is_spent = |request: &ReplaceRequest| spent.is_spent_replacement(&request.to_string());
+        Self {
+            hold: hold.map(|value| {
+                value.parse::<HoldRequest>().map(|request| request.0).map_err(|error| error.to_string())
+            }),
+            replace: replace
+                .filter(|request| {
+                    !request.as_ref().is_ok_and(|request| is_spent(request) && !is_answered(request))
+                })
+                .map(|request| request.map_err(|error| error.to_string())),
+        }
+    }
+
+    pub(super) fn pair(&self) -> Option<&Pair> {
+        match (&self.hold, &self.replace) {
+            (Some(Ok(pair)), _) => Some(pair),
+            (None, Some(Ok(request))) => Some(&request.pair),
+            _ => None,
+        }
+    }
+}
+
+/// H16: the requests that do nothing any more, as status has to remember them.
+pub fn spent(kubernetes: &KubernetesView) -> SpentRequests {
+    let cluster = &kubernetes.cluster;
+    let recorded = cluster.status.as_ref().and_then(|status| status.spent_requests.clone());
+    let mut spent = recorded.unwrap_or_default();
+    if is_new(cluster) {
+        let came_with_it = |key, pair: fn(&str) -> Option<Pair>| {
+            let value = cluster.annotation(key)?;
+            (!is_known(kubernetes, &pair(value)?)).then(|| value.to_owned())
+        };
+        spent.out_of_service =
+            came_with_it(OUT_OF_SERVICE, |value| Some(value.parse::<HoldRequest>().ok()?.0));
+        spent.replace_identity =
+            came_with_it(REPLACE_IDENTITY, |value| Some(value.parse::<ReplaceRequest>().ok()?.pair));
+    }
+    spent.out_of_service.take_if(|value| cluster.annotation(OUT_OF_SERVICE) != Some(value));
+    spent.replace_identity.take_if(|value| cluster.annotation(REPLACE_IDENTITY) != Some(value));
+    spent.completed_replacement = cluster.service().and_then(completed).or(spent.completed_replacement);
+    spent.replaced_identities = cluster.replaced_identities();
+    spent.replaced_identities.retain(|id| !has_role(kubernetes, *id));
+    // The old identity is the member's current one again: its disk may die once more, and the same request must work then.
+    let runs_again = |done: &mut String| {
+        done.parse::<ReplaceRequest>().is_ok_and(|done| {
+            is_identity_of(kubernetes, &done) && !spent.replaced_identities.contains(&done.old_node_id)
+        })
+    };
+    spent.completed_replacement.take_if(runs_again);
+    spent
+}
+
+/// The request that a record answered.
+fn completed(service: &NodeLocalService) -> Option<String> {
+    let done = service.replacement.as_ref().filter(|_| service.phase == ServicePhase::Completed)?;
+    Some(ReplaceRequest { pair: service.pair()?, old_node_id: done.old_node_id }.to_string())
+}
+
+fn is_identity_of(kubernetes: &KubernetesView, done: &ReplaceRequest) -> bool {
+    let mut nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    nodes.any(|node| node.node_id() == Some(done.old_node_id) && node.pair().as_ref() == Some(&done.pair))
+}
+
+/// Whether a member has this identity and a role: another hand gave it one.
+fn has_role(kubernetes: &KubernetesView, id: NodeId) -> bool {
+    let mut nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    nodes.any(|node| {
+        node.node_id() == Some(id)
+            && node.metadata.deletion_timestamp.is_none()
+            && node.status.as_ref().is_some_and(|status| status.in_layout)
+    })
+}
+
+/// What is said of requests that are there and do nothing.
+pub(super) fn said(cluster: &GarageCluster, spent: &SpentRequests) -> [Option<Condition>; 2] {
+    let no = |reason, message| Some(Condition::no(reason, message));
+    let hold = cluster.annotation(OUT_OF_SERVICE).filter(|value| spent.is_spent_hold(value));
+    let replace = cluster.annotation(REPLACE_IDENTITY).filter(|value| spent.is_spent_replacement(value));
+    let hold = hold.and_then(|pair| {
+        no(
+            OutOfServiceReason::Spent.as_str(),
+            format!(
+                "the hold of {pair} has no effect, because it was in the manifest that created this \
+                 GarageCluster: remove it from that manifest. To hold the member now, remove the \
+                 annotation and set it again"
+            ),
+        )
+    });
+    let replace = replace.and_then(|value| {
+        let why = if spent.replace_identity.as_deref() == Some(value) {
+            "was in the manifest that created this GarageCluster"
+        } else {
+            "is complete"
+        };
+        no(
+            IdentityReplacedReason::Spent.as_str(),
+            format!(
+                "the replacement {value} {why} and has no effect: remove the annotation, including from \
+                 any manifest that has it"
+            ),
+        )
+    });
+    [hold, replace]
+}
+
+/// Nobody has looked at it yet.
+fn is_new(cluster: &GarageCluster) -> bool {
+    cluster.status.as_ref().is_none_or(|status| {
+        status.redundancy.is_none()
+            && status.node_local_service.is_none()
+            && status.spent_requests.is_none()
+            && status.condition(ConditionType::FullyReplicated.as_str()).is_none()
+    })
+}
+
+/// Somebody lived there under this cluster's name: who makes anew a GarageCluster that was deleted during a hold has the
+/// disk in hand still.
+fn is_known(kubernetes: &KubernetesView, pair: &Pair) -> bool {
+    let Some(nodes) = &kubernetes.garage_nodes else { return true };
+    let claim = kubernetes.cluster.id().map(|id| id.host_path_claim_annotation(&pair.pool));
+    let node = kubernetes.nodes.get(pair.node.as_str());
+    nodes.values().any(|node| node.pair().as_ref() == Some(pair))
+        || node.zip(claim).is_some_and(|(node, claim)| node.annotations().contains_key(&claim))
+}

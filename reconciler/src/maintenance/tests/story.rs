@@ -1,0 +1,141 @@
+//! Hold, swap, release, replace: every write and call fails, and a second machine fails after each reconciliation.
+
+use std::sync::OnceLock;
+
+use holdfast_crds::conditions::ConditionType;
+use holdfast_crds::crd;
+use holdfast_crds::databases::{DatabaseRecord, DatabaseState, LossSign, SuspectedLoss};
+use holdfast_crds::status::ServicePhase;
+use serde_json::Value;
+
+use super::world::{STAYS, World};
+use crate::act::Kind;
+use crate::testing::fixtures::faults::{Fault, sampled};
+
+/// A story without trouble, as it stands after each pass.
+pub fn passes() -> &'static [World] {
+    static PASSES: OnceLock<Vec<World>> = OnceLock::new();
+    PASSES.get_or_init(|| {
+        let mut world = World::new();
+        let mut passes = vec![world.clone()];
+        while !world.is_at_its_end() {
+            assert!(passes.len() < 100, "no end");
+            world.turn();
+            passes.push(world.clone());
+        }
+        passes
+    })
+}
+
+#[test]
+fn a_disk_is_swapped_in_one_version_and_nothing_is_left_to_do() {
+    let mut world = passes().last().unwrap().clone();
+    world.finish(&"calm");
+    assert_eq!(world.garage.made.len(), 1, "one version");
+    let names = &world.garage.faults.names;
+    for call in ["UpdateClusterLayout", "ApplyClusterLayout", "ClusterLayoutSkipDeadNodes"] {
+        assert_eq!(names.iter().filter(|one| **one == call).count(), 1, "{call}: {names:?}");
+    }
+}
+
+#[test]
+fn whichever_write_or_call_fails_and_however_the_whole_story_ends_well() {
+    let passes = passes();
+    let names = &passes.last().unwrap().garage.faults.names;
+    let cases = names.iter().enumerate().flat_map(|(at, name)| {
+        // A server answers late or does nothing; a Garage that hangs may do it late.
+        let faults = if name.contains("Cluster") && *name != "GarageCluster" {
+            [Some(Fault::Before), Some(Fault::After), Some(Fault::Late)]
+        } else {
+            [Some(Fault::Before), Some(Fault::Crash), None]
+        };
+        faults.into_iter().flatten().map(move |fault| (at, fault))
+    });
+    for (at, fault) in sampled(cases, 3) {
+        // Up to there it is the story without trouble.
+        let same = passes.iter().rev().find(|world| world.garage.faults.made() <= at).unwrap();
+        let mut world = same.clone();
+        world.garage.faults.fail(at, fault);
+        world.finish(&(at, fault));
+        assert_eq!(world.garage.made.len(), 1, "{at} {fault:?}");
+    }
+}
+
+/// One of the two that stay is powered off after each pass of the story, and comes back.
+#[test]
+fn a_second_machine_that_fails_after_any_pass_loses_nothing_and_the_story_goes_on_when_it_is_back() {
+    for (at, before) in sampled(passes().iter().enumerate(), 2) {
+        let mut world = before.clone();
+        (world.second_failure, world.hands_off) = (true, true);
+        world.off = Some(STAYS[1].to_owned());
+        for _ in 0..6 {
+            world.turn();
+        }
+        (world.off, world.hands_off) = (None, false);
+        world.advance(1);
+        world.second_failure = false;
+        world.finish(&at);
+        assert_eq!(world.garage.made.len(), 1, "after pass {at}");
+    }
+}
+
+#[test]
+fn a_disk_that_was_safe_is_not_while_another_member_lacks_a_block_that_is_needed() {
+    let safe = |world: &World| world.said(ConditionType::NodeLocalOutOfService).0 == "SafeToService";
+    let mut world = passes().iter().find(|world| safe(world)).unwrap().clone();
+    world.hands_off = true;
+    let other = crate::site::tests::world::id(0x11);
+    // What was deleted waits for the member that is off, and is no loss.
+    for (references, expected) in [(0, "SafeToService"), (1, "WaitingForCopies")] {
+        world.garage.in_error.insert(other, references);
+        world.turn();
+        let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
+        assert_eq!(reason, expected, "{message}");
+    }
+    world.garage.in_error.clear();
+    world.turn();
+    assert!(!safe(&world), "the list empties on a retry while the block is still missing");
+    world.advance(1500);
+    world.turn();
+    assert!(safe(&world), "{:?}", world.said(ConditionType::NodeLocalOutOfService));
+}
+
+#[test]
+fn fields_that_are_deprecated_as_never_populated_never_are() {
+    let clusters = (Kind::GarageCluster, crd::garage_cluster(None).unwrap(), 8);
+    for (kind, definition, count) in [clusters, (Kind::GarageNode, crd::garage_node().unwrap(), 5)] {
+        let definition = serde_json::to_value(definition).unwrap();
+        let served = definition["spec"]["versions"].as_array().unwrap().last().unwrap();
+        let status = &served["schema"]["openAPIV3Schema"]["properties"]["status"]["properties"];
+        let never = |field: &&Value| field["description"] == "Deprecated: never populated.";
+        let fields: Vec<_> = status.as_object().unwrap().iter().filter(|(_, field)| never(field)).collect();
+        assert_eq!(fields.len(), count);
+        for object in passes().iter().flat_map(|world| world.kube.of(kind)) {
+            assert!(object["status"].is_object());
+            for (name, _) in &fields {
+                assert!(object["status"][name].is_null(), "{kind:?} has {name}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_held_disk_is_not_safe_while_another_member_may_have_lost_its_metadata() {
+    let mut world = World::new();
+    world.turn_to(ServicePhase::OutOfService);
+    world.hands_off = true;
+    assert_eq!(world.said(ConditionType::NodeLocalOutOfService).0, "SafeToService");
+    let since = world.service().unwrap().started_at.unwrap();
+    world.databases = vec![DatabaseRecord {
+        node_id: world.kube.running().into_iter().next().unwrap().1,
+        intact: None,
+        data_used: None,
+        suspected_loss: Some(SuspectedLoss { sign: LossSign::Shrunk, since, seen: DatabaseState::default() }),
+    }];
+    world.turn();
+    let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
+    assert!(
+        reason != "SafeToService" && message.contains("may have lost its metadata"),
+        "{reason}: {message}"
+    );
+}

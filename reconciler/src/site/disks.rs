@@ -1,0 +1,48 @@
+//! Keeps the members' directories unchanged (N22). A different directory is a different disk, and a Pod that starts
+//! there finds it empty.
+
+use std::collections::BTreeMap;
+
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::disks::{DiskMove, moves};
+use holdfast_crds::ids::Pair;
+use holdfast_crds::names::{self, DiskLayout, annotation::workload};
+use kube::ResourceExt as _;
+
+use super::condition::Problem;
+use super::model::Site;
+use super::record::Record;
+use crate::observe::KubernetesView;
+
+/// Leaves each pool whose spec would move its members to other disks as it runs, and says what the spec would do.
+pub fn keep(
+    site: &mut Site,
+    kubernetes: &KubernetesView,
+    records: &BTreeMap<Pair, Record>,
+    problems: &mut Vec<Problem>,
+) {
+    for pool in &mut site.pools {
+        // Before the first identity nothing is on these disks, and a path that was mistyped at first can be corrected.
+        let has_data = |(pair, record): (&Pair, &Record)| pair.pool == pool.name && record.has_data();
+        let set = kubernetes.daemon_sets.get(&names::daemon_set_name(&site.id.name, &pool.name));
+        let runs = set.and_then(|set| {
+            serde_json::from_str::<DiskLayout>(set.annotations().get(workload::DISK_LAYOUT)?).ok()
+        });
+        let Some(runs) = runs.filter(|_| records.iter().any(has_data)) else { continue };
+        let moved = moves(&runs, &pool.disks);
+        if moved.is_empty() {
+            continue;
+        }
+        let moved: Vec<String> = moved.iter().map(DiskMove::to_string).collect();
+        problems.push(Problem::new(
+            PoolsReason::UnsafeChange,
+            format!(
+                "pool {} keeps its current disks, because its spec would start members on other disks: {}",
+                pool.name,
+                moved.join("; ")
+            ),
+        ));
+        pool.disks = runs;
+        pool.stays = true;
+    }
+}

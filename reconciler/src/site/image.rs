@@ -1,0 +1,158 @@
+//! Chooses the Garage image of a pool's Pods (N19). A site that names no image keeps the running one. No member starts
+//! an older Garage than the one that wrote its disk, because the older one may be unable to read it.
+
+use std::collections::BTreeMap;
+
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::ids::Pair;
+use holdfast_crds::names::{self, label};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodSpec};
+use kube::ResourceExt as _;
+
+use super::condition::Problem;
+use super::membership::is_pool_pod;
+use super::model::{AskedImage, Site};
+use super::record::Record;
+use crate::garage::Version;
+use crate::garage::version::{repository, tag};
+use crate::observe::KubernetesView;
+
+/// Gives each pool its image, and says where that is not the one that the spec names.
+pub fn keep(
+    site: &mut Site,
+    kubernetes: &KubernetesView,
+    records: &BTreeMap<Pair, Record>,
+    problems: &mut Vec<Problem>,
+) {
+    let wrote = newest(kubernetes, records);
+    for pool in &mut site.pools {
+        let set = kubernetes.daemon_sets.get(&names::daemon_set_name(&site.id.name, &pool.name));
+        let stands = set.and_then(|set| of_garage(set.spec.as_ref()?.template.spec.as_ref()?));
+        let asked = site.image.of_pool(stands);
+        let newest =
+            wrote.iter().filter(|(pair, _)| pair.pool == pool.name).max_by_key(|(_, version)| *version);
+        pool.newest = newest.map(|(_, version)| version.clone());
+        let Some((pair, version)) = newest else {
+            pool.image = asked;
+            continue;
+        };
+        // Members of two major versions do not work together: all start the other one at once, and a person sees to that.
+        let is_other = |image: &str| Version::of_image(image).is_some_and(|other| !other.works_with(version));
+        let is_older = is_before(&asked, version);
+        if !is_older && (site.by_hand || !is_other(&asked)) {
+            pool.image = asked;
+            continue;
+        }
+        let fits = |image: &&str| {
+            Version::of_image(image).is_some() && !is_before(image, version) && !is_other(image)
+        };
+        pool.image = match stands.filter(fits) {
+            Some(stands) => stands.to_owned(),
+            None => format!("{}:v{version}", repository(&asked)),
+        };
+        if !matches!(site.image, AskedImage::Named(_)) {
+            continue;
+        }
+        let why = if is_older {
+            format!(
+                "but Garage {version} has written the disk of {pair}, and an older version may be unable \
+                 to read it. Pool {} keeps {}; set spec.image to Garage {version} or newer",
+                pool.name, pool.image
+            )
+        } else {
+            format!(
+                "which has a different major version from Garage {version}, and different major versions \
+                 cannot work together. Pool {} keeps {}. Follow Garage's migration guide; with \
+                 spec.updateStrategy.type OnDelete, each Pod starts the new version when you delete it",
+                pool.name, pool.image
+            )
+        };
+        problems.push(Problem::new(PoolsReason::UnsafeChange, format!("spec.image is {asked}, {why}")));
+    }
+}
+
+impl AskedImage {
+    /// The image for a pool whose DaemonSet has this one.
+    fn of_pool(&self, stands: Option<&str>) -> String {
+        match (self, stands) {
+            (Self::Default(_), Some(stands)) => stands.to_owned(),
+            (Self::From(image), Some(stands)) => match tag(stands) {
+                Some(tag) => format!("{}:{tag}", repository(image)),
+                None => image.clone(),
+            },
+            _ => self.as_str().to_owned(),
+        }
+    }
+}
+
+/// Whether an image certainly has an older Garage. One whose tag names no version is believed.
+pub fn is_before(image: &str, version: &Version) -> bool {
+    Version::of_image(image).is_some_and(|of_image| of_image.is_before(version))
+}
+
+/// Whether two images may have different Garage versions. Two that name no version may.
+pub(super) fn is_another_version(one: &str, other: &str) -> bool {
+    let version = Version::of_image(one);
+    one != other && (version.is_none() || version != Version::of_image(other))
+}
+
+/// Status of the `garage` container.
+pub(super) fn garage_status(pod: &Pod) -> Option<&ContainerStatus> {
+    pod.status.as_ref()?.container_statuses.as_ref()?.iter().find(|container| container.name == "garage")
+}
+
+/// Image of the `garage` container.
+pub fn of_garage(pod: &PodSpec) -> Option<&str> {
+    pod.containers.iter().find(|container| container.name == "garage")?.image.as_deref()
+}
+
+/// The newest Garage that is known to have run as each member.
+pub(super) fn newest(
+    kubernetes: &KubernetesView,
+    records: &BTreeMap<Pair, Record>,
+) -> BTreeMap<Pair, Version> {
+    let recorded = records.iter().filter_map(|(pair, record)| Some((pair.clone(), record.newest_version()?)));
+    let running = kubernetes.pods.iter().filter(|pod| is_pool_pod(pod)).filter_map(|pod| ran(pod));
+    let mut newest: BTreeMap<Pair, Version> = BTreeMap::new();
+    for (pair, version) in recorded.chain(running) {
+        let known = newest.entry(pair).or_insert_with(|| version.clone());
+        *known = version.max(known.clone());
+    }
+    newest
+}
+
+/// What has run in a Pod of a pool, as far as its image says it. One that ended has been on the disk too.
+fn ran(pod: &Pod) -> Option<(Pair, Version)> {
+    let spec = pod.spec.as_ref()?;
+    let pair = Pair {
+        pool: pod.labels().get(label::NODE_LOCAL_POOL)?.parse().ok()?,
+        node: spec.node_name.as_ref()?.parse().ok()?,
+    };
+    Some((pair, started(pod)?))
+}
+
+/// The version of the Garage that was started in a Pod, at any time.
+pub fn started(pod: &Pod) -> Option<Version> {
+    garage_status(pod).filter(|container| was_started(container))?;
+    Version::of_image(of_garage(pod.spec.as_ref()?)?)
+}
+
+/// N55: whether a container ran at any time. A kubelet also reports some that never ran as terminated, and counts their restarts.
+pub fn was_started(container: &ContainerStatus) -> bool {
+    const NOT_STARTED: [&str; 2] = ["StartError", "ContainerCannotRun"];
+    const LOST: &str = "ContainerStatusUnknown";
+    let states = || container.state.iter().chain(&container.last_state);
+    let ends = || {
+        states().filter_map(|state| Some(state.terminated.as_ref()?.reason.as_deref().unwrap_or_default()))
+    };
+    if states().any(|state| state.running.is_some())
+        || ends().any(|end| end != LOST && !NOT_STARTED.contains(&end))
+    {
+        return true;
+    }
+    if ends().any(|end| NOT_STARTED.contains(&end)) {
+        return false;
+    }
+    // A container that the kubelet lost track of may have run, unless it never had an image.
+    if ends().next().is_some() { !container.image_id.is_empty() } else { container.restart_count > 0 }
+}

@@ -1,0 +1,118 @@
+//! Services and the disruption budget of a site.
+
+use holdfast_crds::names::label;
+use serde_json::{Map, Value, json};
+
+use super::labels;
+use crate::act::{Kind, Object};
+use crate::site::clients::{SERVES, Selection};
+use crate::site::model::Site;
+
+fn port(name: &str, port: u16) -> Value {
+    json!({ "name": name, "port": port, "targetPort": port, "protocol": "TCP" })
+}
+
+/// The Service `<cluster>`: S3, Admin API and what else is configured, of the members that clients are sent to (N20).
+pub fn api(site: &Site, selection: Selection) -> Object {
+    let input = &site.service;
+    let ports = site.ports;
+    let mut list = vec![port("s3", ports.s3), port("admin", ports.admin)];
+    list.extend(ports.k2v.map(|number| port("k2v", number)));
+    list.extend(ports.web.map(|number| port("web", number)));
+    let mut spec = Map::new();
+    spec.insert("type".into(), input.service_type.clone().unwrap_or_else(|| "ClusterIP".to_owned()).into());
+    let mut selector = json!({ label::CLUSTER: site.id.name, label::TIER: label::TIER_STORAGE });
+    if selection.by_label {
+        selector[label::API_SERVING] = SERVES.into();
+    }
+    spec.insert("selector".into(), selector);
+    spec.insert("ports".into(), list.into());
+    // The API server leaves out `false`.
+    spec.insert("publishNotReadyAddresses".into(), selection.not_ready.then_some(true).into());
+    for (key, value) in &input.rest {
+        spec.insert((*key).to_owned(), value.clone());
+    }
+    Object::new(
+        Kind::Service,
+        json!({
+            "metadata": {
+                "name": site.id.name,
+                "namespace": site.id.namespace,
+                "labels": labels::with_user(&input.labels, labels::cluster(&site.id)),
+                "annotations": input.annotations,
+                "ownerReferences": labels::owner(&site.id),
+            },
+            "spec": spec,
+        }),
+    )
+}
+
+/// The headless Service of all tiers, for the nodes' RPC.
+pub fn headless(site: &Site) -> Object {
+    Object::new(
+        Kind::Service,
+        json!({
+            "metadata": {
+                "name": site.id.headless_service(),
+                "namespace": site.id.namespace,
+                "labels": labels::cluster(&site.id),
+                "ownerReferences": labels::owner(&site.id),
+            },
+            "spec": {
+                "clusterIP": "None",
+                "selector": { label::CLUSTER: site.id.name },
+                "ports": [port("rpc", site.ports.rpc)],
+                "publishNotReadyAddresses": true,
+            },
+        }),
+    )
+}
+
+/// The disruption budget, where `storage.podDisruptionBudget` is on, for this many members; else why it cannot be made
+/// (N18). Of a DaemonSet's Pods Kubernetes computes no percentage and no `maxUnavailable`, so it always is a whole
+/// `minAvailable`; what the spec does not say is all but one.
+pub fn disruption_budget(site: &Site, members: usize) -> Option<Result<Object, String>> {
+    let (min_available, max_unavailable) = site.disruption_budget.as_ref()?;
+    let fewest = match (min_available, max_unavailable) {
+        (Some(min), _) => share("minAvailable", min, members),
+        (None, Some(max)) => share("maxUnavailable", max, members).map(|away| members.saturating_sub(away)),
+        (None, None) => Ok(members.saturating_sub(1)),
+    };
+    Some(fewest.map(|fewest| budget(site, fewest)))
+}
+
+/// A number, or a percentage of the members rounded up, as Kubernetes rounds both fields.
+fn share(field: &str, value: &Value, members: usize) -> Result<usize, String> {
+    let percent = || value.as_str()?.trim().strip_suffix('%')?.parse::<usize>().ok();
+    let number = value.as_u64().and_then(|number| usize::try_from(number).ok());
+    number.or_else(|| Some(percent()?.checked_mul(members)?.div_ceil(100))).ok_or_else(|| {
+        format!(
+            "spec.storage.podDisruptionBudget.{field} is {value}; it must be a whole number or a \
+             percentage such as \"50%\""
+        )
+    })
+}
+
+fn budget(site: &Site, fewest: usize) -> Object {
+    Object::new(
+        Kind::PodDisruptionBudget,
+        json!({
+            "metadata": {
+                "name": site.id.name,
+                "namespace": site.id.namespace,
+                "labels": labels::cluster(&site.id),
+                "ownerReferences": labels::owner(&site.id),
+            },
+            "spec": {
+                "minAvailable": fewest,
+                // The API server takes one of the two: an older budget may have this one.
+                "maxUnavailable": null,
+                "selector": { "matchLabels": {
+                    label::APP_NAME: label::APP_NAME_GARAGE,
+                    label::APP_INSTANCE: site.id.name,
+                    label::TIER: label::TIER_STORAGE,
+                }},
+            },
+        }),
+    )
+}

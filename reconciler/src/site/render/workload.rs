@@ -1,0 +1,323 @@
+//! A pool's DaemonSet.
+
+use holdfast_crds::names::{self, ClusterId, SCHEDULING_GATE, annotation, h16};
+use serde_json::{Map, Value, json};
+
+use super::config::{KEY, PoolConfig};
+use super::labels;
+use crate::act::{Kind, Object};
+use crate::site::model::{Pool, Site};
+use crate::site::secrets::Mounted;
+
+/// Environment variables that a user cannot set; their `_FILE` forms neither.
+pub const RESERVED_ENV: [&str; 8] = [
+    "GARAGE_NODE_HOST",
+    "RUST_LOG",
+    "GARAGE_LOG_TO_SYSLOG",
+    "GARAGE_LOG_TO_JOURNALD",
+    "GARAGE_RPC_SECRET",
+    "GARAGE_ADMIN_TOKEN",
+    "GARAGE_METRICS_TOKEN",
+    "GARAGE_CONFIG_FILE",
+];
+
+/// The init container, and the subcommand of this program that runs in it.
+pub const POSTPONE_LIFECYCLE: &str = "postpone-lifecycle";
+
+/// What root needs to replace a file in a directory of another owner, and to give it that owner.
+const FILE_CAPABILITIES: [&str; 2] = ["CHOWN", "DAC_OVERRIDE"];
+
+/// Where the marker of volume `V` is mounted: `<this>/V`.
+pub const MARKERS: &str = "/var/run/garage-volume-markers";
+
+/// Renders a pool's DaemonSet with this activation token.
+pub fn daemon_set(site: &Site, pool: &Pool, config: &PoolConfig, secrets: &Mounted, token: &str) -> Object {
+    let id = &site.id;
+    let activation_label = id.activation_label(&pool.name);
+    let labels = labels::pool(id, &pool.name);
+    Object::new(
+        Kind::DaemonSet,
+        json!({
+            "metadata": {
+                "name": names::daemon_set_name(&id.name, &pool.name),
+                "namespace": id.namespace,
+                "labels": labels,
+                "annotations": {
+                    annotation::workload::ACTIVATION_LABEL: activation_label,
+                    annotation::workload::ACTIVATION_VALUE: token,
+                    annotation::workload::DISK_LAYOUT: pool.disks.to_annotation(),
+                },
+                "ownerReferences": labels::owner(id),
+            },
+            "spec": {
+                "selector": { "matchLabels": labels::pool_selector(id, &pool.name) },
+                "updateStrategy": { "type": "OnDelete" },
+                "template": template(site, pool, config, secrets, &activation_label, token),
+            },
+        }),
+    )
+}
+
+fn template(
+    site: &Site,
+    pool: &Pool,
+    config: &PoolConfig,
+    secrets: &Mounted,
+    activation_label: &str,
+    token: &str,
+) -> Value {
+    let id: &ClusterId = &site.id;
+    let spec = pod_spec(site, pool, config, secrets, activation_label, token);
+    let mut annotations: Map<String, Value> =
+        pool.template.annotations.iter().map(|(k, v)| (k.clone(), json!(v))).collect();
+    annotations.insert(annotation::workload::CONFIG_HASH.into(), config.hash.clone().into());
+    annotations.insert(annotation::workload::POD_SPEC_HASH.into(), hash(&spec).into());
+    let extras =
+        [&pool.template.init_containers, &pool.template.extra_containers, &pool.template.extra_volumes];
+    if extras.iter().any(|list| !list.is_empty()) {
+        annotations
+            .insert(annotation::workload::POD_EXTRAS_HASH.into(), h16(&json!(extras).to_string()).into());
+    }
+    annotations.insert(annotation::workload::ACTIVATION_LABEL.into(), activation_label.into());
+    annotations.insert(annotation::workload::ACTIVATION_VALUE.into(), token.into());
+    json!({
+        "metadata": {
+            "labels": labels::with_user(&pool.template.labels, labels::pool(id, &pool.name)),
+            "annotations": annotations,
+        },
+        "spec": spec,
+    })
+}
+
+/// Tells Pods of an older configuration. The init container's image and added capabilities are left out: they depend on the operator's
+/// release, and an upgrade of the operator makes no member outdated.
+fn hash(spec: &Value) -> String {
+    let mut spec = spec.clone();
+    for init in spec.get_mut("initContainers").and_then(Value::as_array_mut).into_iter().flatten() {
+        if init["name"] == POSTPONE_LIFECYCLE {
+            init["image"] = Value::Null;
+            init["securityContext"]["capabilities"] = json!({ "drop": ["ALL"] });
+        }
+    }
+    h16(&spec.to_string())
+}
+
+fn pod_spec(
+    site: &Site,
+    pool: &Pool,
+    config: &PoolConfig,
+    secrets: &Mounted,
+    activation_label: &str,
+    token: &str,
+) -> Value {
+    let mut volumes = Volumes::default();
+    if config.sensitive {
+        volumes.add(
+            "config",
+            "/etc/garage",
+            true,
+            json!({ "secret": { "secretName": config.name, "items": [{ "key": KEY, "path": KEY }] } }),
+        );
+    } else {
+        volumes.add(
+            "config",
+            "/etc/garage",
+            true,
+            json!({ "configMap": { "name": config.name, "items": [{ "key": KEY, "path": KEY }] } }),
+        );
+    }
+    for volume in pool.volumes() {
+        volumes.add(
+            &volume.name,
+            &volume.mount,
+            false,
+            json!({ "hostPath": { "path": volume.host_path, "type": volume.host_path_type } }),
+        );
+    }
+    for file in &secrets.files {
+        volumes.add(
+            file.volume,
+            file.mount,
+            true,
+            json!({ "secret": { "secretName": file.secret, "items": [{ "key": file.key, "path": file.path, "mode": file.mode }] } }),
+        );
+    }
+    // A disk that is not mounted leaves no marker, and the Pod does not start (N7).
+    for volume in pool.volumes().iter().filter(|volume| volume.has_marker()) {
+        volumes.add(
+            &format!("verify-{}", volume.name),
+            &format!("{MARKERS}/{}", volume.name),
+            true,
+            json!({ "hostPath": { "path": volume.marker(), "type": "File" } }),
+        );
+    }
+
+    let ports = site.ports;
+    let mut container_ports = vec![
+        json!({ "name": "rpc", "containerPort": ports.rpc, "protocol": "TCP" }),
+        json!({ "name": "s3", "containerPort": ports.s3, "protocol": "TCP" }),
+        json!({ "name": "admin", "containerPort": ports.admin, "protocol": "TCP" }),
+    ];
+    container_ports
+        .extend(ports.k2v.map(|port| json!({ "name": "k2v", "containerPort": port, "protocol": "TCP" })));
+    container_ports
+        .extend(ports.web.map(|port| json!({ "name": "web", "containerPort": port, "protocol": "TCP" })));
+
+    let mut container = Map::new();
+    container.insert("name".into(), "garage".into());
+    container.insert("image".into(), pool.image.clone().into());
+    put(&mut container, "imagePullPolicy", site.image_pull_policy.clone());
+    container.insert("command".into(), json!(["/garage", "server"]));
+    container.insert("ports".into(), container_ports.into());
+    container.insert("env".into(), env(site, pool, secrets).into());
+    put(&mut container, "envFrom", pool.template.env_from.clone());
+    put(&mut container, "resources", pool.template.resources.clone());
+    put(&mut container, "securityContext", pool.template.container_security_context.clone());
+    container.insert("volumeMounts".into(), volumes.mounts.into());
+
+    let template = &pool.template;
+    let mut spec = Map::new();
+    spec.insert("nodeSelector".into(), json!({ activation_label: token }));
+    spec.insert("schedulingGates".into(), json!([{ "name": SCHEDULING_GATE }]));
+    put(&mut spec, "tolerations", template.tolerations.clone());
+    put(&mut spec, "affinity", template.affinity.clone());
+    put(&mut spec, "topologySpreadConstraints", template.topology_spread_constraints.clone());
+    put(&mut spec, "priorityClassName", template.priority_class_name.clone());
+    put(&mut spec, "securityContext", template.security_context.clone());
+    put(&mut spec, "serviceAccountName", site.service_account_name.clone());
+    put(&mut spec, "imagePullSecrets", site.image_pull_secrets.clone());
+    // Ours runs last: what a user's own do may be to mount the disk that it looks at.
+    let ours = site.own_image.iter().map(|image| postpone_lifecycle(site, pool, image));
+    let inits: Vec<Value> = template.init_containers.iter().cloned().chain(ours).collect();
+    put(&mut spec, "initContainers", Some(inits).filter(|inits| !inits.is_empty()));
+    let containers = std::iter::once(container.into()).chain(template.extra_containers.iter().cloned());
+    spec.insert("containers".into(), containers.collect());
+    let own_volumes = volumes.volumes.into_iter().chain(template.extra_volumes.iter().cloned());
+    spec.insert("volumes".into(), own_volumes.collect());
+    Value::Object(spec)
+}
+
+/// What runs before each start of the Pod, so that a member that was away undoes nothing (N23).
+fn postpone_lifecycle(site: &Site, pool: &Pool, image: &str) -> Value {
+    let metadata = pool.metadata();
+    let mut args = vec![POSTPONE_LIFECYCLE, metadata.mount.as_str()];
+    if site.local_days {
+        args.push("--local-days");
+    }
+    // The same amounts as Garage's: with others the Pod would need more than before, or a quota could refuse it.
+    let mut resources = pool.template.resources.clone().unwrap_or_default();
+    if let Some(resources) = resources.as_object_mut() {
+        resources.retain(|key, _| key == "requests" || key == "limits");
+    }
+    let mut container = Map::new();
+    container.insert("name".into(), POSTPONE_LIFECYCLE.into());
+    container.insert("image".into(), image.into());
+    container.insert("imagePullPolicy".into(), "IfNotPresent".into());
+    container.insert("args".into(), json!(args));
+    put(&mut container, "resources", Some(resources).filter(Value::is_object));
+    container.insert("securityContext".into(), as_garage(pool));
+    container.insert("volumeMounts".into(), json!([{ "name": metadata.name, "mountPath": metadata.mount }]));
+    container.into()
+}
+
+/// Garage's user, with no right that Garage does not have.
+fn as_garage(pool: &Pool) -> Value {
+    let of_container = pool.template.container_security_context.as_ref();
+    let of_pod = pool.template.security_context.as_ref();
+    let said =
+        |key: &str| of_container.and_then(|it| it.get(key)).or_else(|| of_pod.and_then(|it| it.get(key)));
+    let mut context = Map::new();
+    for key in ["runAsUser", "runAsGroup", "runAsNonRoot", "seLinuxOptions"] {
+        put(&mut context, key, said(key).cloned());
+    }
+    // Garage's own image names no user, ours does. Where root is forbidden, the user is one of an image that is not known.
+    if said("runAsUser").is_none() && said("runAsNonRoot") != Some(&Value::Bool(true)) {
+        context.insert("runAsUser".into(), 0.into());
+    }
+    context.insert("allowPrivilegeEscalation".into(), false.into());
+    context.insert("readOnlyRootFilesystem".into(), true.into());
+    let mut capabilities = json!({ "drop": ["ALL"] });
+    // Capabilities have no effect for another user than root.
+    let is_root = context.get("runAsUser") == Some(&json!(0));
+    let kept: Vec<&str> =
+        FILE_CAPABILITIES.into_iter().filter(|name| is_root && has_capability(of_container, name)).collect();
+    if !kept.is_empty() {
+        capabilities["add"] = json!(kept);
+    }
+    context.insert("capabilities".into(), capabilities);
+    context.into()
+}
+
+/// Whether a container with this security context has a capability that runtimes grant by default.
+fn has_capability(context: Option<&Value>, name: &str) -> bool {
+    let Some(context) = context else { return true };
+    let lists = |list: &str, wanted: &str| {
+        let entries =
+            context["capabilities"][list].as_array().into_iter().flatten().filter_map(Value::as_str);
+        entries.map(str::to_ascii_uppercase).any(|entry| entry.trim_start_matches("CAP_") == wanted)
+    };
+    let is_granted = lists("add", name) || lists("add", "ALL") || !lists("drop", "ALL");
+    context["privileged"] == true || is_granted && !lists("drop", name)
+}
+
+/// The environment in the full operator's order (N2).
+fn env(site: &Site, pool: &Pool, secrets: &Mounted) -> Vec<Value> {
+    let mut env = vec![json!({
+        "name": "GARAGE_NODE_HOST",
+        "valueFrom": { "fieldRef": { "fieldPath": "status.podIP" } },
+    })];
+    if let Some(level) = &site.logging.level {
+        env.push(json!({ "name": "RUST_LOG", "value": level }));
+    }
+    if site.logging.syslog {
+        env.push(json!({ "name": "GARAGE_LOG_TO_SYSLOG", "value": "1" }));
+    }
+    if site.logging.journald {
+        env.push(json!({ "name": "GARAGE_LOG_TO_JOURNALD", "value": "1" }));
+    }
+    env.extend(pool.template.env.iter().filter(|entry| !is_reserved_env(entry["name"].as_str())).cloned());
+    for file in &secrets.files {
+        if let Some(name) = file.env {
+            env.push(json!({
+                "name": name,
+                "valueFrom": { "secretKeyRef": { "name": file.secret, "key": file.key } },
+            }));
+        }
+    }
+    env.push(json!({ "name": "GARAGE_CONFIG_FILE", "value": "/etc/garage/garage.toml" }));
+    env
+}
+
+fn is_reserved_env(name: Option<&str>) -> bool {
+    name.is_some_and(|name| RESERVED_ENV.contains(&name.strip_suffix("_FILE").unwrap_or(name)))
+}
+
+fn put(map: &mut Map<String, Value>, key: &str, value: Option<impl Into<Value>>) {
+    if let Some(value) = value {
+        map.insert(key.to_owned(), value.into());
+    }
+}
+
+#[derive(Default)]
+struct Volumes {
+    volumes: Vec<Value>,
+    mounts: Vec<Value>,
+}
+
+impl Volumes {
+    fn add(&mut self, name: &str, mount: &str, read_only: bool, source: Value) {
+        let mut volume = Map::new();
+        volume.insert("name".into(), name.into());
+        if let Value::Object(source) = source {
+            volume.extend(source);
+        }
+        self.volumes.push(volume.into());
+        let mut entry = Map::new();
+        entry.insert("name".into(), name.into());
+        entry.insert("mountPath".into(), mount.into());
+        if read_only {
+            entry.insert("readOnly".into(), true.into());
+        }
+        self.mounts.push(entry.into());
+    }
+}

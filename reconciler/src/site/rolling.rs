@@ -1,0 +1,85 @@
+//! What a rollout needs to know about the pools' members (`rollout`).
+
+use holdfast_crds::conditions::PoolsReason;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+
+use super::condition::Problem;
+use super::membership::{Member, Members};
+use super::model::Site;
+use super::{gate, image, upgrade};
+use crate::act::{Action, Kind};
+use crate::observe::{Core, Observation, judge};
+use crate::rollout::{self, PodName, Pools};
+
+/// Reads it. `planned` is what this pass is about to do: a workload that is yet to follow the spec makes nobody current, and a
+/// layout that changes needs everybody.
+pub fn read(
+    site: &Site,
+    members: &Members<'_>,
+    observation: &Observation,
+    planned: &[Action],
+    problems: &[Problem],
+) -> Pools {
+    let follows = |action: &Action| match action {
+        // Without its Secrets no workload is looked at.
+        Action::Create(object) | Action::Update(object) => {
+            matches!(object.kind, Kind::DaemonSet | Kind::Secret)
+        }
+        Action::UpdateLayout { .. } | Action::ApplyLayout { .. } => true,
+        _ => false,
+    };
+    let stands = |problem: &Problem| problem.reason == PoolsReason::ConfigurationInvalid;
+    let has_workload = |member: &Member<'_>| member.token.is_some();
+    let is_known = !members.stopped
+        && !members.all.is_empty()
+        && !planned.iter().any(follows)
+        && !problems.iter().any(stands)
+        && members.all.values().all(has_workload);
+    let refused = problems.iter().find(|problem| problem.reason == PoolsReason::UnsafeChange);
+    let core = observation.garage.core.as_ref().ok();
+    let rolled = || members.all.values().filter(|member| !member.is_left_alone());
+    Pools {
+        members: is_known.then(|| rolled().map(|member| look_at(member, core)).collect()),
+        refused: refused.map(|problem| problem.message.clone()),
+        by_hand: site.by_hand,
+        upgrade: upgrade::read(site, members, observation),
+    }
+}
+
+fn look_at(member: &Member<'_>, core: Option<&Core>) -> rollout::Member {
+    let pod = member.pod.filter(|pod| !gate::is_gated(pod));
+    let runs = member.process.is_some();
+    // Its Pod may have come up since the cache heard of it.
+    let is_seen = member.recorded.is_some_and(|id| core.is_some_and(|core| judge::is_up(core, id)));
+    rollout::Member {
+        pair: member.pair.clone(),
+        pod: pod
+            .map(|pod| PodName { name: pod.name_any(), uid: pod.metadata.uid.clone().unwrap_or_default() }),
+        is_current: pod.is_some_and(|pod| gate::is_from_template(member, pod)),
+        runs,
+        is_up: runs && is_seen,
+        is_stuck: !runs && !is_seen && pod.is_some_and(is_stuck),
+        node: member.identity(),
+        changes_version: pod.is_some_and(|pod| changes_version(pod, &member.pool.image)),
+        is_cordoned: member.is_cordoned(),
+    }
+}
+
+/// Its Garage never started, or its kubelet has given up starting it again at once.
+fn is_stuck(pod: &Pod) -> bool {
+    let statuses = pod.status.as_ref().and_then(|status| status.container_statuses.as_ref());
+    let Some(garage) = statuses.into_iter().flatten().find(|container| container.name == "garage") else {
+        return true;
+    };
+    let state = garage.state.as_ref();
+    let backs_off = state
+        .and_then(|state| state.waiting.as_ref()?.reason.as_deref())
+        .is_some_and(|reason| reason == "CrashLoopBackOff");
+    backs_off || !image::was_started(garage)
+}
+
+/// Whether another Garage comes.
+fn changes_version(pod: &Pod, next: &str) -> bool {
+    pod.spec.as_ref().and_then(image::of_garage).is_some_and(|runs| image::is_another_version(runs, next))
+}

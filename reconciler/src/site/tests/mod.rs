@@ -1,0 +1,16 @@
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+mod clients;
+mod crash;
+mod disks;
+mod extras;
+mod hands;
+mod live_template;
+mod reasons;
+mod returns;
+mod speed;
+mod upgrade;
+mod vectors;
+mod versions;
+
+pub(crate) use crate::testing::sim::pools as world;

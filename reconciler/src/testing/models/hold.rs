@@ -1,0 +1,595 @@
+//! A hold (`hold`, H1 to H6): one member with its Node, Pod and process. Reading, writing the status and acting are
+//! separate steps, and each may fail before or after it takes effect. The machine may be cut off, its Pod may be
+//! force-deleted meanwhile, another client may restore its label, another member may go down or miss a write, and
+//! gossip lags.
+//!
+//! Assumptions: a kubelet that returns stops a process without a Pod within its grace period; Garage detects a
+//! partition later than Kubernetes (80 s against 50 s); and a Pod on a Ready Node is force-deleted only while Garage
+//! still sees its process.
+
+use holdfast_crds::conditions::OutOfServiceReason;
+use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase, Time};
+use stateright::{Model, Property};
+
+use super::{Bounds, Stored, catches, check, is_sample};
+use crate::maintenance::hold::{Condition, Facts, NodeFacts, Others, PairPod, Request, begin, step};
+
+/// Seconds of a tick: a kubelet's grace, and Garage's return.
+const TICK: i64 = 30;
+/// Ticks until Garage has made up for a write that another member missed.
+const MADE_UP: i64 = 1;
+const SAFE: &str = "safe to touch only while no process of the member runs";
+const COPIES: &str = "safe to touch only while the others have what is on its disk";
+const GATE: &str = "the label goes only while the others carry the site";
+const CORDON: &str = "a member that serves is not stopped while another member's Node is cordoned";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Bug {
+    None,
+    /// A Node that is Ready again vouches at once for what runs on it.
+    TrustsTheFirstHeartbeat,
+    /// A Pod that vanished is a Pod that ended.
+    TrustsVanishedPods,
+    /// Garage's view is not asked.
+    IgnoresGarage,
+    /// What was announced is done, whatever happened since.
+    ActsOnAnOldGate,
+    /// A label that came back is removed again, whatever became of the others.
+    IgnoresTheRest,
+    /// What the others have counted is not asked once the gate was passed.
+    IgnoresMissedWrites,
+    /// That a Pod was seen to end is believed of whichever came after it.
+    BelievesAnyEnd,
+    /// A cordon is only checked before the intent is written.
+    IgnoresALateCordon,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Pod {
+    deleting: bool,
+    number: u8,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum Pass {
+    Decided { next: Stored<NodeLocalService>, remove: bool, safe: bool },
+    Written,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[allow(clippy::struct_excessive_bools)] // Each is a fact of its own.
+struct World {
+    now: i64,
+    asked: bool,
+    /// The hold is acknowledged to begin without a proof.
+    acknowledged: bool,
+    /// The activation label.
+    label: bool,
+    pod: Option<Pod>,
+    /// Of the newest Pod.
+    number: u8,
+    /// The last Pod whose kubelet reported its end.
+    ended: Option<u8>,
+    /// What is true on the machine.
+    process: bool,
+    /// It hangs on its disk: no kubelet ends it, and nobody hears of it.
+    hangs: bool,
+    /// Starts of the machine.
+    boot: u8,
+    /// It reaches the API server and its peers.
+    linked: bool,
+    ready: bool,
+    ready_since: i64,
+    heartbeat: i64,
+    /// Since when a process runs that has no Pod, on a machine that is linked.
+    orphan: Option<i64>,
+    /// Somebody sees the identity up.
+    up: bool,
+    others: bool,
+    /// Another member's Node is cordoned.
+    cordoned: bool,
+    proof: bool,
+    /// It served under a label that came back while another was down: nothing less than a new proof makes it safe.
+    missed: bool,
+    /// Writes that another member missed, as the others count them.
+    counted: i64,
+    /// When it last missed one that this member has.
+    lacking: Option<i64>,
+    stored: Stored<NodeLocalService>,
+    pass: Option<Pass>,
+    faults: u8,
+    wishes: u8,
+    /// The last decision, against what was true then.
+    unsafe_true: bool,
+    only_copy: bool,
+    ungated: bool,
+    stopped_beside_a_cordon: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Action {
+    Tick,
+    Asks,
+    Acknowledges,
+    TakesBack,
+    Reads,
+    Writes,
+    WriteFailsBefore,
+    WriteFailsAfter,
+    Acts,
+    /// The action is lost, or the process is killed before it.
+    ActIsLost,
+    /// The pools do what they do for a member that is not held.
+    Activates,
+    /// Another hand puts the label back.
+    LabelReturns,
+    DaemonSet,
+    Kubelet,
+    DeletedByForce,
+    /// The process of a member that was broken before.
+    Hangs,
+    /// A person restarts the machine.
+    Restarts,
+    Cut,
+    Linked,
+    NotReady,
+    Heartbeat,
+    Gossip,
+    OtherDown,
+    OtherUp,
+    /// Another member's Node is cordoned, and stays so.
+    Cordons,
+    /// A client writes, and another member misses it.
+    OtherMisses,
+    Proves,
+}
+
+struct Hold {
+    bug: Bug,
+    bounds: Bounds,
+}
+
+fn at(tick: i64) -> Time {
+    Time::new(jiff::Timestamp::from_second(1_800_000_000 + tick * TICK).unwrap())
+}
+
+fn identity() -> NodeId {
+    "33".repeat(32).parse().unwrap()
+}
+
+fn uid(number: u8) -> String {
+    format!("pod-{number}")
+}
+
+fn pair() -> Pair {
+    Pair { pool: "fast".parse().unwrap(), node: "kn-3".parse().unwrap() }
+}
+
+impl World {
+    /// The member is whole and so are the others.
+    fn healthy(&self) -> bool {
+        self.others && self.up
+    }
+
+    fn service(&self) -> Option<&NodeLocalService> {
+        self.stored.get()
+    }
+
+    /// The condition says that only a restart of the machine ends the doubt.
+    fn asks_for_a_restart(&self) -> bool {
+        self.service().is_some_and(|service| {
+            service.unverified == Some(true)
+                && service.termination_unconfirmed_since.is_some()
+                && service.boot_id == Some(self.boot.to_string())
+        })
+    }
+}
+
+impl Hold {
+    fn facts(&self, world: &World) -> Facts {
+        let no = |holds: bool, what: &str| if holds { Ok(()) } else { Err(what.to_owned()) };
+        let others = world.others;
+        let trusts = self.bug == Bug::TrustsVanishedPods;
+        let since = if self.bug == Bug::TrustsTheFirstHeartbeat { -100 } else { world.ready_since };
+        let announced = world.service().is_some_and(|service| service.phase == Phase::Deactivating);
+        let old = self.bug == Bug::ActsOnAnOldGate && announced;
+        let cordoned = world.cordoned && !(self.bug == Bug::IgnoresALateCordon && announced);
+        Facts {
+            clock: None,
+            now: at(world.now),
+            pair: pair(),
+            namespace: "objects".to_owned(),
+            request: if world.asked { Request::Stands } else { Request::Gone },
+            kept: Ok(()),
+            acknowledged: world.acknowledged.then(identity),
+            allowed: Ok(()),
+            free: Ok(()),
+            observed: Ok(()),
+            health: no(old || others && world.up, "degraded"),
+            layout: Ok(()),
+            rest_layout: Ok(()),
+            members: no(old || others, "another is down"),
+            cordoned: Vec::from_iter(cordoned.then(|| "kn-1".parse().unwrap())),
+            room: Ok(()),
+            proof: no(old || world.proof, "void"),
+            one_copy: false,
+            rest: no(others || self.bug == Bug::IgnoresTheRest, "another is down"),
+            rest_proof: Err("no proof of the others".to_owned()),
+            broken: None,
+            others: Others {
+                missed: Ok(if self.bug == Bug::IgnoresMissedWrites { 0 } else { world.counted }),
+                lacks: None,
+                made_up_after: MADE_UP * TICK,
+            },
+            label_key: "garage.rajsingh.info/gc-x".to_owned(),
+            token: Ok("token".to_owned()),
+            pools_managed: true,
+            node: Ok(NodeFacts {
+                uid: "node".to_owned(),
+                resource_version: "7".to_owned(),
+                label: world.label.then(|| "token".to_owned()),
+                has_labels: true,
+                ready: world.ready || trusts,
+                ready_since: Some(at(if trusts { -100 } else { since })),
+                heartbeat: Some(at(world.heartbeat)),
+                out_of_service: false,
+                boot_id: Some(world.boot.to_string()),
+            }),
+            pods: Ok(Vec::from_iter(world.pod.as_ref().map(|pod| PairPod {
+                name: "pod".to_owned(),
+                uid: uid(pod.number),
+                deleting: pod.deleting,
+                ..PairPod::default()
+            }))),
+            process_ended: if self.bug == Bug::BelievesAnyEnd {
+                world.ended.is_some()
+            } else {
+                let recorded = world.service().and_then(|service| service.pod_uid.clone());
+                recorded.is_some() && recorded == world.ended.map(uid)
+            },
+            identity: Some(identity()),
+            is_up: Some(world.up && self.bug != Bug::IgnoresGarage),
+            is_silent: false,
+            own_served: world.up && self.bug != Bug::IgnoresGarage,
+            is_back: no(world.up, "down"),
+            other_identity: None,
+            other_serves: false,
+            has_clients: false,
+        }
+    }
+
+    fn reads(&self, world: &mut World) {
+        // As `service::step`: what is finished stays on record until it is asked for anew.
+        let waiting = world.service().is_none_or(|service| service.phase == Phase::InService);
+        if waiting && !world.asked {
+            return;
+        }
+        let begun = begin(&pair(), at(world.now));
+        let service = if waiting { begun } else { world.stored.get().cloned().unwrap() };
+        let returned = service.phase == Phase::Deactivating && service.activation_returns > Some(0);
+        world.missed |= returned && world.up && !world.others;
+        let decided = step(&self.facts(world), &service);
+        let safe = decided.condition.as_ref().is_some_and(Condition::is_true);
+        let stopped =
+            decided.condition.as_ref().is_some_and(|said| said.reason == OutOfServiceReason::Stopped);
+        let remove = !decided.actions.is_empty();
+        world.unsafe_true |= (safe || stopped) && (world.process || world.label || world.pod.is_some());
+        world.only_copy |= safe && world.lacking.is_some();
+        world.ungated |= remove && !world.others;
+        world.stopped_beside_a_cordon |= remove && world.cordoned && world.up;
+        let next = Stored::new(decided.service);
+        if remove || safe || next != world.stored {
+            world.pass = Some(Pass::Decided { next, remove, safe });
+        }
+    }
+
+    /// Whether it is tried from here how things end. No seeded bug is looked for there.
+    fn is_tried(&self, world: &World) -> bool {
+        self.bug == Bug::None && world.now >= self.bounds.end && is_sample(world)
+    }
+
+    /// Nothing fails any more. Asked: it becomes safe. Not asked: it is back in service.
+    fn settles(&self, world: &World, asked: bool) -> bool {
+        let mut world = world.clone();
+        (world.asked, world.others, world.pass, world.lacking) = (asked, true, None, None);
+        world.cordoned = false;
+        for _ in 0..16 {
+            for action in [
+                Action::Linked,
+                Action::Heartbeat,
+                Action::Restarts,
+                Action::Activates,
+                Action::DaemonSet,
+                Action::Kubelet,
+            ] {
+                world = self.next_state(&world, action).unwrap_or(world);
+            }
+            for action in [Action::DaemonSet, Action::Kubelet, Action::Gossip, Action::Proves] {
+                world = self.next_state(&world, action).unwrap_or(world);
+            }
+            for _ in 0..3 {
+                for action in [Action::Reads, Action::Writes, Action::Acts] {
+                    let safe = matches!(&world.pass, Some(Pass::Decided { safe: true, .. }));
+                    if asked && safe {
+                        return true;
+                    }
+                    world = self.next_state(&world, action).unwrap_or(world);
+                }
+            }
+            let is_off = |service: &NodeLocalService| service.phase == Phase::OutOfService;
+            if asked && world.service().is_some_and(|s| is_off(s) && s.unverified == Some(true)) {
+                return true;
+            }
+            if asked && world.missed && world.service().is_some_and(|s| is_off(s) && s.proven != Some(true)) {
+                return true;
+            }
+            let back = world.service().is_none_or(|service| service.phase == Phase::InService);
+            if !asked && back && world.up && world.label {
+                return true;
+            }
+            world.now += 1;
+        }
+        false
+    }
+}
+
+impl Model for Hold {
+    type State = World;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<World> {
+        vec![World {
+            now: 0,
+            asked: false,
+            label: true,
+            acknowledged: false,
+            pod: Some(Pod { deleting: false, number: 0 }),
+            number: 0,
+            // An earlier Pod of it ended once.
+            ended: Some(u8::MAX),
+            process: true,
+            hangs: false,
+            boot: 0,
+            linked: true,
+            ready: true,
+            ready_since: -100,
+            heartbeat: 0,
+            orphan: None,
+            up: true,
+            others: true,
+            cordoned: false,
+            proof: true,
+            missed: false,
+            counted: 0,
+            lacking: None,
+            stored: Stored::new(None),
+            pass: None,
+            faults: self.bounds.faults,
+            wishes: 2,
+            unsafe_true: false,
+            only_copy: false,
+            ungated: false,
+            stopped_beside_a_cordon: false,
+        }]
+    }
+
+    fn actions(&self, world: &World, actions: &mut Vec<Action>) {
+        use Action::*;
+        actions.extend([
+            Tick, Reads, Writes, Acts, Activates, DaemonSet, Kubelet, Linked, NotReady, Heartbeat, Gossip,
+            OtherUp, Proves, Restarts,
+        ]);
+        if world.wishes > 0 {
+            actions.extend([Asks, Acknowledges, TakesBack]);
+        }
+        if world.faults > 0 {
+            actions.extend([
+                WriteFailsBefore,
+                WriteFailsAfter,
+                ActIsLost,
+                LabelReturns,
+                DeletedByForce,
+                Hangs,
+                Cut,
+                OtherDown,
+                OtherMisses,
+                Cordons,
+            ]);
+        }
+    }
+
+    fn next_state(&self, before: &World, action: Action) -> Option<World> {
+        let mut world = before.clone();
+        let now = world.now;
+        match action {
+            Action::Tick => {
+                // The grace of a kubelet; and a kubelet that is back reports.
+                let overdue = !world.hangs && world.orphan.is_some_and(|since| now > since);
+                if overdue || world.pass.is_some() {
+                    return None;
+                }
+                world.now += 1;
+                world.lacking.take_if(|since| world.now >= *since + MADE_UP);
+            }
+            Action::Asks if !world.asked => {
+                world.asked = true;
+                world.wishes -= 1;
+            }
+            Action::TakesBack if world.asked => {
+                (world.asked, world.acknowledged) = (false, false);
+                world.wishes -= 1;
+            }
+            Action::Acknowledges if world.asked && !world.acknowledged => {
+                world.acknowledged = true;
+                world.wishes -= 1;
+            }
+            Action::Reads => {
+                if world.pass.is_some() {
+                    return None;
+                }
+                self.reads(&mut world);
+            }
+            Action::Writes | Action::WriteFailsBefore | Action::WriteFailsAfter => {
+                let Some(Pass::Decided { next, remove, .. }) = world.pass.take() else { return None };
+                if action != Action::WriteFailsBefore {
+                    world.stored = next;
+                }
+                world.pass = (remove && action == Action::Writes).then_some(Pass::Written);
+                world.faults -= u8::from(action != Action::Writes);
+            }
+            Action::Acts => {
+                world.pass.take_if(|pass| *pass == Pass::Written)?;
+                world.label = false;
+            }
+            Action::ActIsLost => {
+                world.pass.take_if(|pass| *pass == Pass::Written)?;
+                world.faults -= 1;
+            }
+            Action::Activates if !world.label && !world.service().is_some_and(NodeLocalService::is_off) => {
+                world.label = true;
+            }
+            Action::LabelReturns if !world.label => {
+                world.label = true;
+                world.faults -= 1;
+            }
+            Action::DaemonSet => match &mut world.pod {
+                Some(pod) if !world.label && !pod.deleting => pod.deleting = true,
+                None if world.label => {
+                    world.number += 1;
+                    world.pod = Some(Pod { deleting: false, number: world.number });
+                }
+                _ => return None,
+            },
+            Action::Kubelet => {
+                if !world.linked || !world.ready {
+                    return None;
+                }
+                let wanted = world.pod.as_ref().is_some_and(|pod| !pod.deleting);
+                if world.process == wanted && world.pod.as_ref().is_none_or(|pod| !pod.deleting) {
+                    return None;
+                }
+                if world.hangs && !wanted {
+                    return None;
+                }
+                world.process = wanted;
+                let gone = world.pod.take_if(|pod| pod.deleting);
+                world.ended = gone.map(|pod| pod.number).or(world.ended);
+                world.orphan = None;
+            }
+            Action::DeletedByForce if world.pod.is_some() && (!world.ready || world.up) => {
+                world.faults -= 1;
+                world.pod = None;
+                world.orphan = (world.process && world.linked).then_some(now);
+            }
+            Action::Hangs if world.process && world.service().is_some_and(|s| s.unverified == Some(true)) => {
+                world.faults -= 1;
+                world.hangs = true;
+            }
+            Action::Restarts if world.hangs || world.asks_for_a_restart() => {
+                (world.process, world.hangs, world.orphan) = (false, false, None);
+                world.boot += 1;
+            }
+            Action::Cut if world.linked => {
+                world.faults -= 1;
+                (world.linked, world.orphan) = (false, None);
+            }
+            Action::Linked if !world.linked => {
+                world.linked = true;
+                world.orphan = (world.process && world.pod.is_none()).then_some(now);
+            }
+            Action::NotReady if !world.linked && world.ready => {
+                (world.ready, world.ready_since) = (false, now);
+            }
+            Action::Heartbeat if world.linked && (!world.ready || world.heartbeat < now) => {
+                world.heartbeat = now;
+                if !std::mem::replace(&mut world.ready, true) {
+                    world.ready_since = now;
+                    // From now on it ends what it finds.
+                    world.orphan = world.orphan.map(|_| now);
+                }
+            }
+            Action::Gossip => {
+                let truth = world.process && world.linked && !world.hangs;
+                if world.up == truth || (!truth && world.process && world.ready) {
+                    return None;
+                }
+                world.up = truth;
+                world.proof &= truth;
+            }
+            Action::OtherDown if world.others => {
+                world.faults -= 1;
+                (world.others, world.proof) = (false, false);
+            }
+            Action::Cordons if !world.cordoned => {
+                world.faults -= 1;
+                world.cordoned = true;
+            }
+            Action::OtherUp if !world.others => world.others = true,
+            Action::OtherMisses if world.others && world.process && world.linked => {
+                world.faults -= 1;
+                (world.counted, world.lacking, world.proof) = (world.counted + 1, Some(now), false);
+            }
+            Action::Proves if world.healthy() && world.lacking.is_none() && !world.proof => {
+                world.proof = true;
+            }
+            _ => return None,
+        }
+        Some(world)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        vec![
+            Property::always(SAFE, |_, world: &World| !world.unsafe_true),
+            Property::always(COPIES, |_, world: &World| !world.only_copy),
+            Property::always(GATE, |_, world: &World| !world.ungated),
+            Property::always(CORDON, |_, world: &World| !world.stopped_beside_a_cordon),
+            Property::always("it becomes safe when nothing fails any more", |model: &Self, world: &World| {
+                !model.is_tried(world) || model.settles(world, true)
+            }),
+            Property::always("it comes back when nothing fails any more", |model: &Self, world: &World| {
+                !model.is_tried(world) || model.settles(world, false)
+            }),
+            Property::sometimes("the disk may be touched", |_, world: &World| {
+                matches!(&world.pass, Some(Pass::Decided { safe: true, .. }))
+            }),
+            Property::sometimes("a termination is not confirmed", |_, world: &World| {
+                world.service().is_some_and(|service| service.termination_unconfirmed_since.is_some())
+            }),
+            Property::sometimes("a broken member is stopped", |_, world: &World| {
+                world.service().is_some_and(|s| s.phase == Phase::OutOfService && s.unverified == Some(true))
+            }),
+            Property::sometimes("the label is removed twice", |_, world: &World| {
+                world.service().is_some_and(|service| service.activation_returns == Some(1)) && !world.label
+            }),
+            Property::sometimes("the member is back", |_, world: &World| {
+                world.service().is_some_and(|service| service.phase == Phase::InService)
+            }),
+        ]
+    }
+
+    fn within_boundary(&self, world: &World) -> bool {
+        world.now <= self.bounds.end
+    }
+}
+
+#[test]
+fn a_disk_is_safe_to_touch_only_while_nothing_runs_on_it_and_every_hold_ends() {
+    check("hold", Hold { bug: Bug::None, bounds: Bounds::of(2, 1) }, 20_000);
+}
+
+#[test]
+fn the_model_of_the_hold_finds_each_seeded_bug() {
+    for (bug, faults, property) in [
+        (Bug::TrustsTheFirstHeartbeat, 2, SAFE),
+        (Bug::TrustsVanishedPods, 2, SAFE),
+        (Bug::IgnoresGarage, 1, SAFE),
+        (Bug::ActsOnAnOldGate, 1, GATE),
+        (Bug::IgnoresTheRest, 2, GATE),
+        (Bug::IgnoresMissedWrites, 1, COPIES),
+        (Bug::BelievesAnyEnd, 2, SAFE),
+        (Bug::IgnoresALateCordon, 1, CORDON),
+    ] {
+        catches(&format!("{bug:?}"), Hold { bug, bounds: Bounds { end: 2, faults } }, property);
+    }
+}
