@@ -37,7 +37,17 @@ impl Pass<'_> {
                 self.facts.site.condition.as_ref().is_some_and(|said| said.reason == waited);
             return;
         }
-        (self.verification.was_whole, self.verification.others_were_whole) = (None, None);
+        let suspects: Vec<NodeId> = self.databases.suspects(self.facts).map(|(r, _)| r.node_id).collect();
+        match suspects[..] {
+            // A damaged database reports empty tables (G18). That says nothing about the other nodes.
+            [only]
+                if self.facts.site.serviced.is_none_or(|serviced| serviced == only)
+                    && !self.databases.is_beyond_sync(self.facts) =>
+            {
+                self.doubt_only(only);
+            }
+            _ => (self.verification.was_whole, self.verification.others_were_whole) = (None, None),
+        }
         if self.was_true() || self.verification.others_verified_at.take().is_some() {
             self.stop("metadata may have been lost after the last proof");
         }

@@ -84,14 +84,17 @@ impl Pass<'_> {
     /// Whoever has a disk in his hands may change what is on it, and only a new proof of all tells then. Until that one, the
     /// others of the first such member were whole, and those of a second one were not.
     fn follow_service(&mut self) {
-        if let Some(serviced) = self.facts.site.serviced
-            && self.verification.serviced_node_id != Some(serviced)
-        {
-            self.verification.serviced_node_id = Some(serviced);
-            self.verification.others_were_whole = self.verification.was_whole;
+        if let Some(serviced) = self.facts.site.serviced {
+            self.doubt_only(serviced);
         }
-        if self.facts.site.serviced.is_some() {
-            self.verification.was_whole = None;
+    }
+
+    /// Records that this node's disk may have changed since the last proof of all nodes, and whether it is the only one.
+    pub(super) fn doubt_only(&mut self, node: NodeId) {
+        let v = &mut self.verification;
+        let was_whole = v.was_whole.take();
+        if v.serviced_node_id != Some(node) || was_whole.is_some() {
+            (v.serviced_node_id, v.others_were_whole) = (Some(node), was_whole);
         }
     }
 

@@ -41,6 +41,43 @@ fn the_others_are_proven_while_a_member_is_out_of_service_and_it_is_never_true()
     }
 }
 
+/// A damaged database reports empty tables, at once or only after its member was chosen for a hold.
+#[test]
+fn a_member_that_lost_its_metadata_does_not_make_the_others_unproven_for_its_own_hold() {
+    for (emptied, held, others_were_whole) in
+        [(&[2][..], 2, Some(true)), (&[2][..], 1, None), (&[1, 2][..], 2, None)]
+    {
+        for is_chosen_first in [false, true] {
+            let mut w = verified();
+            w.site.serviced = is_chosen_first.then(|| identity(held));
+            for x in emptied {
+                w.garage.nodes[*x].items = 0;
+            }
+            w.run(60, 60).unwrap();
+            assert_eq!(w.reason(), "MetadataMayBeLost");
+            take_out(&mut w, held);
+            w.run(60, 60).unwrap();
+            assert_eq!(v(&w).serviced_node_id, Some(identity(held)));
+            assert_eq!(v(&w).others_were_whole, others_were_whole, "{emptied:?}, {held}, {is_chosen_first}");
+        }
+    }
+}
+
+#[test]
+fn a_proof_of_all_members_counts_for_the_next_hold_of_the_same_member() {
+    let mut w = world();
+    take_out(&mut w, 2);
+    w.run(60, 60).unwrap();
+    assert_eq!(v(&w).others_were_whole, None);
+    w.garage.start(2, true);
+    (w.site.serviced, w.site.is_out) = (None, false);
+    w.request("all");
+    until(&mut w, Phase::Verified, 120);
+    take_out(&mut w, 2);
+    w.run(60, 60).unwrap();
+    assert_eq!(v(&w).others_were_whole, Some(true));
+}
+
 #[test]
 fn a_block_that_only_the_member_out_of_service_has_keeps_its_disk() {
     let mut w = verified();
