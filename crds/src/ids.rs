@@ -221,18 +221,47 @@ pub fn is_dns_label(s: &str) -> bool {
     s.len() <= 63 && is_label_chars(s)
 }
 
-/// A member of a pool: `pool/kubernetes-node`.
+/// The name of a member: `pool/kubernetes-node` for a member of a pool, and the name of its GarageNode for a member on
+/// PersistentVolumeClaims.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Pair {
-    /// The pool.
+    /// The pool. Empty for a member on claims.
     pub pool: PoolName,
-    /// The Kubernetes Node.
+    /// The Kubernetes Node. A member on claims can move between Nodes, and has the name of its GarageNode here.
     pub node: KubernetesNodeName,
+}
+
+impl Pair {
+    /// The member on claims that this GarageNode describes; `None` if that is not a valid name.
+    pub fn on_claims(garage_node: &str) -> Option<Self> {
+        Some(Self { pool: PoolName(String::new()), node: garage_node.parse().ok()? })
+    }
+
+    /// The member that a status record names, by its GarageNode or else by pool and Node.
+    pub(crate) fn of_record(garage_node: Option<&str>, pool: &str, node: &str) -> Option<Self> {
+        match garage_node {
+            Some(name) => Self::on_claims(name),
+            None => Some(Self { pool: pool.parse().ok()?, node: node.parse().ok()? }),
+        }
+    }
+
+    /// The name of the GarageNode and of the StatefulSet of a member on claims; `None` for a member of a pool.
+    pub fn garage_node(&self) -> Option<&str> {
+        self.pool.0.is_empty().then_some(self.node.as_str())
+    }
+
+    /// The Kubernetes Node of a member of a pool; `None` for a member on claims.
+    pub fn fixed_node(&self) -> Option<&str> {
+        self.garage_node().is_none().then_some(self.node.as_str())
+    }
 }
 
 impl fmt::Display for Pair {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.pool, self.node)
+        match self.garage_node() {
+            Some(name) => f.write_str(name),
+            None => write!(f, "{}/{}", self.pool, self.node),
+        }
     }
 }
 

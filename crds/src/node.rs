@@ -195,6 +195,9 @@ pub struct GarageNodeStatus {
     /// The node's RPC address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
+    /// The Kubernetes Node on which a member on claims runs, or last ran.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubernetes_node: Option<String>,
     /// The node's host name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,
@@ -315,6 +318,16 @@ impl GarageNode {
             pool: self.spec.node_local_pool_name.as_ref()?.parse::<PoolName>().ok()?,
             node: self.spec.kubernetes_node_name.as_ref()?.parse::<KubernetesNodeName>().ok()?,
         })
+    }
+
+    /// The name of the storage member that it describes, in a pool or on claims; `None` for a gateway or an external node.
+    pub fn member(&self) -> Option<Pair> {
+        let spec = &self.spec;
+        if spec.backing == Some(Backing::NodeLocalPool) {
+            return self.pair();
+        }
+        let is_storage = spec.gateway != Some(true) && spec.external.is_none();
+        Pair::on_claims(self.metadata.name.as_deref().filter(|_| is_storage)?)
     }
 
     /// Whether it belongs to the GarageCluster of this name in its own namespace.

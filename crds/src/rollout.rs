@@ -47,10 +47,13 @@ pub struct MemberSnapshot {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RenewedMember {
-    /// The member's pool.
+    /// The member's pool. Empty for a member on claims.
     pub pool: String,
-    /// The member's Kubernetes Node.
+    /// The member's Kubernetes Node. Empty for a member on claims.
     pub kubernetes_node: String,
+    /// The GarageNode of a member on claims.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub garage_node: Option<String>,
     /// The UID of the Pod that is being replaced.
     pub pod_uid: String,
     /// The current phase of the restart.
@@ -62,7 +65,12 @@ pub struct RenewedMember {
 impl RenewedMember {
     /// Whose Pod it is; `None` where the record names nobody.
     pub fn pair(&self) -> Option<Pair> {
-        Some(Pair { pool: self.pool.parse().ok()?, node: self.kubernetes_node.parse().ok()? })
+        Pair::of_record(self.garage_node.as_deref(), &self.pool, &self.kubernetes_node)
+    }
+
+    /// The name of the member, as the record has it.
+    pub fn member(&self) -> String {
+        self.garage_node.clone().unwrap_or_else(|| format!("{}/{}", self.pool, self.kubernetes_node))
     }
 }
 

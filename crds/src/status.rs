@@ -267,7 +267,7 @@ pub struct Verification {
     /// Whether every storage node was verified since the last layout change or maintenance.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub was_whole: Option<bool>,
-    /// The member that was last under maintenance.
+    /// The member that was last under maintenance or suspected of lost metadata.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub serviced_node_id: Option<NodeId>,
     /// Whether every storage node was verified when that maintenance began, and no other member was refilled since. If so, the
@@ -469,10 +469,13 @@ pub struct Incarnation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeLocalService {
-    /// The member's pool.
+    /// The member's pool. Empty for a member on claims.
     pub pool: String,
-    /// The member's Kubernetes Node.
+    /// The member's Kubernetes Node. For a member on claims, the Node on which its process last ran, if that is known.
     pub kubernetes_node: String,
+    /// The GarageNode of a member on claims.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub garage_node: Option<String>,
     /// The operation: a hold (`OutOfService`) or a replacement (`ReplaceIdentity`).
     pub operation: ServiceOperation,
     /// The current phase of the operation.
@@ -538,14 +541,14 @@ pub struct NodeLocalService {
 }
 
 impl NodeLocalService {
-    /// `pool/kubernetes-node` of the member that is serviced, as it is written there.
+    /// The name of the member under maintenance, as the record has it.
     pub fn member(&self) -> String {
-        format!("{}/{}", self.pool, self.kubernetes_node)
+        self.garage_node.clone().unwrap_or_else(|| format!("{}/{}", self.pool, self.kubernetes_node))
     }
 
     /// The member that is serviced; `None` where the record names none.
     pub fn pair(&self) -> Option<Pair> {
-        Some(Pair { pool: self.pool.parse().ok()?, node: self.kubernetes_node.parse().ok()? })
+        Pair::of_record(self.garage_node.as_deref(), &self.pool, &self.kubernetes_node)
     }
 
     /// The member that takes the role over, where it is another than the one that is serviced.

@@ -405,7 +405,8 @@ fn renew(
 fn renewed(facts: &Facts<'_>, member: &Member, pod: &PodName, phase: Phase) -> RenewedMember {
     RenewedMember {
         pool: member.pair.pool.to_string(),
-        kubernetes_node: member.pair.node.to_string(),
+        kubernetes_node: member.pair.fixed_node().unwrap_or_default().to_owned(),
+        garage_node: member.pair.garage_node().map(str::to_owned),
         pod_uid: pod.uid.clone(),
         phase,
         since: facts.now,

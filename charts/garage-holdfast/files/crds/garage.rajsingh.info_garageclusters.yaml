@@ -2286,8 +2286,11 @@ spec:
                   member:
                     description: The member that is being restarted.
                     properties:
+                      garageNode:
+                        description: The GarageNode of a member on claims.
+                        type: string
                       kubernetesNode:
-                        description: The member's Kubernetes Node.
+                        description: The member's Kubernetes Node. Empty for a member on claims.
                         type: string
                       phase:
                         description: The current phase of the restart.
@@ -2300,7 +2303,7 @@ spec:
                         description: The UID of the Pod that is being replaced.
                         type: string
                       pool:
-                        description: The member's pool.
+                        description: The member's pool. Empty for a member on claims.
                         type: string
                       since:
                         description: When this phase started. In `Returning`, when the Pod was deleted.
@@ -2379,12 +2382,15 @@ spec:
                   bootId:
                     description: The boot ID of the Node while that process ran.
                     type: string
+                  garageNode:
+                    description: The GarageNode of a member on claims.
+                    type: string
                   garageNodeId:
                     description: The member's identity.
                     pattern: '^[0-9a-f]{64}$'
                     type: string
                   kubernetesNode:
-                    description: The member's Kubernetes Node.
+                    description: The member's Kubernetes Node. For a member on claims, the Node on which its process last ran, if that is known.
                     type: string
                   missedAt:
                     description: When another member last showed signs of missing data. The disk is not safe to touch until some time after this.
@@ -2423,7 +2429,7 @@ spec:
                     description: The UID of the member's Pod.
                     type: string
                   pool:
-                    description: The member's pool.
+                    description: The member's pool. Empty for a member on claims.
                     type: string
                   processEndedAt:
                     description: When the process was confirmed to have ended, by its kubelet's report or by a reboot of its machine.
@@ -2999,7 +3005,7 @@ spec:
                         maxLength: 253
                         type: string
                       servicedNodeId:
-                        description: The member that was last under maintenance.
+                        description: The member that was last under maintenance or suspected of lost metadata.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       startedAt:
@@ -7499,8 +7505,11 @@ spec:
                   member:
                     description: The member that is being restarted.
                     properties:
+                      garageNode:
+                        description: The GarageNode of a member on claims.
+                        type: string
                       kubernetesNode:
-                        description: The member's Kubernetes Node.
+                        description: The member's Kubernetes Node. Empty for a member on claims.
                         type: string
                       phase:
                         description: The current phase of the restart.
@@ -7513,7 +7522,7 @@ spec:
                         description: The UID of the Pod that is being replaced.
                         type: string
                       pool:
-                        description: The member's pool.
+                        description: The member's pool. Empty for a member on claims.
                         type: string
                       since:
                         description: When this phase started. In `Returning`, when the Pod was deleted.
@@ -7592,12 +7601,15 @@ spec:
                   bootId:
                     description: The boot ID of the Node while that process ran.
                     type: string
+                  garageNode:
+                    description: The GarageNode of a member on claims.
+                    type: string
                   garageNodeId:
                     description: The member's identity.
                     pattern: '^[0-9a-f]{64}$'
                     type: string
                   kubernetesNode:
-                    description: The member's Kubernetes Node.
+                    description: The member's Kubernetes Node. For a member on claims, the Node on which its process last ran, if that is known.
                     type: string
                   missedAt:
                     description: When another member last showed signs of missing data. The disk is not safe to touch until some time after this.
@@ -7636,7 +7648,7 @@ spec:
                     description: The UID of the member's Pod.
                     type: string
                   pool:
-                    description: The member's pool.
+                    description: The member's pool. Empty for a member on claims.
                     type: string
                   processEndedAt:
                     description: When the process was confirmed to have ended, by its kubelet's report or by a reboot of its machine.
@@ -8212,7 +8224,7 @@ spec:
                         maxLength: 253
                         type: string
                       servicedNodeId:
-                        description: The member that was last under maintenance.
+                        description: The member that was last under maintenance or suspected of lost metadata.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       startedAt:

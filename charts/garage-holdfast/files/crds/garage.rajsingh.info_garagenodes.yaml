@@ -1187,6 +1187,9 @@ spec:
               inLayout:
                 description: Whether the node has a role. Always set.
                 type: boolean
+              kubernetesNode:
+                description: The Kubernetes Node on which a member on claims runs, or last ran.
+                type: string
               lastSeen:
                 description: When Garage last saw the node.
                 format: date-time

@@ -184,7 +184,8 @@ pub struct HoldStep {
 pub fn begin(pair: &Pair, now: Time) -> NodeLocalService {
     NodeLocalService {
         pool: pair.pool.to_string(),
-        kubernetes_node: pair.node.to_string(),
+        kubernetes_node: pair.fixed_node().unwrap_or_default().to_owned(),
+        garage_node: pair.garage_node().map(str::to_owned),
         operation: ServiceOperation::OutOfService,
         phase: Phase::Waiting,
         garage_node_id: None,
