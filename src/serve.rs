@@ -8,9 +8,10 @@ use arc_swap::ArcSwapOption;
 use holdfast_certs::inject::Places;
 use holdfast_certs::manage::{Expiry, Files, SelfSigned, Trust};
 use holdfast_certs::phase::Policy;
-use holdfast_reconciler::controller::{self, Settings};
+use holdfast_reconciler::controllers::Context;
+use holdfast_reconciler::controllers::cluster::{self, Settings};
 use holdfast_reconciler::lease::{Election, Timing};
-use holdfast_reconciler::{caches, pool};
+use holdfast_reconciler::{caches, site};
 use holdfast_webhook::{CertSlot, Config, KubeLookups, Server};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, Client};
@@ -173,26 +174,22 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
         if drained.is_cancelled() { Ok(()) } else { Err("webhooks: the listener ended".to_owned()) }
     });
 
-    // The reconciler: in the leader only.
+    // The controllers: in the leader only.
     let settings = Settings {
-        pools: pool::Settings {
+        pools: site::Settings {
             manage: args.pools_manage,
             cluster_domain: args.cluster_domain.clone(),
             image_tag: args.garage_tag.clone(),
             own_image: args.image.clone().filter(|image| !image.is_empty()),
-            ..pool::Settings::default()
+            ..site::Settings::default()
         },
         short_waits: args.unsafe_short_waits,
     };
-    let metrics = controller::Metrics::register(&mut registry);
+    let metrics = cluster::Metrics::register(&mut registry);
+    let context = Context::new(client.clone(), leadership.clone(), metrics.actions())?;
     for namespace in namespaces(&args) {
-        let run = controller::run(
-            client.clone(),
-            namespace.map(str::to_owned),
-            settings.clone(),
-            leadership.clone(),
-            metrics.clone(),
-        );
+        let run =
+            cluster::run_in(context.clone(), namespace.map(str::to_owned), settings.clone(), metrics.clone());
         endless.push(parts.spawn(async move { Err(format!("reconciler: {}", run.await)) }));
     }
     let given_back = shutdown.clone();
@@ -349,7 +346,7 @@ mod tests {
         let _server =
             Server::bind(Config::new(listen), slot, Arc::new(holdfast_webhook::NoLookups), &mut registry)
                 .unwrap();
-        let _metrics = controller::Metrics::register(&mut registry);
+        let _metrics = cluster::Metrics::register(&mut registry);
         let leases: Api<Lease> = Api::namespaced(
             Client::try_from(kube::Config::new("http://127.0.0.1:1".parse().unwrap())).unwrap(),
             "x",

@@ -104,7 +104,10 @@ async fn read_config_maps(
 }
 
 /// Reads objects from the API server. One that does not exist is left out; one that cannot be read is an error.
-async fn read_by_name<K>(api: &Api<K>, names: BTreeSet<String>) -> Result<Vec<(String, Arc<K>)>, String>
+pub(crate) async fn read_by_name<K>(
+    api: &Api<K>,
+    names: BTreeSet<String>,
+) -> Result<Vec<(String, Arc<K>)>, String>
 where
     K: k8s_openapi::Resource + Clone + DeserializeOwned + Debug,
 {
@@ -165,7 +168,7 @@ fn refusal(note: &str) -> String {
 }
 
 /// Environment variable and volume of the admin token, and of the metrics token.
-const ADMIN_TOKEN: (&str, &str) = ("GARAGE_ADMIN_TOKEN", "admin-token");
+pub(crate) const ADMIN_TOKEN: (&str, &str) = ("GARAGE_ADMIN_TOKEN", "admin-token");
 const METRICS_TOKEN: (&str, &str) = ("GARAGE_METRICS_TOKEN", "metrics-token");
 
 /// The Secret and key that hold the token which a running Pod takes: what its environment names, on older
@@ -185,12 +188,22 @@ fn token_key(pod: &Pod, (variable, volume): (&str, &str)) -> Option<(String, Str
 
 /// The admin token that this Pod takes.
 pub fn admin_token(view: &KubernetesView, pod: &Pod) -> Option<crate::garage::Secret> {
-    token(view, pod, ADMIN_TOKEN)
+    token(&view.secrets, pod, ADMIN_TOKEN)
 }
 
-fn token(view: &KubernetesView, pod: &Pod, which: (&str, &str)) -> Option<crate::garage::Secret> {
+/// The name of the Secret that holds this Pod's admin token.
+pub(crate) fn admin_token_secret(pod: &Pod) -> Option<String> {
+    token_key(pod, ADMIN_TOKEN).map(|(secret, _)| secret)
+}
+
+/// The token that this Pod takes, if its Secret is among `secrets`.
+pub(crate) fn token(
+    secrets: &BTreeMap<String, Arc<Secret>>,
+    pod: &Pod,
+    which: (&str, &str),
+) -> Option<crate::garage::Secret> {
     let (name, key) = token_key(pod, which)?;
-    let bytes = &view.secrets.get(&name)?.data.as_ref()?.get(&key)?.0;
+    let bytes = &secrets.get(&name)?.data.as_ref()?.get(&key)?.0;
     std::str::from_utf8(bytes).ok().map(crate::garage::Secret::new)
 }
 
@@ -215,7 +228,7 @@ pub fn endpoints(view: &KubernetesView, memory: &Memory) -> Vec<Endpoint> {
             address: admin_address(pod)?,
             node: identity::incarnation(pod).and_then(|run| memory.identities.get(&run).copied()),
             admin: admin_token(view, pod)?,
-            metrics: token(view, pod, METRICS_TOKEN),
+            metrics: token(&view.secrets, pod, METRICS_TOKEN),
         })
     };
     pods.into_iter().filter_map(endpoint).collect()

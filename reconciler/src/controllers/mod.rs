@@ -1,3 +1,10 @@
-//! The controllers, one for each kind that the operator reconciles.
+//! The controllers, one folder for each kind that the operator reconciles.
+//!
+//! All of them get the same [`Context`] from `src/serve.rs`. A controller never imports another controller.
 
+mod admin;
 pub mod cluster;
+mod context;
+
+pub use admin::{AdminError, RunningMember, admin_clients};
+pub use context::{ActionCounter, Context, NotLeading};

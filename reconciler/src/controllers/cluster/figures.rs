@@ -8,12 +8,24 @@ use holdfast_crds::conditions::ConditionStatus;
 use holdfast_crds::rollout::MemberRollout;
 use holdfast_crds::status::{DeferReason, NodeLocalService, Phase, Redundancy, Time};
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::DescriptorEncoder;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet};
 use prometheus_client::metrics::MetricType;
 
-use super::metrics::{Cluster, without_room};
-use crate::observe::GarageView;
+use crate::observe::{GarageView, judge};
 use crate::status::Parts;
+
+/// Which site.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelSet)]
+pub(super) struct Cluster {
+    pub namespace: String,
+    pub cluster: String,
+}
+
+impl Cluster {
+    pub fn new(namespace: &str, cluster: &str) -> Self {
+        Self { namespace: namespace.to_owned(), cluster: cluster.to_owned() }
+    }
+}
 
 /// Figures of one site.
 #[derive(Debug, Clone, Default)]
@@ -55,6 +67,17 @@ impl Figures {
     pub(super) fn room(&mut self, view: &GarageView) {
         self.without_room = without_room(view);
     }
+}
+
+/// Storage nodes of the layout without room. A partition that is not known is not counted: it is told elsewhere.
+fn without_room(view: &GarageView) -> Option<i64> {
+    let core = view.core.as_ref().ok()?;
+    let storage = core.layout.roles.iter().filter(|(_, role)| role.capacity.is_some_and(|c| c > 0));
+    let full = storage
+        .filter_map(|(id, _)| core.nodes.get(id))
+        .filter(|node| matches!(judge::room(node), judge::Room::None(_)))
+        .count();
+    i64::try_from(full).ok()
 }
 
 /// Labels: the site's, and further ones. (The derived form takes no borrowed words.)
@@ -356,7 +379,7 @@ mod tests {
     fn an_action_is_counted_by_its_kind_without_the_names_in_it() {
         let mut registry = Registry::with_prefix("garage_holdfast");
         let metrics = Metrics::register(&mut registry);
-        metrics.action("LaunchRepairOperation Blocks on 0101010101010101", "executed");
+        metrics.actions().count("LaunchRepairOperation Blocks on 0101010101010101", "executed");
         let text = scrape(&registry);
         assert!(
             text.contains(

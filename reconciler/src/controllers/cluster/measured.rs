@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use super::{Error, Metrics, Settings, Shared, reconcile_one};
 use crate::caches::{self, ClusterMeta, Wakes};
-use crate::garage::{Deadlines, Http};
+use crate::controllers::Context;
 use crate::lease::Leadership;
 
 /// A reconciler whose passes somebody else begins.
@@ -27,14 +27,12 @@ impl Passes {
     /// # Errors
     /// What could not be listed.
     pub async fn start(client: Client, settings: Settings, metrics: Metrics) -> Result<Self, String> {
-        let http = Http::new(Deadlines::default()).map_err(|error| error.to_string())?;
         let mut watches = JoinSet::new();
         let (clusters, stores, mut wakes) =
             caches::start(&client, None, &caches::watched(true), &mut watches);
         caches::filled(&clusters, &stores, &mut wakes, Duration::from_secs(120)).await?;
-        let leadership = Leadership::always();
-        let shared =
-            Shared { client, http, stores, settings, leadership, metrics, memories: Mutex::default() };
+        let context = Context::new(client, Leadership::always(), metrics.actions())?;
+        let shared = Shared { context, stores, settings, metrics, memories: Mutex::default() };
         Ok(Self { shared: Arc::new(shared), clusters, _wakes: wakes, _watches: watches })
     }
 

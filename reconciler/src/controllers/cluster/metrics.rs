@@ -13,31 +13,13 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 
-use super::figures::{Figures, Sites};
-use crate::observe::{GarageView, judge};
+use super::figures::{Cluster, Figures, Sites};
+use crate::controllers::ActionCounter;
+use crate::observe::GarageView;
 use crate::status::Parts;
-
-/// Which site.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelSet)]
-pub(super) struct Cluster {
-    pub namespace: String,
-    pub cluster: String,
-}
-
-impl Cluster {
-    fn new(namespace: &str, cluster: &str) -> Self {
-        Self { namespace: namespace.to_owned(), cluster: cluster.to_owned() }
-    }
-}
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Pass {
-    result: &'static str,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Done {
-    action: String,
     result: &'static str,
 }
 
@@ -49,7 +31,7 @@ pub struct Metrics {
     calls: Family<Cluster, Counter>,
     errors: Family<Cluster, Counter>,
     observed: Family<Cluster, Gauge>,
-    actions: Family<Done, Counter>,
+    actions: ActionCounter,
     sites: Arc<Mutex<BTreeMap<Cluster, Figures>>>,
 }
 
@@ -62,7 +44,7 @@ impl Metrics {
             calls: Family::default(),
             errors: Family::default(),
             observed: Family::default(),
-            actions: Family::default(),
+            actions: ActionCounter::register(registry),
             sites: Arc::default(),
         };
         registry.register("passes", "Reconciliations of a GarageCluster, by result", metrics.passes.clone());
@@ -83,13 +65,13 @@ impl Metrics {
             "1 if the last reconciliation could observe Garage",
             metrics.observed.clone(),
         );
-        registry.register(
-            "actions",
-            "Writes to Kubernetes and Garage, by kind and result",
-            metrics.actions.clone(),
-        );
         registry.register_collector(Box::new(Sites(metrics.sites.clone())));
         metrics
+    }
+
+    /// The counter of actions, which all controllers share through their [`Context`](crate::controllers::Context).
+    pub fn actions(&self) -> ActionCounter {
+        self.actions.clone()
     }
 
     pub(super) fn pass(&self, cluster: &ObjectRef<GarageCluster>, took: Duration, ok: bool) {
@@ -113,12 +95,6 @@ impl Metrics {
                 figures.take(parts);
             }
         });
-    }
-
-    /// `action` is its name, of which the first word is counted: the rest has names of objects.
-    pub(super) fn action(&self, action: &str, result: &'static str) {
-        let action = action.split(' ').next().unwrap_or_default().to_owned();
-        self.actions.get_or_create(&Done { action, result }).inc();
     }
 
     /// Drops the figures of a cluster that is gone.
@@ -145,15 +121,4 @@ fn silences(view: &GarageView) -> u64 {
         view.peer_views.iter().flat_map(BTreeMap::values).filter(|answer| answer.is_err()).count(),
     ];
     missing.into_iter().map(|n| u64::try_from(n).unwrap_or(u64::MAX)).sum()
-}
-
-/// Storage nodes of the layout without room. A partition that is not known is not counted: it is told elsewhere.
-pub(super) fn without_room(view: &GarageView) -> Option<i64> {
-    let core = view.core.as_ref().ok()?;
-    let storage = core.layout.roles.iter().filter(|(_, role)| role.capacity.is_some_and(|c| c > 0));
-    let full = storage
-        .filter_map(|(id, _)| core.nodes.get(id))
-        .filter(|node| matches!(judge::room(node), judge::Room::None(_)))
-        .count();
-    i64::try_from(full).ok()
 }

@@ -18,8 +18,8 @@ use tokio::sync::Mutex as AsyncMutex;
 use tokio::task::JoinSet;
 use tracing::Instrument as _;
 
+use super::{Context, NotLeading};
 use crate::caches::{self, ClusterMeta, Wake, Wakes};
-use crate::garage::{Deadlines, Http};
 use crate::lease::Leadership;
 use crate::observe::kubernetes::Stores;
 use crate::{proof, site, spans};
@@ -28,11 +28,14 @@ mod disruption_pass;
 mod figures;
 #[cfg(feature = "simulation")]
 mod measured;
+mod memory;
 mod metrics;
+mod observation;
 mod pass;
 mod read;
 mod rollout_pass;
 mod service_pass;
+mod status_write;
 #[cfg(test)]
 pub(crate) use service_pass::add_to_status;
 
@@ -78,6 +81,12 @@ pub enum Error {
     NotLeading,
 }
 
+impl From<NotLeading> for Error {
+    fn from(_: NotLeading) -> Self {
+        Self::NotLeading
+    }
+}
+
 impl Error {
     /// The same in one word: the rest may quote what a server said.
     const fn word(&self) -> &'static str {
@@ -91,15 +100,13 @@ impl Error {
 }
 
 /// What all passes share.
-pub(crate) struct Shared {
-    client: Client,
-    http: Http,
+struct Shared {
+    context: Context,
     stores: Stores,
     settings: Settings,
-    leadership: Leadership,
     metrics: Metrics,
     /// Per cluster what spares calls; losing it costs nothing else.
-    memories: Mutex<HashMap<ObjectRef<GarageCluster>, Arc<AsyncMutex<pass::Memory>>>>,
+    memories: Mutex<HashMap<ObjectRef<GarageCluster>, Arc<AsyncMutex<memory::Memory>>>>,
 }
 
 impl Shared {
@@ -108,7 +115,7 @@ impl Shared {
         if self.settings.short_waits { proof::Timings::short() } else { proof::Timings::default() }
     }
 
-    fn memory(&self, cluster: &ObjectRef<GarageCluster>) -> Arc<AsyncMutex<pass::Memory>> {
+    fn memory(&self, cluster: &ObjectRef<GarageCluster>) -> Arc<AsyncMutex<memory::Memory>> {
         let mut memories = self.memories.lock().unwrap_or_else(PoisonError::into_inner);
         memories.entry(cluster.clone()).or_default().clone()
     }
@@ -121,21 +128,17 @@ impl Shared {
 }
 
 /// Reconciles one namespace (or all) from the moment of leadership on. Returns only what ended it.
-pub async fn run(
-    client: Client,
+pub async fn run_in(
+    context: Context,
     namespace: Option<String>,
     settings: Settings,
-    mut leadership: Leadership,
     metrics: Metrics,
 ) -> String {
-    let http = match Http::new(Deadlines::default()) {
-        Ok(http) => http,
-        Err(error) => return format!("could not create the Admin API client: {error}"),
-    };
-    leadership.gained().await;
+    context.leading().await;
     let mut watches = JoinSet::new();
     let kinds = caches::watched(settings.pools.manage);
-    let (clusters, stores, mut wakes) = caches::start(&client, namespace.as_deref(), &kinds, &mut watches);
+    let (clusters, stores, mut wakes) =
+        caches::start(&context.client, namespace.as_deref(), &kinds, &mut watches);
     while let Err(kind) = caches::filled(&clusters, &stores, &mut wakes, Duration::from_secs(30)).await {
         // The watches say why; this says what waits for them.
         tracing::error!(
@@ -143,8 +146,7 @@ pub async fn run(
             "cannot reconcile yet: this kind could not be listed; see the error of its watch"
         );
     }
-    let shared =
-        Arc::new(Shared { client, http, stores, settings, leadership, metrics, memories: Mutex::default() });
+    let shared = Arc::new(Shared { context, stores, settings, metrics, memories: Mutex::default() });
     let config = Config::default().concurrency(CONCURRENCY);
     let passes =
         applier(reconcile, on_error, shared.clone(), clusters.clone(), requests(wakes, clusters), config);
@@ -165,6 +167,20 @@ pub async fn run(
                 _ => "a watch failed".to_owned(),
             },
         }
+    }
+}
+
+/// [`run_in`] with a context of its own.
+pub async fn run(
+    client: Client,
+    namespace: Option<String>,
+    settings: Settings,
+    leadership: Leadership,
+    metrics: Metrics,
+) -> String {
+    match Context::new(client, leadership, metrics.actions()) {
+        Ok(context) => run_in(context, namespace, settings, metrics).await,
+        Err(why) => why,
     }
 }
 

@@ -10,11 +10,12 @@ use jiff::fmt::rfc2822;
 use kube::api::GetParams;
 use kube::client::Body;
 use kube::core::{ObjectMeta, Request};
-use kube::{Client, Resource as _};
+use kube::{Client, Resource as _, ResourceExt as _};
 use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::{Error, READ_DEADLINE};
+use crate::act::{Kind, Target};
 
 /// A GarageCluster, live.
 pub struct Live {
@@ -82,4 +83,9 @@ pub async fn stored(client: &Client, namespace: &str, name: &str) -> Result<Stor
     let mut cluster = GarageCluster::new(name, GarageClusterSpec::default());
     cluster.metadata = ObjectMeta::deserialize(&raw["metadata"]).map_err(|_| unread())?;
     Ok(Stored::Unreadable(Live { raw, cluster: Arc::new(cluster), answered_at }, field))
+}
+
+/// The cluster as the target of an action or an Event.
+pub fn target(cluster: &GarageCluster) -> Target {
+    Target::namespaced(Kind::GarageCluster, &cluster.namespace().unwrap_or_default(), &cluster.name_any())
 }

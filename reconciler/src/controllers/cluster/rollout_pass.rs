@@ -14,8 +14,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt as _};
 
-use super::pass::{kubernetes_only, perform, target};
-use super::read::{self, Live};
+use super::read::{self, Live, target};
 use super::{Error, Shared};
 use crate::act::{Event, Outcome};
 use crate::garage::Client;
@@ -74,7 +73,7 @@ pub(super) async fn look(shared: &Shared, view: &KubernetesView, now: Timestamp)
     if !rollout::is_overdue(record, Time::new(now)) {
         return NamedPod::Cached { is_there: None };
     }
-    let api: Api<Pod> = Api::namespaced(shared.client.clone(), &pod.namespace().unwrap_or_default());
+    let api: Api<Pod> = Api::namespaced(shared.context.client.clone(), &pod.namespace().unwrap_or_default());
     let stands = |found: Option<Pod>| {
         found.is_some_and(|found| {
             found.metadata.uid == pod.metadata.uid && found.metadata.deletion_timestamp.is_none()
@@ -212,12 +211,12 @@ pub(super) async fn act(
         && let endpoints = load::endpoints(&observation.kubernetes, memory)
         && let Some(endpoint) = endpoints.iter().find(|endpoint| endpoint.node == Some(*node))
     {
-        copies.begin(Client::new(&shared.http, endpoint.address, endpoint.admin.clone()), run, *node);
+        copies.begin(Client::new(&shared.context.http, endpoint.address, endpoint.admin.clone()), run, *node);
     }
     let namespace = observation.kubernetes.cluster.namespace().unwrap_or_default();
     let Some(action) = step.action(&namespace) else { return Ok(step.copy.is_some()) };
     // A request that came since this pass began goes first, and so does whoever leads since.
-    let Some(fresh) = read::live(&shared.client, &namespace, &live.cluster.name_any()).await? else {
+    let Some(fresh) = read::live(&shared.context.client, &namespace, &live.cluster.name_any()).await? else {
         return Ok(false);
     };
     let same = |key: &str| fresh.cluster.annotation(key) == live.cluster.annotation(key);
@@ -229,7 +228,7 @@ pub(super) async fn act(
         tracing::info!(cluster = %live.cluster.name_any(), "the spec, a request or the rollout status changed during reconciliation; reconciling again");
         return Ok(true);
     }
-    let outcome = perform(shared, &action, &kubernetes_only(shared)).await?;
+    let outcome = shared.context.write(&action).await?;
     if let (Some(PodName { name, .. }), Outcome::Executed(_)) = (&step.delete, &outcome) {
         tracing::info!(cluster = %live.cluster.name_any(), pod = name, "Pod deleted for a rollout");
     }
@@ -257,7 +256,7 @@ async fn publish(shared: &Shared, live: &Live, step: &Step, places: &Places) -> 
         reason: reason.as_str().to_owned(),
         note: places.name(message),
     };
-    let outcome = perform(shared, &crate::act::Action::Event(event), &kubernetes_only(shared)).await?;
+    let outcome = shared.context.write(&crate::act::Action::Event(event)).await?;
     if !outcome.executed() {
         tracing::debug!(?outcome, "event");
     }

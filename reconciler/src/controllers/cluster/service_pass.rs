@@ -7,8 +7,7 @@ use holdfast_crds::names::annotation::cluster::{ACKNOWLEDGE_UNVERIFIED, OUT_OF_S
 use holdfast_crds::status::NodeLocalService;
 use kube::ResourceExt as _;
 
-use super::pass::{kubernetes_only, perform, target};
-use super::read::{self, Live};
+use super::read::{self, Live, target};
 use super::{Error, Shared};
 use crate::act::{Action, Answer, Clients, Endpoints, Event, Outcome, Refusal};
 use crate::maintenance::{self, ServiceStep};
@@ -22,7 +21,7 @@ const KEEP_TRIES: usize = 3;
 /// `None`: an object changed since it was read, or it has no time to say.
 pub(super) async fn check(shared: &Shared, checks: &[Action]) -> Result<Option<Result<(), String>>, Error> {
     for action in checks {
-        match perform(shared, action, &kubernetes_only(shared)).await? {
+        match shared.context.write(action).await? {
             Outcome::Executed(_) => {}
             Outcome::NotExecuted(Refusal::Conflict(_) | Refusal::Later(_)) => return Ok(None),
             // A fail-closed webhook that is down answers so: the real write would fail as well.
@@ -39,7 +38,7 @@ pub(super) async fn protect_from_flux(shared: &Shared, mut live: Live) -> Result
     // Somebody else may write at that very moment.
     for _ in 0..KEEP_TRIES {
         let Some(action) = maintenance::keep(&live.cluster, &live.raw) else { break };
-        match perform(shared, &action, &kubernetes_only(shared)).await? {
+        match shared.context.write(&action).await? {
             Outcome::Executed(_) => {
                 tracing::info!(cluster = %name, "protected a request set with plain kubectl from removal by Flux");
             }
@@ -49,7 +48,7 @@ pub(super) async fn protect_from_flux(shared: &Shared, mut live: Live) -> Result
                 break;
             }
         }
-        match read::live(&shared.client, &namespace, &name).await? {
+        match read::live(&shared.context.client, &namespace, &name).await? {
             Some(fresh) if fresh.cluster.metadata.uid == live.cluster.metadata.uid => live = fresh,
             _ => break,
         }
@@ -101,7 +100,7 @@ pub(super) async fn publish(
             reason: (*reason).to_owned(),
             note: places.name(message),
         };
-        let outcome = perform(shared, &Action::Event(event), &kubernetes_only(shared)).await?;
+        let outcome = shared.context.write(&Action::Event(event)).await?;
         if !outcome.executed() {
             tracing::debug!(?outcome, "event");
         }
@@ -125,7 +124,7 @@ pub(super) async fn act(
     // R7: the cluster's memory is locked for the whole pass, so one hand of this process is on its layout; and a
     // layout that several GarageClusters share is federated, where admission lets no service begin.
     let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
-    let Some(fresh) = read::live(&shared.client, &namespace, &name).await? else { return Ok(false) };
+    let Some(fresh) = read::live(&shared.context.client, &namespace, &name).await? else { return Ok(false) };
     let same = |key: &str| fresh.cluster.annotation(key) == live.cluster.annotation(key);
     if fresh.cluster.metadata.uid != live.cluster.metadata.uid
         || ![OUT_OF_SERVICE, ACKNOWLEDGE_UNVERIFIED, REPLACE_IDENTITY].into_iter().all(same)
@@ -135,7 +134,7 @@ pub(super) async fn act(
     }
     let replaced = step.service.as_ref().and_then(|service| service.replacement.as_ref());
     for action in &step.actions {
-        let outcome = perform(shared, action, clients).await?;
+        let outcome = shared.context.perform(action, clients).await?;
         if let Outcome::Executed(Answer::Skipped(acked)) = &outcome
             && let Some(other) = acked.iter().find(|id| Some(**id) != replaced.map(|r| r.old_node_id))
         {

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::super::{Error, Metrics, Settings, Shared, reconcile_one};
 use crate::caches::Index;
 use crate::caches::ended::Ended;
-use crate::garage::{Deadlines, Http};
+use crate::controllers::Context;
 use crate::lease::Leadership;
 use crate::observe::kubernetes::Stores;
 use crate::site;
@@ -144,9 +144,10 @@ async fn shared(server: &Server, manage: bool) -> Arc<Shared> {
     tokio::spawn(async move { axum::serve(listener, app).await });
     let mut config = kube::Config::new(url.parse().unwrap());
     config.default_retry = false;
+    let client = kube::Client::try_from(config).unwrap();
+    let metrics = Metrics::register(&mut prometheus_client::registry::Registry::default());
     Arc::new(Shared {
-        client: kube::Client::try_from(config).unwrap(),
-        http: Http::new(Deadlines::default()).unwrap(),
+        context: Context::new(client, Leadership::always(), metrics.actions()).unwrap(),
         stores: Stores {
             garage_nodes: Index::default(),
             pods: Index::default(),
@@ -161,8 +162,7 @@ async fn shared(server: &Server, manage: bool) -> Arc<Shared> {
             pools: site::Settings { manage, ..site::Settings::default() },
             short_waits: false,
         },
-        leadership: Leadership::always(),
-        metrics: Metrics::register(&mut prometheus_client::registry::Registry::default()),
+        metrics,
         memories: Mutex::default(),
     })
 }
@@ -455,7 +455,7 @@ fn a_finished_replacement_records_no_layout_version_and_one_under_way_does() {
         });
         let status = json!({"redundancy": redundancy, "nodeLocalService": service});
         let cluster = serde_json::from_value(cluster("a", &json!({}), &status)).unwrap();
-        super::recorded_version(&cluster).map(|version| version.0)
+        super::super::observation::recorded_version(&cluster).map(|version| version.0)
     };
     assert_eq!([recorded("Completed", &Value::Null), recorded("Settling", &Value::Null)], [None, Some(7)]);
     let proof = json!({"verification": {"phase": "Idle", "layoutVersion": 5}});
@@ -521,7 +521,7 @@ async fn the_api_servers_clock_comes_with_the_cluster() {
     let shared = shared(&server, false).await;
     for ahead in [0, 700] {
         with(&server, |api| api.ahead = ahead);
-        let live = super::read::live(&shared.client, "objects", "site-a").await.unwrap().unwrap();
+        let live = super::read::live(&shared.context.client, "objects", "site-a").await.unwrap().unwrap();
         let apart = live.answered_at.unwrap().as_second() - jiff::Timestamp::now().as_second();
         assert!((apart - ahead).abs() <= 2, "{apart}");
     }

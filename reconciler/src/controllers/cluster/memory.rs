@@ -1,0 +1,115 @@
+//! What the process remembers of a cluster between reconciliations, and the two guards that depend on it.
+
+use holdfast_crds::conditions::{
+    AnotherControllerReason, Condition, ConditionType, DisruptionReason, FullyReplicatedReason,
+    StatusPrunedReason,
+};
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::rollout_pass;
+use crate::clock::Clock;
+use crate::status::{self, Parts};
+use crate::{proof, site};
+
+/// How many seconds another writer's change of what is ours keeps us from acting (`AnotherController`).
+pub(super) const CONTESTED: i64 = 600;
+
+/// What a process remembers of a cluster between passes. Losing it costs calls, never correctness.
+#[derive(Default)]
+pub(super) struct Memory {
+    /// Whose memory it is: a cluster that was made anew under its name is another.
+    pub uid: Option<String>,
+    pub clock: Clock,
+    pub pool: site::Memory,
+    /// The status that our last write left.
+    pub last: Option<Value>,
+    /// Until when somebody else's writes keep us from acting, in seconds since the epoch.
+    pub contested_until: i64,
+    /// Fields that did not survive a write, and when it is tried again.
+    pub pruned: Option<(Vec<String>, i64)>,
+    /// Copies of metadata that a roll asked for.
+    pub copies: rollout_pass::Copies,
+}
+
+impl Memory {
+    /// Whether what is ours was changed by a write that is not ours while we lead.
+    pub fn notice_another_hand(&mut self, raw: &Value, now: Timestamp) {
+        if status::was_changed_by_another(self.last.as_ref(), &raw["status"]) {
+            tracing::warn!(
+                "another writer changed status.redundancy.verification or status.nodeLocalService; pausing \
+                 all actions"
+            );
+            self.contested_until = now.as_second() + CONTESTED;
+        }
+    }
+
+    pub fn may_not_act(&self, now: Timestamp) -> bool {
+        self.barred(now).is_some()
+    }
+
+    /// H13: why nothing may be done now. The proof is told, since it counts a repair that was never sent as one that was lost, and three of
+    /// them as a failed repair.
+    pub fn barred(&self, now: Timestamp) -> Option<proof::Busy> {
+        let what = if self.contested_until > now.as_second() {
+            "another controller changed this status within the last 10 minutes (see the condition AnotherController)"
+        } else if self.pruned.is_some() {
+            "the installed CustomResourceDefinition prunes status fields of the proof"
+        } else {
+            return None;
+        };
+        Some(proof::Busy { what: what.to_owned(), moves_data: false })
+    }
+
+    /// Conditions about our own standing.
+    pub fn add_to_status(&mut self, parts: &mut Parts, now: Timestamp) {
+        let contested = self.contested_until > now.as_second();
+        let contested = contested.then(|| {
+            Condition::yes(
+                AnotherControllerReason::StatusContested,
+                "another controller changed status.redundancy.verification or status.nodeLocalService. The \
+                 operator launches no repair and takes no action until that controller has left them \
+                 unchanged for 10 minutes. Run only one controller for these fields; see 'Beside another \
+                 operator' in the manual"
+                    .to_owned(),
+            )
+        });
+        parts.set_or_remove(ConditionType::AnotherController, contested);
+        self.pruned.take_if(|(_, until)| *until <= now.as_second());
+        let pruned = self.pruned.as_ref().map(|(fields, _)| {
+            Condition::yes(
+                StatusPrunedReason::FieldNotStored,
+                format!(
+                    "the API server does not store {}: the installed CustomResourceDefinition is older \
+                     than this release. The operator launches no repair until you install the CRDs of this \
+                     release",
+                    fields.join(", ")
+                ),
+            )
+        });
+        if pruned.is_some() {
+            parts.records.clear();
+            parts.set(
+                ConditionType::FullyReplicated,
+                Condition::unknown(
+                    FullyReplicatedReason::NotVerified,
+                    "the API server does not store the status fields of the proof; install the CRDs of \
+                     this release"
+                        .to_owned(),
+                ),
+            );
+            if parts.conditions.contains_key(ConditionType::DisruptionAllowed.as_str()) {
+                parts.set(
+                    ConditionType::DisruptionAllowed,
+                    Condition::unknown(
+                        DisruptionReason::NotObserved,
+                        "the API server does not store the status fields that this condition needs; \
+                         install the CRDs of this release"
+                            .to_owned(),
+                    ),
+                );
+            }
+        }
+        parts.set_or_remove(ConditionType::StatusPruned, pruned);
+    }
+}

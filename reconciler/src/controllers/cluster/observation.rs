@@ -1,0 +1,98 @@
+//! Gathers the inputs of one reconciliation from Kubernetes and Garage.
+
+use std::sync::Arc;
+
+use holdfast_crds::ids::LayoutVersion;
+use holdfast_crds::status::{ServicePhase, Time};
+use holdfast_crds::v1beta2::GarageCluster;
+use jiff::Timestamp;
+use kube::ResourceExt as _;
+
+use super::Shared;
+use super::memory::Memory;
+use crate::maintenance::{self, Pairs};
+use crate::observe::{
+    Ask, GarageView, KubernetesView, Limits, NotObserved, Observation, observe_garage, worker_variables,
+};
+use crate::{cluster_facts, disruption, load, proof, site};
+
+/// Reads everything; new processes are asked who they are.
+pub(super) async fn observe(
+    shared: &Shared,
+    cluster: Arc<GarageCluster>,
+    clock: Option<&'static str>,
+    now: Timestamp,
+    memory: &mut Memory,
+) -> Observation {
+    let mut view = load::load(cluster, &shared.stores, &shared.context.client, &shared.settings.pools).await;
+    view.clock = clock;
+    if let Some(why) = &view.unread {
+        let garage = GarageView::not_observed(NotObserved { what: format!("any Garage Pod: {why}") });
+        return Observation { kubernetes: view, garage };
+    }
+    load::read_identities(&view, &mut memory.pool, &shared.context.http, &shared.context.client).await;
+    let garage = match load::endpoints(&view, &memory.pool) {
+        endpoints if endpoints.is_empty() => nothing_to_ask(&view),
+        endpoints => {
+            let site = cluster_facts::for_proof(&view, &memory.pool);
+            let previous = view.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
+            let proving = proof::needs_peer_views(&site, previous);
+            let serving = maintenance::subject(&view.cluster).is_some();
+            // One node's view hides a broken link between two others: a hold, a refill and whoever lets a machine go ask everybody.
+            let everybody = serving || disruption::is_judged(&view.cluster);
+            let refilling = shared.settings.pools.manage && site::speed::is_refilling(&view);
+            let metrics = proof::needs_metrics(&site, previous) || everybody || refilling;
+            // Whom clients are sent to is judged by its own view too.
+            let unsure = shared.settings.pools.manage
+                && site::clients::is_unsure(&view, &memory.pool, Timestamp::now());
+            let peer_views = proving || everybody || unsure;
+            let settings = proof::Settings { timings: shared.timings() };
+            // A disk is safe only while no other member lists a block that it lacks.
+            let block_errors = serving || proof::needs_block_errors(previous, Time::new(now), &settings);
+            let databases = proof::needs_databases(&site, previous);
+            let metrics = metrics || databases;
+            let ask = Ask { peer_views, metrics, rpc_timeouts: proving, block_errors, databases };
+            let known = recorded_version(&view.cluster);
+            let limits = Limits::default();
+            // Its answers would be most of a pass's memory while it waits for anything else.
+            let read = Box::pin(observe_garage(&shared.context.http, &endpoints, known, ask, &limits));
+            let mut garage = read.await;
+            if shared.settings.pools.manage {
+                let nodes = site::speed::needs_variables(&view, &garage);
+                garage.worker_variables =
+                    worker_variables(&shared.context.http, &endpoints, &nodes, &limits).await;
+            }
+            garage
+        }
+    };
+    // Garage may have taken seconds to answer. Kubelets and agents write to a Node meanwhile, and a patch of an older one is
+    // refused, in each pass anew where they write often.
+    view.nodes = shared.stores.nodes.of("", "");
+    Observation { kubernetes: view, garage }
+}
+
+/// What a hold or a refill looks at closely, where one stands.
+pub(super) async fn pairs(shared: &Shared, cluster: &GarageCluster) -> Option<Pairs> {
+    let pair = maintenance::looked_at(cluster)?;
+    let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
+    Some(maintenance::live::fetch(&shared.context.client, &namespace, &name, &pair).await)
+}
+
+/// Without a process that could be asked.
+fn nothing_to_ask(view: &KubernetesView) -> GarageView {
+    let what = if view.pods.is_empty() {
+        "any Garage Pod (there is none)"
+    } else {
+        "any running Garage Pod with a known admin token"
+    };
+    GarageView::not_observed(NotObserved { what: what.to_owned() })
+}
+
+/// The highest layout version that status records: an endpoint that answers from an older one is not believed.
+pub(super) fn recorded_version(cluster: &GarageCluster) -> Option<LayoutVersion> {
+    let status = cluster.status.as_ref()?;
+    let proven = status.redundancy.as_ref().and_then(|r| r.verification.as_ref()?.layout_version);
+    // That of a finished replacement is the proof's by now, unless a person took that away (a layout made anew).
+    let service = cluster.service().filter(|service| service.phase != ServicePhase::Completed);
+    proven.max(service.and_then(|service| service.replacement.as_ref()?.layout_version))
+}

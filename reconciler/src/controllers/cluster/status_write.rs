@@ -1,0 +1,154 @@
+//! Writes the status of a cluster, and handles conflicts and pruned fields.
+
+use holdfast_crds::conditions::{
+    Condition, ConditionType, DisruptionReason, FullyReplicatedReason, OutOfServiceReason,
+};
+use holdfast_crds::v1beta2::GarageCluster;
+use jiff::Timestamp;
+use kube::ResourceExt as _;
+use serde_json::Value;
+
+use super::memory::{CONTESTED, Memory};
+use super::read::{self, Live, target};
+use super::{Error, Shared};
+use crate::act::{self, Action, Answer, Outcome, Refusal};
+use crate::status::{self, AfterConflict, Parts, StatusWrite};
+
+/// H14: writes the status once. False when somebody's newer evidence stands instead.
+pub(super) async fn write(
+    shared: &Shared,
+    live: &Live,
+    parts: &Parts,
+    memory: &mut Memory,
+    now: Timestamp,
+) -> Result<bool, Error> {
+    let generation = live.cluster.metadata.generation;
+    let due = status::plan(&live.raw["status"], parts, generation, now);
+    let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
+    shared.metrics.said(&namespace, &name, parts, due.is_some());
+    let Some(due) = due else {
+        memory.last = Some(live.raw["status"].clone());
+        return Ok(true);
+    };
+    match write_once(shared, &live.cluster, &due, memory).await? {
+        Written::Stored(stored) => {
+            keep(shared, live, &due, stored, memory, now).await;
+            Ok(true)
+        }
+        Written::Conflict => {
+            let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
+            let Some(fresh) = read::live(&shared.context.client, &namespace, &name).await? else {
+                return Ok(false);
+            };
+            if fresh.cluster.metadata.uid != live.cluster.metadata.uid {
+                return Ok(false);
+            }
+            match status::after_conflict(&live.raw["status"], &fresh.raw["status"], parts, generation, now) {
+                AfterConflict::FreshWins => Ok(false),
+                AfterConflict::Nothing => Ok(true),
+                AfterConflict::Retry(due) => match write_once(shared, &fresh.cluster, &due, memory).await? {
+                    Written::Stored(stored) => {
+                        keep(shared, live, &due, stored, memory, now).await;
+                        Ok(true)
+                    }
+                    // Twice in a row: the next pass sees what came of it.
+                    Written::Conflict => Ok(false),
+                },
+            }
+        }
+    }
+}
+
+enum Written {
+    Stored(Value),
+    Conflict,
+}
+
+async fn write_once(
+    shared: &Shared,
+    on: &GarageCluster,
+    due: &StatusWrite,
+    memory: &mut Memory,
+) -> Result<Written, Error> {
+    let (namespace, name) = (on.namespace().unwrap_or_default(), on.name_any());
+    let version = on.metadata.resource_version.clone().unwrap_or_default();
+    match shared.context.write(&due.action(&namespace, &name, &version)).await? {
+        Outcome::Executed(Answer::Stored(stored)) => Ok(Written::Stored(stored)),
+        Outcome::NotExecuted(Refusal::Conflict(_)) => Ok(Written::Conflict),
+        Outcome::NotExecuted(refusal) => Err(Error::Status(refusal.to_string())),
+        unclear => {
+            // What stands now may be this write: it is nobody else's for that.
+            memory.last = None;
+            Err(Error::Status(match unclear {
+                Outcome::Unknown(why) => why,
+                _ => "the API server's response did not contain the object".to_owned(),
+            }))
+        }
+    }
+}
+
+/// Remembers what was stored, and says so when a field of ours was cut.
+async fn keep(
+    shared: &Shared,
+    live: &Live,
+    due: &StatusWrite,
+    stored: Value,
+    memory: &mut Memory,
+    now: Timestamp,
+) {
+    let pruned = due.pruned(&stored);
+    if !pruned.is_empty() {
+        let fields: Vec<_> = pruned.into_iter().take(5).collect();
+        let event = act::Event {
+            regarding: target(&live.cluster),
+            uid: live.cluster.metadata.uid.clone().unwrap_or_default(),
+            warning: true,
+            reason: ConditionType::StatusPruned.as_str().to_owned(),
+            note: format!(
+                "the API server does not store {}; install the CRDs of this release",
+                fields.join(", ")
+            ),
+        };
+        if let Ok(outcome) = shared.context.write(&Action::Event(event)).await
+            && !outcome.executed()
+        {
+            tracing::debug!(?outcome, "event");
+        }
+        memory.pruned = Some((fields, now.as_second() + CONTESTED));
+    }
+    memory.last = Some(stored["status"].clone());
+}
+
+/// H12: what a cluster says that is not observed any more, since nobody knows whether it still holds.
+pub(super) fn unwatched(status: &Value, why: &str) -> Parts {
+    let mut parts = Parts::default();
+    let stands = |kind: ConditionType| {
+        status["conditions"].as_array().into_iter().flatten().any(|c| c["type"] == kind.as_str())
+    };
+    let mut unknown = |kind: ConditionType, reason: &'static str, message: String| {
+        if stands(kind) {
+            parts.set(kind, Condition::unknown(reason, message));
+        }
+    };
+    unknown(
+        ConditionType::FullyReplicated,
+        FullyReplicatedReason::NotObserved.as_str(),
+        format!("redundancy cannot be observed: {why}"),
+    );
+    unknown(
+        ConditionType::DisruptionAllowed,
+        DisruptionReason::NotObserved.as_str(),
+        format!("do not take a node down, because the state of the site is unknown: {why}"),
+    );
+    let service = &status["nodeLocalService"];
+    let member = match (service["pool"].as_str(), service["kubernetesNode"].as_str()) {
+        (Some(pool), Some(node)) => format!("{pool}/{node}"),
+        _ => "the member".to_owned(),
+    };
+    unknown(
+        ConditionType::NodeLocalOutOfService,
+        OutOfServiceReason::NotObserved.as_str(),
+        format!("do not touch the disk of {member}, because its state is unknown: {why}"),
+    );
+    parts
+}
