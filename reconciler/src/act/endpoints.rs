@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 
-use super::{CallFailure, GarageCalls, Peer, Refusal, RepairKind};
+use super::{Action, CallFailure, GarageCalls, Outcome, Peer, Refusal, RepairKind};
 use crate::garage::{Client, Endpoint, Error, Http, Layout, Preview, StagedChange};
 
 /// Endpoints of one pass: where the running Pods' Admin APIs are, each with the token it takes.
@@ -19,8 +19,13 @@ impl Endpoints {
         Self { http, running }
     }
 
+    /// Performs an action on Garage, with the checks that belong to it. An action on Kubernetes is not executed.
+    pub async fn perform(&self, action: &Action) -> Outcome {
+        super::garage::perform(action, self).await
+    }
+
     fn client(&self, endpoint: &Endpoint) -> Client {
-        Client::new(&self.http, endpoint.address, endpoint.admin.clone())
+        self.http.client(endpoint)
     }
 
     /// The endpoint of exactly this node: a layout change is applied where it was staged, since the others hear of it later.

@@ -4,27 +4,30 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::future::Future;
 use std::io::{BufReader, Cursor, Read};
-use std::net::SocketAddr;
-use std::sync::Arc;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use jiff::Timestamp;
 use jiff::fmt::rfc2822;
 use reqwest::{Method, StatusCode, header, redirect};
+use rustls::RootCertStore;
 use serde::Serialize;
 use serde_json::json;
 use tokio::sync::{Mutex, MutexGuard, mpsc};
 
 use super::answers::{
-    BlockErrors, Health, History, Layout, LayoutParameters, NodeState, RepairKind, Requests, Silence,
-    StagedChange, Worker,
+    BlockErrors, Endpoint, Health, History, Layout, LayoutParameters, NodeState, RepairKind, Requests,
+    Silence, StagedChange, Worker,
 };
 use super::database::TableSizes;
 use super::error::{Error, StatusKind};
 use super::metrics::{self, FailedCalls};
 use super::secret::Secret;
+use super::tls::{self, CaError, Https};
+use super::url::AdminUrl;
 use super::wire;
 use crate::spans;
 
@@ -67,6 +70,12 @@ impl Default for Deadlines {
 #[derive(Debug, Clone)]
 pub struct Http {
     inner: reqwest::Client,
+    /// Trusted in addition to the system's root certificates.
+    extra_roots: Arc<RootCertStore>,
+    /// Built on first use, because that reads the system's certificates from disk.
+    https: Arc<OnceLock<Result<Https, Error>>>,
+    /// The nodes that are reached by URL instead of at their endpoint's address.
+    urls: Arc<BTreeMap<NodeId, AdminUrl>>,
     deadlines: Deadlines,
 }
 
@@ -83,7 +92,43 @@ impl Http {
             .connect_timeout(deadlines.connect)
             .build()
             .map_err(|_| Error::Refused)?;
-        Ok(Self { inner, deadlines })
+        Ok(Self {
+            inner,
+            extra_roots: Arc::new(RootCertStore::empty()),
+            https: Arc::default(),
+            urls: Arc::default(),
+            deadlines,
+        })
+    }
+
+    /// A copy that trusts the certificates of the PEM bundle in addition to the system's root certificates.
+    pub fn with_ca(&self, pem: &[u8]) -> Result<Self, CaError> {
+        Ok(Self { extra_roots: Arc::new(tls::roots_in(pem)?), https: Arc::default(), ..self.clone() })
+    }
+
+    /// A copy whose [`Self::client`] reaches these nodes by URL, for example through a reverse proxy.
+    #[must_use]
+    pub fn with_urls(&self, urls: BTreeMap<NodeId, AdminUrl>) -> Self {
+        Self { urls: Arc::new(urls), ..self.clone() }
+    }
+
+    /// A client for the process of an endpoint.
+    pub fn client(&self, endpoint: &Endpoint) -> Client {
+        match endpoint.node.and_then(|id| self.urls.get(&id)) {
+            Some(url) => Client::at(self, url.clone(), endpoint.admin.clone()),
+            None => Client::new(self, endpoint.address, endpoint.admin.clone()),
+        }
+    }
+
+    /// Sends the request and returns when the response's headers have arrived.
+    pub(super) async fn execute(&self, request: reqwest::RequestBuilder) -> Result<reqwest::Response, Error> {
+        let request = request.build().map_err(|e| transport(&e))?;
+        if request.url().scheme() != "https" {
+            return self.inner.execute(request).await.map_err(|e| transport(&e));
+        }
+        let https =
+            self.https.get_or_init(|| Https::new((*self.extra_roots).clone(), self.deadlines.connect));
+        Box::pin(https.as_ref().map_err(|error| *error)?.execute(request)).await
     }
 
     /// The deadlines.
@@ -175,7 +220,8 @@ pub struct Connected {
 /// One Garage process's Admin API.
 #[derive(Clone)]
 pub struct Client {
-    http: Http,
+    pub(super) http: Http,
+    url: AdminUrl,
     address: SocketAddr,
     token: Secret,
     calls: Arc<AtomicU32>,
@@ -184,17 +230,28 @@ pub struct Client {
 
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Client").field("address", &self.address).finish_non_exhaustive()
+        f.debug_struct("Client").field("url", &self.url.to_string()).finish_non_exhaustive()
     }
 }
 
 impl Client {
     /// For the process whose Admin API listens at `address`.
     pub fn new(http: &Http, address: SocketAddr, token: Secret) -> Self {
-        Self { http: http.clone(), address, token, calls: Arc::default(), under_way: Arc::default() }
+        Self { address, ..Self::at(http, address.into(), token) }
     }
 
-    /// The address.
+    /// For the Admin API at `url`. A host name is resolved for each call.
+    pub fn at(http: &Http, url: AdminUrl, token: Secret) -> Self {
+        let address = SocketAddr::new(url.host().parse().unwrap_or(Ipv4Addr::UNSPECIFIED.into()), url.port());
+        Self { http: http.clone(), url, address, token, calls: Arc::default(), under_way: Arc::default() }
+    }
+
+    /// The base URL.
+    pub const fn url(&self) -> &AdminUrl {
+        &self.url
+    }
+
+    /// The address. Its IP is unspecified if the URL has a host name.
     pub const fn address(&self) -> SocketAddr {
         self.address
     }
@@ -237,10 +294,10 @@ impl Client {
     /// `ListBlockErrors`. It has no pages: a disk that dies makes it hundreds of megabytes long.
     pub async fn list_block_errors(&self, nodes: Nodes) -> Result<Multi<BlockErrors>, Error> {
         let _turn = self.turn().await;
-        let url = format!("http://{}/v2/ListBlockErrors?node={nodes}", self.address);
+        let url = format!("{}/v2/ListBlockErrors?node={nodes}", self.url);
         let request = self.request(Method::GET, url, None, Some(&self.token))?;
         let read = |response| along(response, |answer| wire::block_errors(answer).map(Multi));
-        within(self.http.deadlines.read, "ListBlockErrors", answer(request, read)).await
+        within(self.http.deadlines.read, "ListBlockErrors", answer(&self.http, request, read)).await
     }
 
     /// `GetNodeInfo`.
@@ -283,7 +340,7 @@ impl Client {
 
     /// The page `/metrics` as it is.
     pub async fn metrics_page(&self, token: Option<&Secret>) -> Result<String, Error> {
-        let url = format!("http://{}/metrics", self.address);
+        let url = format!("{}/metrics", self.url);
         let body = self.send("metrics", Method::GET, url, None, token, self.http.deadlines.read).await?;
         String::from_utf8(body).map_err(|_| Error::Malformed)
     }
@@ -291,9 +348,9 @@ impl Client {
     /// What the clock of its machine shows, in whole seconds: the date of an answer for which no token is needed. `None`
     /// where the answer has none.
     pub async fn clock(&self) -> Result<Option<Timestamp>, Error> {
-        let request = self.http.inner.get(format!("http://{}/health", self.address));
-        let answer = tokio::time::timeout(self.http.deadlines.read, request.send()).await;
-        let answer = answer.map_err(|_| Error::Timeout)?.map_err(|e| transport(&e))?;
+        let request = self.http.inner.get(format!("{}/health", self.url));
+        let answer = tokio::time::timeout(self.http.deadlines.read, self.http.execute(request)).await;
+        let answer = answer.map_err(|_| Error::Timeout)??;
         let date = answer.headers().get(header::DATE).and_then(|date| date.to_str().ok());
         Ok(date.and_then(|date| Some(rfc2822::parse(date).ok()?.timestamp())))
     }
@@ -416,20 +473,20 @@ impl Client {
 
     /// Counts a call, and lets it wait for the others of this client and its clones. Garage hashes the token of each on a thread that
     /// also serves S3, so several at once leave a small node none for its clients (G52).
-    async fn turn(&self) -> Option<MutexGuard<'_, ()>> {
+    pub(super) async fn turn(&self) -> Option<MutexGuard<'_, ()>> {
         self.calls.fetch_add(1, Ordering::Relaxed);
         tokio::time::timeout(PATIENCE, self.under_way.lock()).await.ok()
     }
 
-    async fn get(&self, call: &str) -> Result<Vec<u8>, Error> {
+    pub(super) async fn get(&self, call: &str) -> Result<Vec<u8>, Error> {
         self.call(Method::GET, call, None::<&()>, self.http.deadlines.read).await
     }
 
-    async fn post(&self, call: &str, body: Option<&impl Serialize>) -> Result<Vec<u8>, Error> {
+    pub(super) async fn post(&self, call: &str, body: Option<&impl Serialize>) -> Result<Vec<u8>, Error> {
         self.call(Method::POST, call, body, self.http.deadlines.write).await
     }
 
-    async fn call(
+    pub(super) async fn call(
         &self,
         method: Method,
         call: &str,
@@ -438,13 +495,13 @@ impl Client {
     ) -> Result<Vec<u8>, Error> {
         let _turn = self.turn().await;
         let body = body.map(serde_json::to_vec).transpose().map_err(|_| Error::Malformed)?;
-        let url = format!("http://{}/v2/{call}", self.address);
+        let url = format!("{}/v2/{call}", self.url);
         let endpoint = call.split_once('?').map_or(call, |(endpoint, _)| endpoint);
         self.send(endpoint, method, url, body, Some(&self.token), deadline).await
     }
 
     /// `endpoint` is the call's name, for its span.
-    async fn send(
+    pub(super) async fn send(
         &self,
         endpoint: &str,
         method: Method,
@@ -454,10 +511,10 @@ impl Client {
         deadline: Duration,
     ) -> Result<Vec<u8>, Error> {
         let request = self.request(method, url, body, token)?;
-        within(deadline, endpoint, answer(request, whole)).await
+        within(deadline, endpoint, answer(&self.http, request, whole)).await
     }
 
-    fn request(
+    pub(super) fn request(
         &self,
         method: Method,
         url: String,
@@ -479,7 +536,7 @@ impl Client {
 }
 
 /// The deadline is around everything, the last byte of the body included: an answer that drips in is no answer.
-async fn within<T>(
+pub(super) async fn within<T>(
     deadline: Duration,
     endpoint: &str,
     answer: impl Future<Output = Result<T, Error>>,
@@ -490,7 +547,7 @@ async fn within<T>(
     answer
 }
 
-async fn whole(mut response: reqwest::Response) -> Result<Vec<u8>, Error> {
+pub(super) async fn whole(mut response: reqwest::Response) -> Result<Vec<u8>, Error> {
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(|e| transport(&e))? {
         if body.len() + chunk.len() > MAX_ANSWER {
@@ -541,10 +598,11 @@ impl Read for Chunks {
 }
 
 async fn answer<T, F: Future<Output = Result<T, Error>>>(
+    http: &Http,
     request: reqwest::RequestBuilder,
     read: impl FnOnce(reqwest::Response) -> F,
 ) -> Result<T, Error> {
-    let mut response = request.send().await.map_err(|e| transport(&e))?;
+    let mut response = http.execute(request).await?;
     let status = response.status();
     if status.is_success() {
         return read(response).await;

@@ -31,6 +31,29 @@ pub enum Error {
     /// A request that cannot be made (a token with a line break in it). Nothing was sent.
     #[error("the request cannot be made: the admin token is not a valid header value")]
     BadToken,
+    /// No TLS connection was made. Nothing was sent.
+    #[error("could not connect: {0}")]
+    Tls(TlsError),
+}
+
+/// Why no TLS connection was made.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum TlsError {
+    /// No trusted CA signed the certificate.
+    #[error("the server's certificate is not signed by a trusted CA")]
+    UnknownIssuer,
+    /// The certificate is for other names.
+    #[error("the server's certificate is not valid for this host name")]
+    WrongName,
+    /// The certificate has expired or is not valid yet.
+    #[error("the server's certificate has expired or is not valid yet")]
+    Expired,
+    /// The certificate is invalid for another reason, for example because it is a CA's own.
+    #[error("the server's certificate is not a valid server certificate")]
+    InvalidCertificate,
+    /// The server does not speak TLS, or ended the handshake.
+    #[error("the TLS handshake failed")]
+    Handshake,
 }
 
 /// Garage's `code` of a refusal, as far as we act on it.
@@ -62,7 +85,7 @@ impl Error {
     /// else may have been executed, or may be later.
     pub const fn certainly_not_executed(self) -> bool {
         match self {
-            Self::Refused | Self::BadToken | Self::Node(Silence::NotConnected) => true,
+            Self::Refused | Self::Tls(_) | Self::BadToken | Self::Node(Silence::NotConnected) => true,
             Self::Status { code, .. } => code >= 400 && code < 500,
             Self::Timeout | Self::Cut | Self::Malformed | Self::Node(_) => false,
         }
@@ -73,9 +96,12 @@ impl Error {
         match self {
             Self::Node(silence) => silence,
             Self::Timeout => Silence::TimedOut,
-            Self::Refused | Self::Cut | Self::Status { .. } | Self::Malformed | Self::BadToken => {
-                Silence::Failed
-            }
+            Self::Refused
+            | Self::Tls(_)
+            | Self::Cut
+            | Self::Status { .. }
+            | Self::Malformed
+            | Self::BadToken => Silence::Failed,
         }
     }
 }

@@ -10,6 +10,8 @@ mod database;
 mod error;
 mod metrics;
 mod secret;
+mod tls;
+mod url;
 pub mod version;
 pub(crate) mod wire;
 
@@ -23,10 +25,12 @@ pub use client::{
     Client, Connected, Deadlines, Http, Multi, NodeInfo, Nodes, Preview, PreviewRefusal, SkippedDeadNodes,
 };
 pub use database::{Database, TableSizes};
-pub use error::{Error, StatusKind, silence_phrase};
+pub use error::{Error, StatusKind, TlsError, silence_phrase};
 pub use metrics::FailedCalls;
 pub(crate) use metrics::requests;
 pub use secret::Secret;
+pub use tls::CaError;
+pub use url::{AdminUrl, UrlError};
 pub use version::Version;
 
 #[cfg(test)]

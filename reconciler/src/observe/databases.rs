@@ -27,7 +27,7 @@ pub(super) async fn complete(
 /// One node's database as it is right now; `None` if the node does not report it.
 pub async fn read_one(http: &Http, endpoints: &[Endpoint], node: NodeId) -> Option<Database> {
     let endpoint = endpoints.iter().find(|endpoint| endpoint.node == Some(node))?;
-    let client = Client::new(http, endpoint.address, endpoint.admin.clone());
+    let client = http.client(endpoint);
     let info = client.node_info(Nodes::Itself).await.ok()?.into_one(node).ok()?;
     let page = client.metrics_page(endpoint.metrics.as_ref()).await.ok();
     let sizes = match page.as_deref().and_then(TableSizes::from_metrics) {

@@ -71,7 +71,7 @@ pub async fn observe_garage(
         .iter()
         .map(|endpoint| Site {
             endpoint,
-            client: Client::new(http, endpoint.address, endpoint.admin.clone()),
+            client: http.client(endpoint),
             status: OnceCell::new(),
             health: OnceCell::new(),
         })
@@ -164,7 +164,7 @@ pub async fn worker_variables(
         .iter()
         .filter(asked)
         .filter_map(|endpoint| {
-            let (id, client) = (endpoint.node?, Client::new(http, endpoint.address, endpoint.admin.clone()));
+            let (id, client) = (endpoint.node?, http.client(endpoint));
             Some(async move { (id, client.worker_variables(id).await) })
         })
         .collect();
@@ -285,7 +285,7 @@ impl Refusal {
             Self::Call(_, Error::Malformed) => 3,
             Self::Call(_, Error::Status { .. } | Error::Node(_)) => 2,
             Self::Call(_, Error::Timeout | Error::Cut) => 1,
-            Self::Call(_, Error::Refused) => 0,
+            Self::Call(_, Error::Refused | Error::Tls(_)) => 0,
         }
     }
 }
