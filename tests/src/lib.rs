@@ -8,6 +8,7 @@ pub mod admission_cases;
 pub mod agent;
 pub mod bed;
 pub mod chart;
+pub mod claims;
 pub mod demo;
 pub mod error;
 pub mod idle;

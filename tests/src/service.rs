@@ -91,13 +91,13 @@ impl Site {
         }
     }
 
-    /// The identity that the GarageNode of a Node has in its status.
+    /// The identity in the status of a GarageNode, which is found by its name or by the Node of a pool member.
     pub async fn identity(&self, bed: &Bed, node: &str) -> Result<String> {
         let list = bed.kubectl(&["-n", &self.namespace, "get", "garagenode", "-o", "json"]).await?;
         let list: Value = serde_json::from_str(&list).map_err(|error| Error::other(error.to_string()))?;
         let nodes = list["items"].as_array().cloned().unwrap_or_default();
         let found = nodes.iter().find(|one| {
-            one["spec"]["kubernetesNodeName"] == node
+            (one["spec"]["kubernetesNodeName"] == node || one["metadata"]["name"] == node)
                 && one["spec"]["clusterRef"]["name"] == self.name.as_str()
         });
         let id = found.and_then(|node| node["status"]["nodeId"].as_str());

@@ -12,6 +12,7 @@ use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
 
 use crate::bed::{Bed, wait};
+use crate::claims;
 use crate::error::{Doing as _, Error, Result};
 use crate::load::Store;
 use crate::times::sleep;
@@ -81,6 +82,8 @@ pub struct Site {
     pub token: String,
     /// Its pools.
     pub pools: Vec<Pool>,
+    /// The Nodes that get local volumes for the default group, which has one member for each.
+    pub claim_nodes: Vec<String>,
     /// Further fields of `spec`, merged over the ones made here.
     pub spec: Value,
 }
@@ -120,13 +123,14 @@ impl Site {
             image: garage_image(garage),
             token: "token-of-the-bed".to_owned(),
             pools: vec![Pool::new("fast", &["kn-1", "kn-2", "kn-3"])],
+            claim_nodes: Vec::new(),
             spec: json!({}),
         }
     }
 
-    /// The Nodes of all pools.
+    /// The Nodes of all pools and of the default group.
     pub fn nodes(&self) -> Vec<String> {
-        self.pools.iter().flat_map(|pool| pool.nodes.clone()).collect()
+        self.pools.iter().flat_map(|pool| pool.nodes.clone()).chain(self.claim_nodes.clone()).collect()
     }
 
     /// What is done to the machines before Kubernetes hears of the site: Nodes with the pools' labels, a
@@ -140,6 +144,9 @@ impl Site {
                 }
                 bed.add_node(node, &[(&pool.label(), "")]).await?;
             }
+        }
+        for node in &self.claim_nodes {
+            claims::add_volumes(bed, node, claims::FIRST).await?;
         }
         Ok(())
     }
@@ -171,6 +178,15 @@ impl Site {
                 "admin": {"adminTokenSecretRef": {"name": self.secret(), "key": "admin-token"}},
             },
         });
+        if !self.claim_nodes.is_empty() {
+            json_patch::merge(
+                &mut cluster["spec"]["storage"],
+                &claims::default_group(self.claim_nodes.len()),
+            );
+        }
+        if self.pools.is_empty() {
+            json_patch::merge(&mut cluster["spec"]["storage"], &json!({"nodeLocalPools": null}));
+        }
         json_patch::merge(&mut cluster["spec"], &self.spec);
         cluster
     }

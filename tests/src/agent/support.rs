@@ -52,7 +52,16 @@ const CONTAINER: &[&str] = &[
     "workingDir",
     "resizePolicy",
 ];
-const VOLUMES: &[&str] = &["configMap", "downwardAPI", "emptyDir", "hostPath", "name", "projected", "secret"];
+const VOLUMES: &[&str] = &[
+    "configMap",
+    "downwardAPI",
+    "emptyDir",
+    "hostPath",
+    "name",
+    "persistentVolumeClaim",
+    "projected",
+    "secret",
+];
 const PROJECTIONS: &[&str] = &["configMap", "downwardAPI", "secret", "serviceAccountToken"];
 const MOUNT: &[&str] = &["mountPath", "name", "readOnly"];
 const HANDLERS: &[&str] = &["exec", "httpGet", "tcpSocket", "sleep"];

@@ -1,5 +1,6 @@
 //! A Pod's volumes, made as a kubelet makes them: HostPaths checked for their type, ConfigMaps, Secrets,
-//! projected and downward API volumes as directories whose content changes in one step (`..data`), emptyDirs.
+//! projected and downward API volumes as directories whose content changes in one step (`..data`), emptyDirs,
+//! and claims that are bound to local volumes.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _};
@@ -9,8 +10,8 @@ use std::process::Command;
 use jiff::Timestamp;
 use k8s_openapi::api::authentication::v1::{BoundObjectReference, TokenRequest, TokenRequestSpec};
 use k8s_openapi::api::core::v1::{
-    ConfigMap, DownwardAPIVolumeFile, HostPathVolumeSource, KeyToPath, Pod, Secret, ServiceAccount,
-    ServiceAccountTokenProjection, Volume,
+    ConfigMap, DownwardAPIVolumeFile, HostPathVolumeSource, KeyToPath, PersistentVolume,
+    PersistentVolumeClaim, Pod, Secret, ServiceAccount, ServiceAccountTokenProjection, Volume,
 };
 use kube::api::PostParams;
 use kube::{Api, ResourceExt as _};
@@ -60,6 +61,9 @@ pub async fn set_up(
         let made = if let Some(source) = &volume.host_path {
             let path = host_path(&node.config.host_root, source).map_err(fail)?;
             Ready { path, read_only: false, host_path: true }
+        } else if let Some(source) = &volume.persistent_volume_claim {
+            let path = local_volume(node, pod, &source.claim_name).await.map_err(fail)?;
+            Ready { path, read_only: source.read_only == Some(true), host_path: false }
         } else if let Some(source) = &volume.empty_dir {
             let memory = source.medium.as_deref() == Some("Memory");
             let size = source.size_limit.as_ref().map(|limit| limit.0.as_str());
@@ -80,7 +84,10 @@ pub async fn set_up(
 /// read now stays as it is, as in a kubelet.
 pub async fn refresh(node: &Node, pod: &Pod, place: &Place, folder: &Path, tokens: &mut Tokens) {
     for volume in volumes(pod) {
-        if volume.host_path.is_some() || volume.empty_dir.is_some() {
+        if volume.host_path.is_some()
+            || volume.empty_dir.is_some()
+            || volume.persistent_volume_claim.is_some()
+        {
             continue;
         }
         let refreshed = match payload(node, pod, place, volume, tokens).await {
@@ -141,6 +148,25 @@ pub fn host_path(host_root: &Path, source: &HostPathVolumeSource) -> Result<Path
         other => return Err(format!("hostPath type {other} is not supported by the bed's node agent")),
     }
     Ok(path)
+}
+
+/// The directory of the local PersistentVolume that a claim is bound to. The scheduler has checked that it is on this Node.
+async fn local_volume(node: &Node, pod: &Pod, claim: &str) -> Result<PathBuf, String> {
+    let claims: Api<PersistentVolumeClaim> =
+        Api::namespaced(node.client(), &pod.namespace().unwrap_or_default());
+    let found = node.call(claims.get(claim)).await.map_err(|error| error.to_string())?;
+    if found.metadata.deletion_timestamp.is_some() {
+        return Err(format!("PVC {claim} is being deleted"));
+    }
+    let name =
+        found.spec.and_then(|spec| spec.volume_name).ok_or_else(|| format!("PVC {claim} is not bound"))?;
+    let volumes: Api<PersistentVolume> = Api::all(node.client());
+    let volume = node.call(volumes.get(&name)).await.map_err(|error| error.to_string())?;
+    let local = volume.spec.and_then(|spec| spec.local);
+    let local =
+        local.ok_or_else(|| format!("volume {name} is not local, which the simulated kubelet requires"))?;
+    let path = node.config.host_root.join(local.path.trim_start_matches('/'));
+    if path.is_dir() { Ok(path) } else { Err(format!("path {:?} does not exist", local.path)) }
 }
 
 fn empty_dir(path: &Path, memory: bool, size: Option<&str>, group: Option<i64>) -> Result<(), String> {
