@@ -62,8 +62,9 @@ pub enum InvalidRequest {
     },
 }
 
-const HOLD_FORM: &str = "pool/kubernetes-node";
-const REPLACE_FORM: &str = "pool/kubernetes-node/old-64-hex-id";
+const HOLD_FORM: &str = "pool/kubernetes-node (or garage-node for a member on claims)";
+const REPLACE_FORM: &str =
+    "pool/kubernetes-node/old-64-hex-id (or garage-node/old-64-hex-id for a member on claims)";
 const ACKNOWLEDGEMENT_FORM: &str = "the member's 64-hex-id";
 
 /// Splits into exactly `N` non-empty segments, after the rules that both requests share.
@@ -111,6 +112,9 @@ pub struct HoldRequest(pub Pair);
 impl FromStr for HoldRequest {
     type Err = InvalidRequest;
     fn from_str(value: &str) -> Result<Self, Self::Err> {
+        if let Some(member) = Pair::on_claims(value) {
+            return Ok(Self(member));
+        }
         let [pool, node] = segments::<2>(value, HOLD_FORM)?;
         pair(value, pool, node).map(Self)
     }
@@ -134,9 +138,18 @@ pub struct ReplaceRequest {
 impl FromStr for ReplaceRequest {
     type Err = InvalidRequest;
     fn from_str(value: &str) -> Result<Self, Self::Err> {
-        let [pool, node, id] = segments::<3>(value, REPLACE_FORM)?;
+        // `fast/kn-1` is a member of a pool without its identity, not a member on claims with a malformed one.
+        let is_hex = |id: &str| !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let on_claims = value.split_once('/').filter(|(_, id)| is_hex(id));
+        let (pair, id) =
+            if let Some(found) = on_claims.and_then(|(name, id)| Some((Pair::on_claims(name)?, id))) {
+                found
+            } else {
+                let [pool, node, id] = segments::<3>(value, REPLACE_FORM)?;
+                (pair(value, pool, node)?, id)
+            };
         Ok(Self {
-            pair: pair(value, pool, node)?,
+            pair,
             old_node_id: id
                 .parse()
                 .map_err(|reason| InvalidRequest::Segment { value: value.to_owned(), reason })?,
@@ -209,7 +222,7 @@ mod tests {
 
     #[test]
     fn an_empty_value_is_refused_and_says_what_to_write() {
-        assert_eq!(hold(""), "the value is empty: write pool/kubernetes-node, or remove the annotation");
+        assert_eq!(hold(""), format!("the value is empty: write {HOLD_FORM}, or remove the annotation"));
         assert!(matches!("".parse::<ReplaceRequest>(), Err(InvalidRequest::Empty { .. })));
     }
 
@@ -226,7 +239,7 @@ mod tests {
 
     #[test]
     fn segments_are_counted_and_none_is_empty() {
-        assert_eq!(hold("fast"), r#""fast" has 1 segments, not 2: write pool/kubernetes-node"#);
+        assert_eq!(hold("Fast"), format!(r#""Fast" has 1 segments, not 2: write {HOLD_FORM}"#));
         assert!(hold("fast/kn-1/0f").contains("3 segments"));
         assert!(hold("/kn-1").contains("one is empty"));
         assert!(hold("fast/").contains("one is empty"));
@@ -238,6 +251,18 @@ mod tests {
             "fast//0f".parse::<ReplaceRequest>(),
             Err(InvalidRequest::Segments { empty: true, .. })
         ));
+    }
+
+    #[test]
+    fn a_member_on_claims_is_named_by_its_garage_node() {
+        let held: HoldRequest = "garage-storage-1".parse().unwrap();
+        assert_eq!(held.0.garage_node(), Some("garage-storage-1"));
+        let text = format!("garage-storage-1/{}", "0f".repeat(32));
+        let replaced: ReplaceRequest = text.parse().unwrap();
+        assert_eq!((&replaced.pair, replaced.to_string()), (&held.0, text));
+        assert!(hold("garage-storage-1\n").contains("a newline after it"));
+        let short = "garage-storage-1/0f0f".parse::<ReplaceRequest>().unwrap_err().to_string();
+        assert!(short.contains("64 hexadecimal characters"), "{short}");
     }
 
     #[test]

@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn what_is_no_request_is_pending_until_it_is_refused() {
-        let annotations = json!({HOLD: "fast"});
+        let annotations = json!({HOLD: "fast/"});
         let with = |reason: &str| {
             let conditions = json!([{"type": "NodeLocalOutOfService", "status": "False", "reason": reason, "message": "m",
                 "lastTransitionTime": "2026-01-02T03:00:00Z"}]);

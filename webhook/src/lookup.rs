@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt};
 use holdfast_crds::ids::{Quoted, is_dns_label, is_dns_subdomain};
-use holdfast_crds::names::annotation::node::RECOVERY_PIN;
-use holdfast_crds::node::{Backing, GarageNode};
+use holdfast_crds::node::GarageNode;
 use holdfast_crds::validate::{ClusterView, Fact, Member, Parent};
 use kube::ResourceExt;
 use kube::core::DeserializeGuard;
@@ -18,7 +17,7 @@ use crate::log_limit::Seldom;
 
 /// Where the server gets facts. Whatever it cannot get it reports as [`Fact::Unknown`]: the rule then refuses.
 pub trait Lookups: Send + Sync + 'static {
-    /// The `NodeLocalPool`-backed GarageNodes of a GarageCluster. Answers at once.
+    /// The storage members of a GarageCluster. Answers at once.
     fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<Member>>;
 
     /// The GarageCluster as the API server has it now; `None` when there is none. Ends within a deadline of its own.
@@ -159,27 +158,16 @@ impl Lookups for KubeLookups {
     }
 }
 
-/// The member that a GarageNode is; none when it is not of a pool of that cluster.
+/// The member that a GarageNode is; `None` if it is not a storage member of that cluster.
 pub fn member(node: &GarageNode, namespace: &str, cluster: &str) -> Option<Member> {
-    if node.metadata.namespace.as_deref() != Some(namespace) {
-        return None;
-    }
-    let spec = &node.spec;
-    if spec.backing != Some(Backing::NodeLocalPool) || spec.cluster_ref.name != cluster {
-        return None;
-    }
-    let pin = node.metadata.annotations.as_ref().and_then(|a| a.get(RECOVERY_PIN));
-    Some(Member {
-        pool: spec.node_local_pool_name.clone().unwrap_or_default(),
-        kubernetes_node: spec.kubernetes_node_name.clone().unwrap_or_default(),
-        node_id: node.status.as_ref().and_then(|s| s.node_id).map(|id| id.to_string()),
-        pin: pin.filter(|pin| !pin.is_empty()).cloned(),
-    })
+    let is_ours = node.metadata.namespace.as_deref() == Some(namespace) && node.belongs_to(cluster);
+    is_ours.then(|| Member::of(node))?
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::panic)]
+    use holdfast_crds::names::annotation::node::RECOVERY_PIN;
     use serde_json::json;
 
     use super::*;
@@ -195,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn only_pool_backed_nodes_of_the_cluster_in_its_namespace_are_members() {
+    fn only_storage_nodes_of_the_cluster_in_its_namespace_are_members() {
         let spec = json!({"clusterRef": {"name": "site-a"}, "zone": "z", "backing": "NodeLocalPool",
             "nodeLocalPoolName": "fast", "kubernetesNodeName": "kn-1", "capacity": "2Ti"});
         let found = member(&node(&spec), "objects", "site-a").unwrap();
@@ -206,8 +194,9 @@ mod tests {
         assert_eq!(member(&node(&spec), "objects", "site-b"), None);
         let mut other = spec.clone();
         other["backing"] = json!("StatefulSet");
-        assert_eq!(member(&node(&other), "objects", "site-a"), None);
-        other.as_object_mut().unwrap().remove("backing");
+        let on_claims = member(&node(&other), "objects", "site-a").unwrap();
+        assert_eq!((&*on_claims.pool, &*on_claims.kubernetes_node), ("", "n"));
+        other["gateway"] = json!(true);
         assert_eq!(member(&node(&other), "objects", "site-a"), None);
     }
 

@@ -258,6 +258,7 @@ fn as_if_known(view: &ClusterView<'_>) -> Findings {
         .iter()
         .map(|r| member(&r.pair, Some(r.old_node_id.to_string())))
         .chain(hold.iter().map(|h| member(&h.0, acknowledged.map(|id| id.0.to_string()))))
+        .filter(|member| !member.pool.is_empty() || view.declares_claims())
         .collect();
     let mut standing = standing(view);
     // Reserved transport and its size are judged apart.

@@ -33,7 +33,7 @@ pub(super) fn validate(
     };
     let Some(pair) = standing.and_then(|value| value.parse::<HoldRequest>().ok()) else {
         return Err(refused(format_args!(
-            "{} is set to {}, but no hold is requested; also set {OUT_OF_SERVICE} to the member's pool/kubernetes-node, or \
+            "{} is set to {}, but no hold is requested; also set {OUT_OF_SERVICE} to the member's name, or \
              remove the acknowledgement",
             edit.key,
             asked.short()

@@ -4,7 +4,9 @@ use std::borrow::Cow;
 
 use super::about::{About, Findings, Refused, Warning};
 use super::view::{ClusterView, Service};
-use super::{Change, Fact, Lookup, Member, Rule, acknowledge, disks, flux, image, settings, transport};
+use super::{
+    Change, Fact, Lookup, Member, Rule, acknowledge, claim_members, disks, flux, image, settings, transport,
+};
 use crate::convert::Version;
 use crate::ids::{Pair, Quoted, Whole};
 use crate::names::HAND_FIELD_MANAGER;
@@ -106,6 +108,9 @@ fn requests(
     let acknowledged =
         edits.acknowledge.set().map(|v| parse::<Acknowledgement>(edits.acknowledge, v)).transpose()?;
     let replace = edits.replace.set().map(|v| parse::<ReplaceRequest>(edits.replace, v)).transpose()?;
+    for (edit, pair) in [(edits.hold, hold.as_ref()), (edits.replace, replace.as_ref().map(|r| &r.pair))] {
+        pair.map_or(Ok(()), |pair| claim_members::form_fits(new, edit, pair, lookup))?;
+    }
     let mut warnings: Vec<Warning> = proof_asked_for(old, new, edits.verify).into_iter().collect();
     let Some(old) = old else {
         warnings.extend(spent_from_the_start(new, edits));
@@ -316,7 +321,7 @@ fn who_may(cluster: &ClusterView<'_>, edit: Edit<'_>) -> Result<(), Refused> {
     let fact = if cluster.connect_to {
         "spec.connectTo is set, so the storage belongs to another GarageCluster; set the annotation there"
     } else if !cluster.storage {
-        "there is no storage tier; set the annotation on the GarageCluster that has the pool"
+        "there is no storage tier; set the annotation on the GarageCluster that has the member"
     } else if cluster.follower {
         "spec.layoutManagement.siteRole is Follower, so the site is federated; see 'What is not supported' in the manual"
     } else if cluster.remote_clusters {
@@ -362,6 +367,9 @@ pub(super) fn known_pair<'l>(
     pair: &Pair,
     lookup: &'l Lookup,
 ) -> Result<&'l Member, Refused> {
+    if let Some(name) = pair.garage_node() {
+        return claim_members::known(edit, name, lookup);
+    }
     let shown = Quoted(edit.new.unwrap_or_default());
     if !new.pools.iter().any(|p| p == pair.pool.as_str()) {
         return Err(edit.about().refuse(
@@ -417,7 +425,11 @@ fn is_left_of_a_member(new: &ClusterView<'_>, request: &ReplaceRequest, lookup: 
 }
 
 /// "WHAT a, b, c" with at most four names, or `none`.
-fn declared<'n>(names: impl Iterator<Item = &'n str>, what: &str, none: &'static str) -> Cow<'static, str> {
+pub(super) fn declared<'n>(
+    names: impl Iterator<Item = &'n str>,
+    what: &str,
+    none: &'static str,
+) -> Cow<'static, str> {
     let mut names: Vec<&str> = names.collect();
     names.sort_unstable();
     if names.is_empty() {
@@ -494,10 +506,14 @@ fn proof_asked_for(
 fn service_asked_for(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<Warning> {
     let mut warnings = Vec::new();
     if let Some(pair) = edits.hold.set() {
+        let drains = if new.pools.is_empty() {
+            "a PodDisruptionBudget stops only evictions"
+        } else {
+            "a drain does not check PodDisruptionBudgets for pool Pods"
+        };
         warnings.push(edits.hold.about().warn(format!(
             "{}: do not drain, reboot or work on another Node of the site while {} is held. Writes stop if a second member is \
-             down, and a drain does not check PodDisruptionBudgets for pool Pods. The hold waits while another member's Node \
-             is cordoned",
+             down, and {drains}. The hold waits while another member's Node is cordoned",
             edits.hold.key,
             Quoted(pair)
         )));

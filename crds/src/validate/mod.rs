@@ -11,6 +11,7 @@
 
 mod about;
 mod acknowledge;
+mod claim_members;
 mod cluster;
 mod disks;
 mod flux;
@@ -32,6 +33,9 @@ pub use sent::{Sent, SentCluster, SentNode};
 pub use view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadable};
 
 pub use crate::convert::Version;
+use crate::ids::Pair;
+use crate::names::annotation::node::RECOVERY_PIN;
+use crate::node::GarageNode;
 
 /// The longest message, in characters. Kubernetes shows it on one line of a terminal.
 pub const MAX_MESSAGE: usize = 480;
@@ -360,12 +364,12 @@ impl<T> Default for Fact<T> {
     }
 }
 
-/// A pool member's GarageNode.
+/// The GarageNode of a storage member. Its first two fields are the member's name, as in [`Pair`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Member {
-    /// `spec.nodeLocalPoolName`.
+    /// `spec.nodeLocalPoolName`; empty for a member on claims.
     pub pool: String,
-    /// `spec.kubernetesNodeName`.
+    /// `spec.kubernetesNodeName`; for a member on claims, the name of the GarageNode.
     pub kubernetes_node: String,
     /// `status.nodeId`; empty counts as absent.
     pub node_id: Option<String>,
@@ -373,12 +377,25 @@ pub struct Member {
     pub pin: Option<String>,
 }
 
+impl Member {
+    /// The member that a GarageNode describes; `None` for a gateway or an external node.
+    pub fn of(node: &GarageNode) -> Option<Self> {
+        let Pair { pool, node: name } = node.member()?;
+        Some(Self {
+            pool: pool.to_string(),
+            kubernetes_node: name.to_string(),
+            node_id: node.node_id().map(|id| id.to_string()),
+            pin: node.annotation(RECOVERY_PIN).filter(|pin| !pin.is_empty()).map(str::to_owned),
+        })
+    }
+}
+
 impl From<&NodeView<'_>> for Member {
     fn from(node: &NodeView<'_>) -> Self {
         let text = |t: &Option<Cow<'_, str>>| t.as_deref().filter(|t| !t.is_empty()).map(str::to_owned);
         Self {
-            pool: node.pool.to_string(),
-            kubernetes_node: node.kubernetes_node.to_string(),
+            pool: if node.pool_backed { node.pool.to_string() } else { String::new() },
+            kubernetes_node: if node.pool_backed { &node.kubernetes_node } else { &node.name }.to_string(),
             node_id: text(&node.node_id),
             pin: text(&node.pin),
         }
@@ -406,7 +423,7 @@ impl From<&ClusterView<'_>> for Parent {
 /// Facts for [`validate`]; only what [`needs`] names has to be filled.
 #[derive(Debug, Clone, Default)]
 pub struct Lookup {
-    /// The cluster's `NodeLocalPool`-backed GarageNodes (V4, V5, V14); a cache will do.
+    /// The cluster's storage members (V4, V5, V14); a cache will do.
     pub members: Fact<Vec<Member>>,
     /// The GarageNode's parent as the API server has it at this moment (V10, V11); `None`: there is none.
     pub parent: Fact<Option<Parent>>,

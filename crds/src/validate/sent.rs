@@ -16,6 +16,7 @@ use crate::json::{self, Ahead, Raw, Text};
 use crate::running::RunningConfig;
 use crate::spec::DatabaseEngine;
 use crate::status::SpentRequests;
+use crate::v1beta2::StorageTier;
 
 /// An object within a text that [`json::from_str`] reads. What is wrong with it shows only when a rule wants it.
 pub trait Sent<'a>: Deserialize<'a> {
@@ -121,6 +122,8 @@ struct ClusterSpec<'a> {
     #[serde(borrow)]
     gateway: Option<Raw<'a>>,
     replicas: Option<i64>,
+    #[serde(borrow)]
+    layout_policy: Option<Text<'a>>,
     connect_to: Option<IgnoredAny>,
     remote_clusters: Option<Vec<IgnoredAny>>,
     #[serde(borrow)]
@@ -155,6 +158,9 @@ struct UpdateStrategy<'a> {
 struct StorageSpec<'a> {
     #[serde(borrow)]
     node_local_pools: Option<Ahead<'a, Vec<Pool<'a>>>>,
+    replicas: Option<i64>,
+    #[serde(borrow)]
+    layout_policy: Option<Text<'a>>,
     metadata: Option<IgnoredAny>,
     data: Option<IgnoredAny>,
 }
@@ -213,6 +219,7 @@ struct VerificationStatus {
 struct ServiceStatus {
     pool: Option<String>,
     kubernetes_node: Option<String>,
+    garage_node: Option<String>,
     operation: Option<String>,
     phase: Option<String>,
     replacement: Option<ReplacementStatus>,
@@ -303,6 +310,8 @@ impl<'a> SentCluster<'a> {
                 (!gateway && !handle, pools)
             }
         };
+        let replicas = if version == Version::V1beta1 { spec.replicas } else { storage_spec.replicas };
+        let policy = storage_spec.layout_policy.filter(|policy| !policy.is_empty()).or(spec.layout_policy);
         let replication = spec.replication.unwrap_or_default();
         let status = object.status.unwrap_or_default();
         let redundancy = status.redundancy.unwrap_or_default();
@@ -325,6 +334,8 @@ impl<'a> SentCluster<'a> {
             on_delete: spec.update_strategy.and_then(|s| s.kind).is_some_and(|kind| kind.0 == "OnDelete"),
             running: status.running_config,
             pools,
+            replicas: if storage { replicas.unwrap_or(StorageTier::DEFAULT_REPLICAS.into()) } else { 0 },
+            manual: policy.is_some_and(|policy| policy.0 == "Manual"),
             image: spec.image.map(|image| image.0),
             resync_tranquility: spec.workers.and_then(|w| w.resync_tranquility),
             service: status.node_local_service.map(Service::from),
@@ -355,7 +366,7 @@ impl From<ServiceStatus> for Service {
         let replacement = status.replacement.unwrap_or_default();
         Self {
             pool: status.pool.unwrap_or_default(),
-            kubernetes_node: status.kubernetes_node.unwrap_or_default(),
+            kubernetes_node: status.garage_node.or(status.kubernetes_node).unwrap_or_default(),
             operation: status.operation.unwrap_or_default(),
             phase: status.phase.unwrap_or_default(),
             old_node_id: replacement.old_node_id,

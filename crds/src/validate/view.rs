@@ -104,9 +104,9 @@ impl<'a> Annotations<'a> {
 /// `status.nodeLocalService`, as far as admission reads it. Words it does not know count as unfinished.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Service {
-    /// The pool.
+    /// The pool; empty for a member on claims.
     pub pool: String,
-    /// The Kubernetes Node.
+    /// The Kubernetes Node; for a member on claims, the name of its GarageNode.
     pub kubernetes_node: String,
     /// `OutOfService` or `ReplaceIdentity`.
     pub operation: String,
@@ -142,6 +142,9 @@ impl Service {
 
     /// The pair, as messages write it.
     pub fn pair(&self) -> String {
+        if self.pool.is_empty() {
+            return self.kubernetes_node.clone();
+        }
         format!("{}/{}", self.pool, self.kubernetes_node)
     }
 }
@@ -151,7 +154,7 @@ impl From<&NodeLocalService> for Service {
         let replacement = service.replacement.as_ref();
         Self {
             pool: service.pool.clone(),
-            kubernetes_node: service.kubernetes_node.clone(),
+            kubernetes_node: service.garage_node.as_ref().unwrap_or(&service.kubernetes_node).clone(),
             operation: match service.operation {
                 ServiceOperation::OutOfService => "OutOfService",
                 ServiceOperation::ReplaceIdentity => "ReplaceIdentity",
@@ -212,6 +215,10 @@ pub struct ClusterView<'a> {
     pub running: Option<RunningConfig>,
     /// Names in `nodeLocalPools`, from the carrier in v1beta1.
     pub pools: Vec<Cow<'a, str>>,
+    /// The number of members of the default group that the spec asks for; 0 without a storage tier.
+    pub replicas: i64,
+    /// The layout policy of the storage tier is `Manual`.
+    pub manual: bool,
     /// `spec.image`.
     pub image: Option<Cow<'a, str>>,
     /// `spec.workers.resyncTranquility`.
@@ -224,6 +231,13 @@ pub struct ClusterView<'a> {
     pub proven_token: Option<String>,
     /// The texts that some rules compare; absent when the view was not read from JSON.
     pub raw: Option<RawCluster<'a>>,
+}
+
+impl ClusterView<'_> {
+    /// Whether the spec asks for members on claims: a default group, or hand-written GarageNodes.
+    pub const fn declares_claims(&self) -> bool {
+        self.storage && (self.replicas > 0 || self.manual)
+    }
 }
 
 impl Default for ClusterView<'_> {
@@ -246,6 +260,8 @@ impl Default for ClusterView<'_> {
             on_delete: false,
             running: None,
             pools: Vec::new(),
+            replicas: 0,
+            manual: false,
             image: None,
             resync_tranquility: None,
             service: None,

@@ -184,25 +184,7 @@ pub(super) fn allowed(input: &Input<'_>) -> Judged {
     let view = ClusterView::from_json("the GarageCluster", &stored).map_err(|error| error.to_string())?;
     let members = match &input.observation.kubernetes.garage_nodes {
         None => Fact::Unknown("the GarageNodes could not be read".into()),
-        Some(nodes) => Fact::Known(
-            nodes
-                .values()
-                .filter_map(|node| {
-                    Some(validate::Member {
-                        pool: node.spec.node_local_pool_name.clone()?,
-                        kubernetes_node: node.spec.kubernetes_node_name.clone()?,
-                        node_id: node.node_id().map(|id| id.to_string()),
-                        pin: node
-                            .metadata
-                            .annotations
-                            .as_ref()
-                            .and_then(|all| all.get(annotation::node::RECOVERY_PIN))
-                            .filter(|pin| !pin.is_empty())
-                            .cloned(),
-                    })
-                })
-                .collect(),
-        ),
+        Some(nodes) => Fact::Known(nodes.values().filter_map(|node| validate::Member::of(node)).collect()),
     };
     let lookup = Lookup { members, ..Lookup::default() };
     let verdict = validate::validate(&validate::standing(&view), &lookup);

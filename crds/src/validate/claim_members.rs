@@ -1,0 +1,57 @@
+//! V1 and V4 for a request that names a member on claims.
+
+use super::about::Refused;
+use super::cluster::{Edit, declared};
+use super::view::ClusterView;
+use super::{Fact, Lookup, Member, Rule};
+use crate::ids::{Pair, Quoted};
+
+fn find<'m>(members: &'m [Member], name: &str) -> Option<&'m Member> {
+    members.iter().find(|member| member.pool.is_empty() && member.kubernetes_node == name)
+}
+
+/// V1. On a site without members on claims, a single name is a member of a pool whose other half is missing.
+pub(super) fn form_fits(
+    cluster: &ClusterView<'_>,
+    edit: Edit<'_>,
+    pair: &Pair,
+    lookup: &Lookup,
+) -> Result<(), Refused> {
+    let Some(name) = pair.garage_node() else { return Ok(()) };
+    let exists = matches!(&lookup.members, Fact::Known(members) if find(members, name).is_some());
+    if cluster.declares_claims() || exists {
+        return Ok(());
+    }
+    Err(edit.about().refuse(
+        Rule::V1,
+        format_args!(
+            "{}: {} is not a member on claims, and the spec declares none; write pool/kubernetes-node in its place",
+            edit.key,
+            Quoted(name)
+        ),
+    ))
+}
+
+/// V4.
+pub(super) fn known<'l>(edit: Edit<'_>, name: &str, lookup: &'l Lookup) -> Result<&'l Member, Refused> {
+    let members = match &lookup.members {
+        Fact::Known(members) => members,
+        Fact::Unknown(why) => return Err(edit.about().undecided(Rule::V4, why)),
+    };
+    find(members, name).ok_or_else(|| {
+        let on_claims = members.iter().filter(|m| m.pool.is_empty()).map(|m| &*m.kubernetes_node);
+        edit.about().refuse(
+            Rule::V4,
+            format_args!(
+                "{}: {} is not the GarageNode of a member on claims; {}",
+                edit.key,
+                Quoted(name),
+                declared(
+                    on_claims,
+                    "use one of these:",
+                    "the site has none yet, so wait for them, or write pool/kubernetes-node for a member of a pool"
+                ),
+            ),
+        )
+    })
+}
