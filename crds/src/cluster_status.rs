@@ -116,6 +116,9 @@ pub struct GarageClusterStatus {
     /// The database engine, replication factor and consistency modes that the pools' members run with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running_config: Option<RunningConfig>,
+    /// Whether the operator runs the default storage group and the hand-written GarageNodes of this site.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runs_claim_members: Option<bool>,
     /// The current conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]

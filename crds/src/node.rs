@@ -166,6 +166,10 @@ fn node_storage(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
             "metadata": any,
             "data": any,
             "dataPaths": { "type": "array", "items": any },
+            "metadataFsync": { "type": "boolean" },
+            "dataFsync": { "type": "boolean" },
+            "metadataSnapshotsDir": { "type": "string" },
+            "metadataAutoSnapshotInterval": { "type": "string" },
         },
         "x-kubernetes-validations": [{
             "rule": "!(has(self.data) && has(self.dataPaths))",

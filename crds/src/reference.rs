@@ -43,6 +43,11 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
         "GarageCluster. Allows this image to start on members whose metadata snapshot cannot be taken. It has no effect on any other image.",
     ),
     (
+        cluster::RUN_CLAIM_MEMBERS,
+        "`true`",
+        "GarageCluster. Lets a site that so far ran only node-local pools start its default storage group and its hand-written GarageNodes. Other sites do not need it.",
+    ),
+    (
         cluster::V1BETA2_NODE_LOCAL_POOLS,
         "JSON",
         "GarageCluster, v1beta1 view. Reserved for conversion. Do not edit it.",

@@ -15,6 +15,10 @@ pub struct MemberRollout {
     /// The newest `metadata.generation` that the rollout has seen. If `status.observedGeneration` is newer, another release or
     /// operator managed the cluster in between.
     pub observed_generation: i64,
+    /// A digest of the generations of the hand-written GarageNodes. Changes to them up to this state are not rolled out
+    /// automatically.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settled_nodes: Option<String>,
     /// When the rollout started or last finished a member. Unset if there is no rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,

@@ -103,6 +103,14 @@ impl ClusterId {
         tags
     }
 
+    /// The layout role tags of a member on claims, by the same rules as [`role_tags`](Self::role_tags).
+    pub fn claim_role_tags(&self, user_tags: &[String], rpc_address: Option<&str>) -> Vec<String> {
+        let mut tags = vec![self.cluster_tag(), self.cluster_uid_tag(), format!("{}storage", tag::TIER)];
+        tags.extend(user_tags.iter().filter(|t| !tag::is_reserved(t)).cloned());
+        tags.extend(rpc_address.map(|a| format!("{}{a}", tag::RPC_ADDRESS)));
+        tags
+    }
+
     /// The RPC secret; key [`RPC_SECRET_KEY`](Self::RPC_SECRET_KEY).
     pub fn rpc_secret(&self) -> String {
         format!("{}-rpc-secret", self.name)

@@ -63,6 +63,8 @@ pub mod annotation {
             REPLACE_IDENTITY = "node-local-replace-identity";
             /// The exact image that may start on members without a metadata snapshot.
             UPGRADE_WITHOUT_SNAPSHOT = "upgrade-without-snapshot";
+            /// `"true"`: a site that so far ran only node-local pools also runs its members on claims.
+            RUN_CLAIM_MEMBERS = "run-claim-members";
             /// Conversion: JSON array of `spec.storage.nodeLocalPools` in a v1beta1 view.
             V1BETA2_NODE_LOCAL_POOLS = "v1beta2-node-local-pools";
             /// Conversion: JSON of `spec.gateway` in a v1beta1 view.
@@ -133,6 +135,8 @@ pub mod annotation {
             POD_METADATA_HASH = "pod-metadata-hash";
             /// On a ConfigMap: its name without the content's hash.
             CONFIG_BASE_NAME = "garage-config-base-name";
+            /// On a claim: the UID of the GarageNode that it was created for.
+            GARAGE_NODE_UID = "garage-node-uid";
             /// `"true"` on a configuration that is a Secret.
             SENSITIVE_CONFIG = "sensitive-garage-config";
         }
@@ -174,8 +178,12 @@ pub mod label {
         STATIC_CREDENTIALS_SNAPSHOT = "static-credentials-snapshot";
         /// `"true"` on a Pod that serves S3 clients.
         API_SERVING = "api-serving";
-        /// Reserved on Pods.
+        /// The GarageNode of a member on claims; on its StatefulSet, Pod and claims.
         NODE = "node";
+        /// On a GarageNode of the default group: the name of the slot that it fills.
+        AUTO_NODE_SLOT = "auto-node-slot";
+        /// `"true"` on a Pod whose member has caught up since the Pod started. Disruption budgets select it.
+        CAUGHT_UP = "caught-up";
         /// Reserved on Pods.
         SCALE_TARGET = "scale-target";
     }
@@ -183,6 +191,10 @@ pub mod label {
     pub const TIER_STORAGE: &str = "storage";
     /// Value of [`STORAGE_GROUP`].
     pub const STORAGE_GROUP_NODE_LOCAL: &str = "node-local";
+    /// Value of [`STORAGE_GROUP`] for a member on claims.
+    pub const STORAGE_GROUP_DEFAULT: &str = "default";
+    /// Value of [`APP_COMPONENT`] for a member on claims.
+    pub const COMPONENT_NODE: &str = "node";
 
     /// Kubernetes' recommended label: the application.
     pub const APP_NAME: &str = "app.kubernetes.io/name";

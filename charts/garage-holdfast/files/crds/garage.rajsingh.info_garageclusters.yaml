@@ -2330,6 +2330,11 @@ spec:
                     description: Spec changes up to this `metadata.generation` are not rolled out automatically.
                     format: int64
                     type: integer
+                  settledNodes:
+                    description: |-
+                      A digest of the generations of the hand-written GarageNodes. Changes to them up to this state are not rolled out
+                      automatically.
+                    type: string
                   since:
                     description: When the rollout started or last finished a member. Unset if there is no rollout.
                     format: date-time
@@ -3071,6 +3076,9 @@ spec:
                 - replicationFactor
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              runsClaimMembers:
+                description: Whether the operator runs the default storage group and the hand-written GarageNodes of this site.
+                type: boolean
               scaleReplicas:
                 description: The replica count for the scale subresource.
                 format: int32
@@ -7549,6 +7557,11 @@ spec:
                     description: Spec changes up to this `metadata.generation` are not rolled out automatically.
                     format: int64
                     type: integer
+                  settledNodes:
+                    description: |-
+                      A digest of the generations of the hand-written GarageNodes. Changes to them up to this state are not rolled out
+                      automatically.
+                    type: string
                   since:
                     description: When the rollout started or last finished a member. Unset if there is no rollout.
                     format: date-time
@@ -8290,6 +8303,9 @@ spec:
                 - replicationFactor
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              runsClaimMembers:
+                description: Whether the operator runs the default storage group and the hand-written GarageNodes of this site.
+                type: boolean
               scaleReplicas:
                 description: The replica count for the scale subresource.
                 format: int32

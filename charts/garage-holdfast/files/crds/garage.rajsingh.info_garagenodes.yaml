@@ -991,6 +991,8 @@ spec:
                   data:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  dataFsync:
+                    type: boolean
                   dataPaths:
                     items:
                       type: object
@@ -999,6 +1001,12 @@ spec:
                   metadata:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  metadataAutoSnapshotInterval:
+                    type: string
+                  metadataFsync:
+                    type: boolean
+                  metadataSnapshotsDir:
+                    type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-validations:
