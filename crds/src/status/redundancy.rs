@@ -1,0 +1,405 @@
+//! `status.redundancy`: the record of a proof.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Time;
+use crate::databases::DatabaseRecord;
+use crate::ids::{LayoutVersion, NodeId};
+use crate::schema;
+
+/// `status.redundancy`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Redundancy {
+    /// Whether every storage role of the layout is local to this site.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scope: Option<Scope>,
+    /// Counts of the current layout's storage roles.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub storage_nodes: Option<StorageNodes>,
+    /// The proof. Unset while the reason is `SiteRoleUnset`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verification: Option<Verification>,
+    /// When `nodes` was last updated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub progress_observed_at: Option<Time>,
+    /// When the remaining work last decreased. Updated at most every 60 seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_progress_at: Option<Time>,
+    /// Nodes that the proof has deferred.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["nodeId"]))]
+    pub deferred_nodes: Vec<DeferredNode>,
+    /// Repairs observed on other sites. Set only on federated sites.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coordination: Option<Coordination>,
+    /// Progress per node, sorted by node ID.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["nodeId"]))]
+    pub nodes: Vec<NodeRedundancy>,
+    /// Each local storage node's metadata database, sorted by node ID. No blocks repair starts while one has `suspectedLoss`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["nodeId"]))]
+    pub databases: Vec<DatabaseRecord>,
+}
+
+/// `status.redundancy.scope`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum Scope {
+    /// Every storage role is local to this site.
+    Cluster,
+    /// Other sites hold storage roles too.
+    Local,
+}
+
+/// `status.redundancy.storageNodes`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct StorageNodes {
+    /// Storage roles of the current layout.
+    #[schemars(range(min = 0))]
+    pub total: i32,
+    /// The number of storage roles on this site.
+    #[schemars(range(min = 0))]
+    pub local: i32,
+    /// The number of storage roles on other sites.
+    #[schemars(range(min = 0))]
+    pub remote: i32,
+    /// The number of local nodes that the current or last proof has finished.
+    #[schemars(range(min = 0))]
+    pub verified: i32,
+}
+
+/// A node that the proof has deferred.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DeferredNode {
+    /// The node's identity.
+    pub node_id: NodeId,
+    /// Why the node is deferred.
+    pub reason: DeferReason,
+    /// When the node was deferred.
+    pub since: Time,
+    /// The earliest time of the next attempt. Unset for `RepairFailed`, which only a new token retries.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry_after: Option<Time>,
+}
+
+/// Why a node is deferred.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub enum DeferReason {
+    /// It is down.
+    Down,
+    /// It is up but does not answer.
+    NotReporting,
+    /// Its repair failed three times.
+    RepairFailed,
+}
+
+/// `status.redundancy.coordination`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Coordination {
+    /// Highest `Block repair worker` ID seen per remote storage node.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "schema::counters", extend("maxProperties" = 256))]
+    pub remote_repair_worker_ids: BTreeMap<NodeId, i64>,
+    /// When another site's proof was last active. Updated at most every 60 seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_remote_repair_at: Option<Time>,
+    /// The node on which that activity was observed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_remote_repair_node_id: Option<NodeId>,
+}
+
+/// The progress of one node. A counter that was never observed is unset, not 0.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NodeRedundancy {
+    /// The node's identity.
+    pub node_id: NodeId,
+    /// Whether the node responded to the last poll. If not, its counters keep their previous values.
+    pub observed: bool,
+    /// The number of blocks in the resync queue, including delayed rechecks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub resync_queue_length: Option<i64>,
+    /// Whether every enabled resync worker is idle.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resync_idle: Option<bool>,
+    /// The number of blocks with resync errors.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub block_errors: Option<i32>,
+    /// The total length of the five tables' sync queues. It is 0 between syncs and on an idle site.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub metadata_sync_partitions: Option<i32>,
+    /// The total length of the five tables' Merkle and insert queues.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub metadata_queue_length: Option<i64>,
+    /// The progress that Garage reports for this proof's blocks repair. Set only while the repair runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub block_repair_progress: Option<String>,
+    /// When this node, running Garage older than 2.3.0, was last seen without free space. A later scrub clears it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub no_room_seen_at: Option<Time>,
+    /// The number of writes that the node missed, as counted by this site's nodes since each started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub missed_writes: Option<i64>,
+}
+
+/// `status.redundancy.verification`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Verification {
+    /// The current phase of the proof.
+    pub phase: Phase,
+    /// What started the proof.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<Trigger>,
+    /// When the proof started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub started_at: Option<Time>,
+    /// When this phase started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub phase_started_at: Option<Time>,
+    /// When a proof last completed. It is kept when the proof becomes invalid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verified_at: Option<Time>,
+    /// No block scan of this proof began before this time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub oldest_scan_at: Option<Time>,
+    /// This proof made no progress for a day, so it starts again when it can continue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expired: Option<bool>,
+    /// The layout version that the proof or baseline applies to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub layout_version: Option<LayoutVersion>,
+    /// Two hashes of 32 hex characters: one of the storage node IDs, and one that also covers zones, capacities and layout
+    /// parameters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(regex(pattern = r"^[0-9a-f]{64}$"))]
+    pub topology_hash: Option<String>,
+    /// The last `verify-redundancy` token that the operator handled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 253))]
+    pub request_token: Option<String>,
+    /// The node that is being repaired.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub current_node_id: Option<NodeId>,
+    /// Nodes that have completed both the tables repair and the blocks repair.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[schemars(extend("maxItems" = 256, "x-kubernetes-list-type" = "set"))]
+    pub completed_node_ids: BTreeSet<NodeId>,
+    /// The out-of-service member that this proof excludes. Such a proof never sets `FullyReplicated` to True.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub without_node_id: Option<NodeId>,
+    /// When all other members were verified to have all data that any of them references.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub others_verified_at: Option<Time>,
+    /// Whether every storage node was verified since the last layout change or maintenance.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub was_whole: Option<bool>,
+    /// The member that was last under maintenance or suspected of lost metadata.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub serviced_node_id: Option<NodeId>,
+    /// Whether every storage node was verified when that maintenance began, and no other member was refilled since. If so, the
+    /// others lack nothing that only its disk references.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub others_were_whole: Option<bool>,
+    /// The internal state of the running proof. If its format is not recognized, the proof restarts.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "read_evidence")]
+    pub evidence: Option<Evidence>,
+}
+
+/// `verification.phase`.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
+pub enum Phase {
+    /// No proof runs.
+    #[default]
+    Idle,
+    /// A proof is asked for and waits.
+    Pending,
+    /// The tables round.
+    SyncingMetadata,
+    /// The blocks round.
+    ScanningBlocks,
+    /// The quiet period.
+    Settling,
+    /// Nothing left to do, but nodes are deferred or due a recheck.
+    Partial,
+    /// The proof is complete and valid.
+    Verified,
+}
+
+impl Phase {
+    /// Whether a proof is active: not in `Partial`.
+    pub const fn is_active(self) -> bool {
+        matches!(self, Self::Pending | Self::SyncingMetadata | Self::ScanningBlocks | Self::Settling)
+    }
+}
+
+/// `verification.trigger`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum Trigger {
+    /// The annotation.
+    Requested,
+    /// The set of storage nodes changed.
+    NodeChanged,
+    /// A zone, a capacity or the parameters changed.
+    LayoutChanged,
+}
+
+/// Evidence of a shape that this release does not know becomes a marker instead of an error: one bad sub-object must not
+/// hide the object, nor pass for "nothing to remember".
+fn read_evidence<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Evidence>, D::Error> {
+    let value = Option::<serde_json::Value>::deserialize(deserializer)?;
+    Ok(value.map(|v| {
+        serde_json::from_value(v).unwrap_or_else(|_| Evidence { unrecognized: true, ..Evidence::default() })
+    }))
+}
+
+/// `verification.evidence`. An unrecognized shape restarts the proof.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Evidence {
+    /// Not stored: what was stored has a shape that this release does not know (a field, a word or a type of a later one, or
+    /// a damaged one). Nothing else in here is then to be believed, and the proof starts again.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub unrecognized: bool,
+    /// The current node's stage.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node_stage: Option<NodeStage>,
+    /// When the stage's repair was launched.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stage_launched_at: Option<Time>,
+    /// The highest worker ID before the repair was launched.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub worker_baseline: Option<i64>,
+    /// `errors` of the five sync workers before the launch, by worker name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "schema::counters")]
+    pub sync_error_baselines: BTreeMap<String, i64>,
+    /// The time of the first of the two clean observations that end a tables stage.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub idle_since: Option<Time>,
+    /// The ID of the `Block repair worker` that the proof tracks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repair_worker_id: Option<i64>,
+    /// How often this stage's repair was launched (0 to 3).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 3))]
+    pub launches: Option<i32>,
+    /// When the pause after a blocks repair ends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pause_until: Option<Time>,
+    /// Whether a peer was down during this tables stage.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peer_down_seen: Option<bool>,
+    /// Nodes whose tables repair completed without errors.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[schemars(extend("maxItems" = 256, "x-kubernetes-list-type" = "set"))]
+    pub tables_done_node_ids: BTreeSet<NodeId>,
+    /// Nodes whose tables repair must be repeated.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[schemars(extend("maxItems" = 256, "x-kubernetes-list-type" = "set"))]
+    pub tables_recheck_node_ids: BTreeSet<NodeId>,
+    /// `persistentErrors` per `<nodeId>/<workerId>`; kept only in `Settling` with empty lists.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "schema::counters")]
+    pub resync_error_baselines: BTreeMap<String, i64>,
+    /// The number of failed table sync calls of the current node before the stage.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sync_rpc_error_baseline: Option<i64>,
+    /// When the tracked repair was first observed as complete.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repair_done_seen_at: Option<Time>,
+    /// For each finished node, the values that would reveal a restart between two polls.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "schema::map_of::<Incarnation>", extend("maxProperties" = 256))]
+    pub incarnations: BTreeMap<NodeId, Incarnation>,
+    /// Nodes that may have missed items from another node's tables repair. Their blocks repair waits until no node needs a
+    /// recheck.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[schemars(extend("maxItems" = 256, "x-kubernetes-list-type" = "set"))]
+    pub missed_node_ids: BTreeSet<NodeId>,
+    /// For each node whose blocks repair was interrupted, the number of launches already used.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "schema::counters", extend("maxProperties" = 256))]
+    pub blocks_launches: BTreeMap<NodeId, i32>,
+    /// The number of polls after a blocks launch in which the node reported no new worker (0 to 3).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub passes_without_worker: Option<i32>,
+    /// Since when the current node (or, between repairs, any node) has been up but not responding.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub silent_since: Option<Time>,
+    /// Whether a tables stage of this proof ended while its counter of failed sync calls was unreadable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sync_metrics_unread: Option<bool>,
+    /// When the quiet period started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quiet_since: Option<Time>,
+    /// When the awaited sync workers were first observed idle together, at least one anti-entropy interval after `quietSince`.
+    /// Each has then completed a full sync. The proof awaits the nodes of other sites, or all nodes if a local node missed
+    /// writes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remote_passes_seen_at: Option<Time>,
+    /// A local node that missed writes which no remaining tables repair delivers. The quiet period waits for Garage's periodic
+    /// table sync.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missed_writes_node_id: Option<NodeId>,
+    /// Local nodes whose block resync was busy at every poll since the quiet period ended.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[schemars(extend("maxItems" = 256, "x-kubernetes-list-type" = "set"))]
+    pub resync_busy_node_ids: BTreeSet<NodeId>,
+    /// The number of block errors at the start of the 30-minute window.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub block_errors_baseline: Option<i32>,
+    /// When that window started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub block_errors_baseline_at: Option<Time>,
+}
+
+/// `evidence.nodeStage`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum NodeStage {
+    /// A tables repair.
+    Tables,
+    /// A blocks repair.
+    Blocks,
+    /// The pause after it.
+    Pause,
+}
+
+/// The state of a node at the end of its repair.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Incarnation {
+    /// The UID of the node's Pod.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pod_uid: Option<String>,
+    /// The restart count of the `garage` container.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restart_count: Option<i32>,
+    /// Highest worker ID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub highest_worker_id: Option<i64>,
+    /// The size of the data file system in bytes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_total: Option<i64>,
+    /// The size of the metadata file system in bytes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metadata_total: Option<i64>,
+    /// The total errors of the five sync workers. It rises only when the node reaches too few peers. Unset if unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sync_errors: Option<i64>,
+}
