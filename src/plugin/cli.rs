@@ -85,7 +85,7 @@ pub enum Command {
         #[arg(long = "for", value_enum, default_value_t)]
         goal: Goal,
         /// Maximum time to wait, such as 90s, 30m or 12h [default: no limit]
-        #[arg(long, value_parser = timeout)]
+        #[arg(long, value_parser = holdfast_terminal::duration)]
         timeout: Option<std::time::Duration>,
         /// Keep waiting when an administrator must act, instead of exiting with code 3
         #[arg(long)]
@@ -244,16 +244,6 @@ pub enum Goal {
     Next,
 }
 
-/// A duration as Kubernetes tools write it.
-fn timeout(text: &str) -> Result<std::time::Duration, String> {
-    let wrong = || format!("{text:?} is not a duration; use a value such as 90s, 30m or 12h");
-    let duration: jiff::SignedDuration = text.parse().map_err(|_| wrong())?;
-    if duration.is_zero() {
-        return Err(wrong());
-    }
-    duration.try_into().map_err(|_| wrong())
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::panic)]
@@ -278,14 +268,5 @@ mod tests {
             assert_eq!(cli.target.kubeconfig.as_deref(), Some(std::path::Path::new("f")));
         }
         assert!(Cli::try_parse_from(["kubectl-holdfast", "status", "-A", "-n", "x"]).is_err());
-    }
-
-    #[test]
-    fn a_timeout_is_a_positive_duration_with_a_unit() {
-        assert_eq!(timeout("1h30m").unwrap().as_secs(), 5400);
-        assert_eq!(timeout("90s").unwrap().as_secs(), 90);
-        for bad in ["", "12", "0s", "-5m", "soon"] {
-            assert!(timeout(bad).unwrap_err().contains("12h"), "{bad}");
-        }
     }
 }

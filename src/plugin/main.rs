@@ -25,7 +25,7 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use holdfast_alone::{code, nodes, screen, style};
+use holdfast_terminal::{code, nodes, screen, style};
 
 /// How a command ends when it does not end well.
 #[derive(Debug)]

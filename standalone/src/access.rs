@@ -31,7 +31,7 @@ pub struct Flags {
     #[arg(long, env = "GARAGE_METRICS_TOKEN_FILE", value_name = "FILE")]
     pub metrics_token_file: Option<PathBuf>,
     /// The longest rpc_timeout_msec of any node, such as 300s [default: the value in --config, or 300s]
-    #[arg(long, value_name = "TIME", value_parser = crate::cli::duration)]
+    #[arg(long, value_name = "TIME", value_parser = holdfast_terminal::duration)]
     pub rpc_timeout: Option<Duration>,
     /// State file that stores the proof [default: one file per cluster in ~/.local/state/garage-holdfast]
     #[arg(long, env = "HOLDFAST_STATE", value_name = "FILE")]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+pub use holdfast_terminal::duration;
 
 use crate::access::Flags;
 
@@ -84,17 +85,4 @@ pub struct MayStop {
 pub enum Output {
     /// One JSON object
     Json,
-}
-
-/// A duration as Kubernetes tools write it.
-///
-/// # Errors
-/// How to write one.
-pub fn duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is not a duration; use a value such as 90s, 30m or 12h");
-    let duration: jiff::SignedDuration = text.parse().map_err(|_| wrong())?;
-    if duration.is_zero() {
-        return Err(wrong());
-    }
-    duration.try_into().map_err(|_| wrong())
 }

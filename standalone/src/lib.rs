@@ -7,8 +7,6 @@
 //! 2. Decide with `proof::step`. The queried nodes take the place of the GarageNodes (`session`).
 //! 3. Save the result before any action. A state file takes the place of the status (`evidence`).
 //! 4. Start at most one repair (`session`).
-//!
-//! `style`, `nodes` and `screen` display a proof. The kubectl plugin uses them too.
 
 pub mod access;
 pub mod backlog;
@@ -16,12 +14,9 @@ pub mod cli;
 pub mod evidence;
 pub mod look;
 pub mod may_stop;
-pub mod nodes;
 pub mod run;
-pub mod screen;
 pub mod session;
 pub mod status;
-pub mod style;
 pub mod verify;
 mod watch;
 
@@ -29,6 +24,7 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use holdfast_reconciler::proof::Timings;
+pub use holdfast_terminal::{code, nodes, screen, style};
 
 use crate::screen::Screen;
 use crate::style::Style;
@@ -57,24 +53,6 @@ impl Failure {
     pub fn with(code: u8, what: impl Into<String>) -> Self {
         Self { what: what.into(), code }
     }
-}
-
-/// Exit codes, the same for every command here and for `kubectl holdfast`.
-pub mod code {
-    /// Something could not be read or written.
-    pub const ERROR: u8 = 1;
-    /// A command line that was not understood.
-    pub const USAGE: u8 = 2;
-    /// It does not go on by itself, or the request is refused: a person must act.
-    pub const ACT: u8 = 3;
-    /// Time ran out.
-    pub const TIMEOUT: u8 = 4;
-    /// Nothing to wait for: nobody asked.
-    pub const NOTHING: u8 = 5;
-    /// A storage node was not asked, so that nothing is proven.
-    pub const UNASKED: u8 = 6;
-    /// Ctrl-C, as a shell has it.
-    pub const INTERRUPTED: u8 = 130;
 }
 
 fn variable(name: &str) -> Option<String> {

@@ -42,10 +42,10 @@ fn crates_of_the_product_depend_on_each_other_in_one_direction_only() {
         direct[name].iter().map(String::as_str).filter(|d| direct.contains_key(*d)).collect()
     };
     assert_eq!(ours("holdfast-crds"), [""; 0]);
-    for middle in ["holdfast-webhook", "holdfast-reconciler", "holdfast-certs"] {
+    for middle in ["holdfast-webhook", "holdfast-reconciler", "holdfast-certs", "holdfast-terminal"] {
         assert_eq!(ours(middle), ["holdfast-crds"], "{middle}");
     }
-    assert_eq!(ours("holdfast-alone"), ["holdfast-crds", "holdfast-reconciler"]);
+    assert_eq!(ours("holdfast-alone"), ["holdfast-crds", "holdfast-reconciler", "holdfast-terminal"]);
     for (name, dependencies) in &direct {
         assert!(!dependencies.contains("holdfast-tests"), "{name} depends on the tests");
         if name != "holdfast-tests" {
