@@ -9,39 +9,10 @@ use crate::conditions::ConditionType;
 use crate::crd::{self, CrdError};
 use crate::explain::{TABLE, condition_meaning};
 use crate::names::annotation::{cluster, node};
+use crate::requests::RequestKind;
 
-/// Annotation, value, meaning.
+/// The annotations that are not in the table of requests: key, value, meaning.
 const ANNOTATIONS: &[(&str, &str, &str)] = &[
-    (
-        cluster::VERIFY_REDUNDANCY,
-        "any token of at most 253 characters",
-        "GarageCluster. A new value requests one full proof. An empty value is ignored. The operator never removes it.",
-    ),
-    (
-        cluster::ACCEPT_METADATA_LOSS,
-        "the code in the `FullyReplicated` message",
-        "GarageCluster. Accepts the current metadata after `MetadataMayBeLost`: a proof then deletes every block that it does not reference. A code is valid for one incident only.",
-    ),
-    (
-        cluster::OUT_OF_SERVICE,
-        "`pool/kubernetes-node`",
-        "GarageCluster. Holds this member out of service while the annotation is set.",
-    ),
-    (
-        cluster::ACKNOWLEDGE_UNVERIFIED,
-        "the member's identity (64 hex characters)",
-        "GarageCluster, only with a hold. Allows the hold of this broken member when no proof is possible.",
-    ),
-    (
-        cluster::REPLACE_IDENTITY,
-        "`pool/kubernetes-node/old-64-hex-id`",
-        "GarageCluster. Authorizes one replacement of exactly this identity. Afterwards the annotation has no effect, even if it is applied again.",
-    ),
-    (
-        cluster::UPGRADE_WITHOUT_SNAPSHOT,
-        "the exact image",
-        "GarageCluster. Allows this image to start on members whose metadata snapshot cannot be taken. It has no effect on any other image.",
-    ),
     (
         cluster::RUN_CLAIM_MEMBERS,
         "`true`",
@@ -104,6 +75,21 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     ),
 ];
 
+/// The chart's `files/validated-annotations.yaml`: the annotations whose changes the API server sends to the webhook.
+pub fn validated_annotations() -> String {
+    let conversion = [
+        cluster::V1BETA2_NODE_LOCAL_POOLS,
+        cluster::V1BETA2_GATEWAY_TIER,
+        cluster::V1BETA2_ONLY,
+        cluster::HOLDFAST_CARRIED,
+    ];
+    let mut out = String::from("# Generated from crds/src/requests/table.rs. Do not edit.\n");
+    for key in RequestKind::validated().map(RequestKind::key).chain(conversion) {
+        let _ = writeln!(out, "- {key}");
+    }
+    out
+}
+
 /// The page.
 ///
 /// # Errors
@@ -113,7 +99,9 @@ pub fn page() -> Result<String, CrdError> {
         "# Reference\n\n<!-- Generated from the code; a test fails when it is not up to date. -->\n\n## Annotations\n\n\
          | annotation | value | meaning |\n| --- | --- | --- |\n",
     );
-    for (key, value, meaning) in ANNOTATIONS {
+    let requests =
+        RequestKind::all().map(RequestKind::spec).map(|spec| (spec.key, spec.syntax, spec.meaning));
+    for (key, value, meaning) in requests.chain(ANNOTATIONS.iter().copied()) {
         let _ = writeln!(out, "| `{key}` | {value} | {meaning} |");
     }
     out.push_str("\n## Conditions\n\n`kubectl holdfast explain REASON` prints the same text.\n");

@@ -1,10 +1,13 @@
 //! Parses the values of the request annotations, and explains why a value is invalid.
 
+mod table;
+
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::table::{Disruptive, RequestKind, RequestSpec, SyntaxCheck};
 use crate::ids::{InvalidId, KubernetesNodeName, NodeId, Pair, PoolName, Quoted, Whole};
 
 /// Longest `verify-redundancy` token, in characters.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_crds::names::annotation::{cluster, node};
 use holdfast_crds::names::{PREFIX, kubernetes, label, tag};
+use holdfast_crds::requests::RequestKind;
 use holdfast_crds::validate::Annotations;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
@@ -23,12 +24,12 @@ fn is_judged(key: &str) -> bool {
 fn the_chart_sends_every_annotation_that_a_rule_reads() {
     let chart = Path::new(ROOT).join("charts/garage-holdfast/templates/webhooks.yaml");
     let text = std::fs::read_to_string(chart).unwrap();
-    let line = text.lines().find(|line| line.contains("$keys := list")).unwrap();
-    let mut sent: Vec<String> =
-        line.split('"').skip(1).step_by(2).map(|suffix| format!("{PREFIX}{suffix}")).collect();
+    let list = holdfast_crds::reference::validated_annotations();
+    let mut sent: Vec<&str> = list.lines().filter_map(|line| line.strip_prefix("- ")).collect();
     let mut judged: Vec<&str> = cluster::ALL.iter().copied().filter(|key| is_judged(key)).collect();
     // V24 reads this one only to permit a change of the factor, and the chart sends that change.
     judged.retain(|key| *key != cluster::PURGE_CLUSTER_LAYOUT);
+    judged.retain(|key| RequestKind::of_key(key).is_none_or(|kind| kind.spec().check.is_some()));
     sent.sort_unstable();
     judged.sort_unstable();
     assert_eq!(sent, judged);

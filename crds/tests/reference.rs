@@ -1,19 +1,26 @@
-//! Checks that the generated reference page is up to date.
+//! Checks that the generated reference page and the chart's list of annotations are up to date.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/src/reference.md");
+fn assert_up_to_date(file: &str, generated: &str) {
+    let path = format!("{}/../{file}", env!("CARGO_MANIFEST_DIR"));
+    if std::env::var_os("HOLDFAST_UPDATE").is_some() {
+        std::fs::write(&path, generated).unwrap();
+    }
+    assert!(
+        std::fs::read_to_string(&path).unwrap() == generated,
+        "{file} is outdated: run HOLDFAST_UPDATE=1 cargo test --workspace --test reference"
+    );
+}
 
 #[test]
 fn the_reference_page_is_up_to_date() {
-    let page = holdfast_crds::reference::page().unwrap();
-    if std::env::var_os("HOLDFAST_UPDATE").is_some() {
-        std::fs::write(PAGE, &page).unwrap();
-    }
-    let stored = std::fs::read_to_string(PAGE).unwrap();
-    assert!(
-        stored == page,
-        "docs/src/reference.md is not what the code says: run HOLDFAST_UPDATE=1 cargo test --workspace --test reference"
-    );
+    assert_up_to_date("docs/src/reference.md", &holdfast_crds::reference::page().unwrap());
+}
+
+#[test]
+fn the_charts_list_of_annotations_is_up_to_date() {
+    let list = holdfast_crds::reference::validated_annotations();
+    assert_up_to_date("charts/garage-holdfast/files/validated-annotations.yaml", &list);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use holdfast_crds::conditions::{ConditionType, OutOfServiceReason};
 use holdfast_crds::names::annotation::cluster as key;
-use holdfast_crds::requests::{HoldRequest, ReplaceRequest, RequestToken};
+use holdfast_crds::requests::{HoldRequest, ReplaceRequest, RequestKind, RequestToken};
 use holdfast_crds::status::{NodeLocalService, ServicePhase};
 use holdfast_crds::v1beta2::GarageCluster;
 use serde::Serialize;
@@ -60,11 +60,8 @@ pub fn hold_stands(cluster: &GarageCluster) -> bool {
 /// Whether a hold or a replacement stands that does nothing more: it came with the cluster's manifest, or is completed.
 pub fn is_spent(cluster: &GarageCluster, key: &str) -> bool {
     let spent = cluster.status.as_ref().and_then(|status| status.spent_requests.as_ref());
-    spent.zip(cluster.annotation(key)).is_some_and(|(spent, value)| match key {
-        key::OUT_OF_SERVICE => spent.is_spent_hold(value),
-        key::REPLACE_IDENTITY => spent.is_spent_replacement(value),
-        _ => false,
-    })
+    let request = RequestKind::of_key(key).zip(cluster.annotation(key));
+    spent.zip(request).is_some_and(|(spent, (kind, value))| (kind.spec().is_spent)(spent, value))
 }
 
 /// What the annotations ask for and status does not answer.

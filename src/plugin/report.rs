@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, PoolsReason};
 use holdfast_crds::explain::{Urgency, explain};
-use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::node::GarageNode;
+use holdfast_crds::requests::RequestKind;
 use holdfast_crds::status::{NodeLocalService, Phase, Redundancy, Scope, StorageNodes, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use serde::Serialize;
@@ -125,11 +125,10 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
             service.safe_since = None;
         }
     }
-    let requests =
-        [key::VERIFY_REDUNDANCY, key::OUT_OF_SERVICE, key::ACKNOWLEDGE_UNVERIFIED, key::REPLACE_IDENTITY]
-            .into_iter()
-            .filter_map(|key| Some((key, cluster.annotation(key)?.to_owned())))
-            .collect();
+    let requests = RequestKind::validated()
+        .map(RequestKind::key)
+        .filter_map(|key| Some((key, cluster.annotation(key)?.to_owned())))
+        .collect();
     Report {
         notices: Vec::new(),
         phase: status.phase,

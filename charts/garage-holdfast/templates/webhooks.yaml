@@ -1,8 +1,8 @@
 {{- $name := include "holdfast.name" . }}
 {{- /* The changes that the webhooks validate. Other requests never reach the operator, so its outage cannot block them. */}}
-{{- $keys := list "verify-redundancy" "node-local-out-of-service" "node-local-out-of-service-acknowledge-unverified" "node-local-replace-identity" "v1beta2-node-local-pools" "v1beta2-gateway-tier" "v1beta2-only" "holdfast-carried" }}
+{{- $keys := .Files.Get "files/validated-annotations.yaml" | required "the chart is incomplete: files/validated-annotations.yaml is missing" | fromYamlArray }}
 {{- $list := list }}
-{{- range $keys }}{{- $list = append $list (printf "'garage.rajsingh.info/%s'" .) }}{{- end }}
+{{- range $keys }}{{- $list = append $list (squote .) }}{{- end }}
 {{- $ours := printf "[%s]" (join ", " $list) }}
 {{- $pools := "object.?spec.?storage.?nodeLocalPools" }}
 {{- $gateway := "object.?spec.?gateway" }}

@@ -11,16 +11,13 @@ use crate::ids::Quoted;
 use crate::manifest::{Node, Position};
 use crate::names::annotation::cluster as key;
 use crate::names::overlap;
-use crate::requests::{Acknowledgement, HoldRequest, ReplaceRequest};
+use crate::requests::{Acknowledgement, HoldRequest, ReplaceRequest, RequestKind};
 use crate::spec::PodFields;
 use crate::validate::{
     About, Change, ClusterView, Fact, Findings, Kind, Lookup, Member, Operation, Refused, Request, Rule,
     Subject as Judged, findings, standing,
 };
 
-/// The annotations that an administrator sets.
-pub(super) const REQUESTS: [&str; 4] =
-    [key::VERIFY_REDUNDANCY, key::ACKNOWLEDGE_UNVERIFIED, key::OUT_OF_SERVICE, key::REPLACE_IDENTITY];
 const RESERVED: [&str; 4] =
     [key::V1BETA2_NODE_LOCAL_POOLS, key::V1BETA2_GATEWAY_TIER, key::HOLDFAST_CARRIED, key::V1BETA2_ONLY];
 
@@ -190,10 +187,11 @@ fn live(subject: &mut Subject<'_>, mut new: Value, old: Option<&str>, version: V
 fn offline(subject: &mut Subject<'_>, view: &ClusterView<'_>, convertible: bool) {
     // What holds for a new object too: the token and the reserved transport.
     let mut plain = view.clone();
-    plain.annotations.hold = None;
-    plain.annotations.replace = None;
-    // Beside its hold it is judged with it.
-    plain.annotations.acknowledge = plain.annotations.acknowledge.filter(|_| view.annotations.hold.is_none());
+    // A request that requires another one is validated with it, if that one is set.
+    plain.annotations.remove_requests(|kind| {
+        let spec = kind.spec();
+        spec.names_member && spec.requires.is_none_or(|required| view.annotations.request(required).is_some())
+    });
     if !convertible {
         // Said already, and the size of a view that does not exist cannot be judged.
         plain.raw = None;
@@ -210,34 +208,15 @@ fn offline(subject: &mut Subject<'_>, view: &ClusterView<'_>, convertible: bool)
     {
         report(subject, as_if_known(view));
     }
-    for annotation in [key::OUT_OF_SERVICE, key::REPLACE_IDENTITY] {
+    for kind in RequestKind::all().filter(|kind| subject.has_annotation(kind.key())).collect::<Vec<_>>() {
+        let Some((rules, what)) = kind.spec().unchecked_offline else { continue };
         let mut one = view.clone();
-        let other = if annotation == key::OUT_OF_SERVICE {
-            &mut one.annotations.replace
-        } else {
-            &mut one.annotations.hold
-        };
-        *other = None;
-        if !subject.has_annotation(annotation) {
-            continue;
-        }
+        one.annotations.remove_requests(|other| other != kind && other.spec().unchecked_offline.is_some());
         let found = as_if_known(&one);
         let malformed = found.as_ref().is_err_and(|refused| refused.refusal.rule == Rule::V1);
         report(subject, found);
         if !malformed {
-            let (rules, what) = if annotation == key::OUT_OF_SERVICE {
-                (
-                    "V4, V6, V7",
-                    "whether the member has a GarageNode, and whether another hold or a replacement is in progress",
-                )
-            } else {
-                (
-                    "V4, V5, V6, V7",
-                    "whether the member has a GarageNode with this identity, and whether a hold or another replacement is in \
-                     progress",
-                )
-            };
-            subject.unchecked(subject.annotation_at(annotation), rules, what);
+            subject.unchecked(subject.annotation_at(kind.key()), rules, what);
         }
     }
 }

@@ -19,6 +19,7 @@ use serde_json::Value;
 use crate::ids::Quoted;
 use crate::manifest::{Data, Node, Position, has_placeholder, objects, read};
 use crate::names::{GROUP, PREFIX, meant_kind};
+use crate::requests::RequestKind;
 use crate::validate::{Fact, Member, Refusal, Rule};
 
 /// State of a cluster that rules ask for. Every answer may be [`Fact::Unknown`].
@@ -271,7 +272,8 @@ impl<'s> Subject<'s> {
         nulls::metadata(&mut self);
         schema::judge(&mut self, kind, version);
         if kind == "GarageCluster" {
-            self.misspelled(crate::names::annotation::cluster::ALL, &cluster::REQUESTS);
+            let requests: Vec<_> = RequestKind::validated().map(RequestKind::key).collect();
+            self.misspelled(crate::names::annotation::cluster::ALL, &requests);
             cluster::judge(&mut self);
         } else {
             self.misspelled(crate::names::annotation::node::ALL, crate::names::annotation::node::ALL);

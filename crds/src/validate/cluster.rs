@@ -3,15 +3,16 @@
 use std::borrow::Cow;
 
 use super::about::{About, Findings, Refused, Warning};
-use super::view::{ClusterView, Service};
+use super::view::{Annotations, ClusterView, Service};
 use super::{
     Change, Fact, Lookup, Member, Rule, acknowledge, claim_members, disks, flux, image, settings, transport,
 };
 use crate::convert::Version;
 use crate::ids::{Pair, Quoted, Whole};
 use crate::names::HAND_FIELD_MANAGER;
-use crate::names::annotation::cluster as key;
-use crate::requests::{Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestToken};
+use crate::requests::{
+    Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestKind, RequestSpec,
+};
 use crate::spec::ReplicationSpec;
 use crate::status::SpentRequests;
 
@@ -39,46 +40,54 @@ impl<'v> Edit<'v> {
     }
 }
 
+/// The changes of all requests, with names for those that many rules read.
 struct Edits<'v> {
+    old: Option<&'v Annotations<'v>>,
+    new: Option<&'v Annotations<'v>>,
     hold: Edit<'v>,
     acknowledge: Edit<'v>,
     replace: Edit<'v>,
-    verify: Edit<'v>,
+}
+
+impl<'v> Edits<'v> {
+    fn of(&self, kind: RequestKind) -> Edit<'v> {
+        edit(self.old, self.new, kind)
+    }
+
+    /// The requests that this change sets to a new value.
+    fn set(&self) -> impl Iterator<Item = (&'static RequestSpec, Edit<'v>, &'v str)> {
+        RequestKind::all().filter_map(|kind| {
+            let edit = self.of(kind);
+            Some((kind.spec(), edit, edit.set()?))
+        })
+    }
+}
+
+fn edit<'v>(
+    old: Option<&'v Annotations<'v>>,
+    new: Option<&'v Annotations<'v>>,
+    kind: RequestKind,
+) -> Edit<'v> {
+    Edit { key: kind.key(), old: old.and_then(|a| a.request(kind)), new: new.and_then(|a| a.request(kind)) }
 }
 
 fn edits<'v>(change: &'v Change<ClusterView<'_>>) -> Edits<'v> {
     let old = change.old.as_ref().map(|c| &c.annotations);
     let new = change.new.as_ref().map(|c| &c.annotations);
-    let hold = Edit {
-        key: key::OUT_OF_SERVICE,
-        old: old.and_then(|a| a.hold.as_deref()),
-        new: new.and_then(|a| a.hold.as_deref()),
-    };
-    let acknowledge = Edit {
-        key: key::ACKNOWLEDGE_UNVERIFIED,
-        old: old.and_then(|a| a.acknowledge.as_deref()),
-        new: new.and_then(|a| a.acknowledge.as_deref()),
-    };
-    let replace = Edit {
-        key: key::REPLACE_IDENTITY,
-        old: old.and_then(|a| a.replace.as_deref()),
-        new: new.and_then(|a| a.replace.as_deref()),
-    };
-    let verify = Edit {
-        key: key::VERIFY_REDUNDANCY,
-        old: old.and_then(|a| a.verify.as_deref()),
-        new: new.and_then(|a| a.verify.as_deref()),
-    };
-    Edits { hold, acknowledge, replace, verify }
+    Edits {
+        old,
+        new,
+        hold: edit(old, new, RequestKind::Hold),
+        acknowledge: edit(old, new, RequestKind::AcknowledgeUnverified),
+        replace: edit(old, new, RequestKind::Replace),
+    }
 }
 
 /// The cluster whose members V4, V5, V14, V17 and V24 need: only where an update sets such a request, or changes disks,
 /// the engine or the factor.
 pub(super) fn needs_members<'r>(change: &'r Change<ClusterView<'_>>) -> Option<(&'r str, &'r str)> {
     let (old, new) = (change.old.as_ref()?, change.new.as_ref()?);
-    let edits = edits(change);
-    let requests = [edits.hold, edits.acknowledge, edits.replace];
-    let needs = requests.iter().any(|edit| edit.set().is_some())
+    let needs = edits(change).set().any(|(spec, ..)| spec.names_member)
         || disks::move_in(old, new)
         || settings::needs_members(old, new);
     needs.then_some((&*new.namespace, &*new.name))
@@ -103,7 +112,7 @@ fn requests(
     edits: &Edits<'_>,
     lookup: &Lookup,
 ) -> Findings {
-    syntax_of_token(edits.verify)?;
+    syntax(edits)?;
     let hold = edits.hold.set().map(|v| parse::<HoldRequest>(edits.hold, v).map(|r| r.0)).transpose()?;
     let acknowledged =
         edits.acknowledge.set().map(|v| parse::<Acknowledgement>(edits.acknowledge, v)).transpose()?;
@@ -111,7 +120,8 @@ fn requests(
     for (edit, pair) in [(edits.hold, hold.as_ref()), (edits.replace, replace.as_ref().map(|r| &r.pair))] {
         pair.map_or(Ok(()), |pair| claim_members::form_fits(new, edit, pair, lookup))?;
     }
-    let mut warnings: Vec<Warning> = proof_asked_for(old, new, edits.verify).into_iter().collect();
+    let mut warnings: Vec<Warning> =
+        proof_asked_for(old, new, edits.of(RequestKind::Verify)).into_iter().collect();
     let Some(old) = old else {
         warnings.extend(spent_from_the_start(new, edits));
         return Ok(warnings);
@@ -162,17 +172,13 @@ fn requests(
 
 /// What a manifest asks for that creates the cluster: it is an old one, as after a disaster, and nobody is there yet.
 fn spent_from_the_start(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<Warning> {
-    let what = [
-        (edits.hold, "its member is not held"),
-        (edits.acknowledge, "no member is stopped"),
-        (edits.replace, "nothing is replaced"),
-    ];
-    let spent = what.into_iter().filter_map(|(edit, what)| {
+    let spent = edits.set().filter_map(|(spec, edit, value)| {
+        let what = spec.ignored_on_create?;
         Some(edit.about().warn(format!(
             "{}: {} is in the manifest that creates GarageCluster {}, so on a new site {what}; remove the annotation from the \
              manifest, and set it again later if you need it",
             edit.key,
-            Quoted(edit.set()?),
+            Quoted(value),
             Quoted(&new.name),
         )))
     });
@@ -205,9 +211,11 @@ fn malformed(edit: Edit<'_>, error: &InvalidRequest) -> Refused {
     edit.about().refuse(Rule::V1, format_args!("{}: {error}", edit.key))
 }
 
-/// V1 for the token: an empty one is ignored, any other has at most 253 characters.
-fn syntax_of_token(edit: Edit<'_>) -> Result<(), Refused> {
-    edit.set().map_or(Ok(()), |token| RequestToken::parse(token).map(drop).map_err(|e| malformed(edit, &e)))
+/// V1.
+fn syntax(edits: &Edits<'_>) -> Result<(), Refused> {
+    edits.set().try_for_each(|(spec, edit, value)| {
+        spec.check.map_or(Ok(()), |check| check(value).map_err(|error| malformed(edit, &error)))
+    })
 }
 
 /// Whether this gives a running replacement its own request back, after it was removed or changed while the webhook was down. Without
@@ -518,8 +526,9 @@ fn service_asked_for(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<Warning> {
             Quoted(pair)
         )));
     }
-    for edit in [edits.hold, edits.replace] {
-        if edit.set().is_some()
+    for (spec, edit, _) in edits.set() {
+        if spec.protect_from_flux
+            && spec.requires.is_none()
             && let Some(takes_back) = flux::takes_back(new, edit.key)
         {
             warnings.push(edit.about().warn(format!(

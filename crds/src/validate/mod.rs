@@ -333,15 +333,12 @@ impl<'a> Request<'a> {
 /// that are there, whether or not they changed. A spent request is no request.
 pub fn standing<'a>(cluster: &ClusterView<'a>) -> Request<'a> {
     let mut old = cluster.clone();
-    old.annotations.hold = None;
-    old.annotations.replace = None;
-    old.annotations.acknowledge = None;
+    old.annotations.remove_requests(|kind| kind.spec().names_member);
     let mut new = cluster.clone();
-    let spent = &cluster.spent;
-    new.annotations.hold = new.annotations.hold.filter(|value| !spent.is_spent_hold(value));
-    new.annotations.replace = new.annotations.replace.filter(|value| !spent.is_spent_replacement(value));
-    // What is left of a hold that was released is in nobody's way.
-    new.annotations.acknowledge = new.annotations.acknowledge.filter(|_| new.annotations.hold.is_some());
+    let value_of = |kind| cluster.annotations.request(kind);
+    new.annotations.remove_requests(|kind| {
+        kind.spec().names_member && kind.in_effect(&value_of, &cluster.spent).is_none()
+    });
     Request {
         operation: Operation::Update,
         addressed: cluster.version,

@@ -6,7 +6,7 @@ use crate::convert::Version;
 use crate::json;
 use crate::names::annotation::{cluster as key, node as node_key};
 use crate::names::flux;
-use crate::requests::ReplaceRequest;
+use crate::requests::{ReplaceRequest, RequestKind};
 use crate::running::RunningConfig;
 use crate::spec::DatabaseEngine;
 use crate::status::{NodeLocalService, ServiceOperation, ServicePhase, SpentRequests};
@@ -61,6 +61,8 @@ pub struct Annotations<'a> {
     pub replace: Option<Cow<'a, str>>,
     /// `verify-redundancy`.
     pub verify: Option<Cow<'a, str>>,
+    /// The requests without a field of their own. [`Self::request`] reads all of them alike.
+    pub other_requests: Vec<(RequestKind, Option<Cow<'a, str>>)>,
     /// `node-local-pool-recovery-node-id`, the pin of a GarageNode.
     pub pin: Option<Cow<'a, str>>,
     /// `v1beta2-node-local-pools`.
@@ -84,10 +86,6 @@ impl<'a> Annotations<'a> {
     pub fn insert(&mut self, name: &str, value: Cow<'a, str>) -> bool {
         self.bytes += name.len() + value.len();
         let slot = match name {
-            key::OUT_OF_SERVICE => &mut self.hold,
-            key::ACKNOWLEDGE_UNVERIFIED => &mut self.acknowledge,
-            key::REPLACE_IDENTITY => &mut self.replace,
-            key::VERIFY_REDUNDANCY => &mut self.verify,
             node_key::RECOVERY_PIN => &mut self.pin,
             key::V1BETA2_NODE_LOCAL_POOLS => &mut self.pools_carrier,
             key::V1BETA2_GATEWAY_TIER => &mut self.gateway_carrier,
@@ -95,9 +93,47 @@ impl<'a> Annotations<'a> {
             key::V1BETA2_ONLY => &mut self.marker,
             flux::SSA => &mut self.flux_ssa,
             key::PURGE_CLUSTER_LAYOUT => return !std::mem::replace(&mut self.purge_layout, true),
-            _ => return true,
+            _ => match RequestKind::of_key(name) {
+                Some(kind) => self.request_mut(kind),
+                None => return true,
+            },
         };
         slot.replace(value).is_none()
+    }
+
+    /// The value of a request.
+    pub fn request(&self, kind: RequestKind) -> Option<&str> {
+        match kind {
+            RequestKind::Hold => self.hold.as_deref(),
+            RequestKind::AcknowledgeUnverified => self.acknowledge.as_deref(),
+            RequestKind::Replace => self.replace.as_deref(),
+            RequestKind::Verify => self.verify.as_deref(),
+            _ => self.other_requests.iter().find(|(other, _)| *other == kind)?.1.as_deref(),
+        }
+    }
+
+    /// Removes every request for which `remove` is true.
+    pub(crate) fn remove_requests(&mut self, remove: impl Fn(RequestKind) -> bool) {
+        for kind in RequestKind::all().filter(|kind| remove(*kind)) {
+            *self.request_mut(kind) = None;
+        }
+    }
+
+    fn request_mut(&mut self, kind: RequestKind) -> &mut Option<Cow<'a, str>> {
+        match kind {
+            RequestKind::Hold => &mut self.hold,
+            RequestKind::AcknowledgeUnverified => &mut self.acknowledge,
+            RequestKind::Replace => &mut self.replace,
+            RequestKind::Verify => &mut self.verify,
+            _ => {
+                let others = &mut self.other_requests;
+                let at = others.iter().position(|(other, _)| *other == kind).unwrap_or_else(|| {
+                    others.push((kind, None));
+                    others.len() - 1
+                });
+                &mut others[at].1
+            }
+        }
     }
 }
 

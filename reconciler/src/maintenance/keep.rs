@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::names::annotation::cluster::{ACKNOWLEDGE_UNVERIFIED, OUT_OF_SERVICE, REPLACE_IDENTITY};
+use holdfast_crds::requests::RequestKind;
 use holdfast_crds::v1beta2::GarageCluster;
 use holdfast_crds::validate::{ClusterView, takes_back};
 use kube::ResourceExt as _;
@@ -11,26 +11,23 @@ use serde_json::Value;
 
 use crate::act::{Action, FIELD_MANAGER, Kind, Target};
 
-/// What a person sets by hand on an object that Git may know.
-const REQUESTS: [&str; 3] = [OUT_OF_SERVICE, ACKNOWLEDGE_UNVERIFIED, REPLACE_IDENTITY];
-
 /// H18: makes this product a second owner of the requests that Flux would take away; `None`: it would take none. What Git
 /// has is left alone: there its removal ends it.
 pub fn keep(cluster: &GarageCluster, stored: &Value) -> Option<Action> {
     let spent = cluster.status.as_ref().and_then(|status| status.spent_requests.clone()).unwrap_or_default();
-    let hold = cluster.annotation(OUT_OF_SERVICE).filter(|value| !spent.is_spent_hold(value));
-    let acknowledgement = hold.and_then(|_| cluster.annotation(ACKNOWLEDGE_UNVERIFIED));
-    let replace = cluster.annotation(REPLACE_IDENTITY).filter(|value| !spent.is_spent_replacement(value));
-    hold.or(replace)?;
+    let protected = RequestKind::all().filter(|kind| kind.spec().protect_from_flux);
+    let value_of = |kind: RequestKind| cluster.annotation(kind.key());
+    let mut in_effect =
+        protected.clone().filter(|kind| kind.in_effect(&value_of, &spent).is_some()).peekable();
+    in_effect.peek()?;
     let stored = stored.to_string();
     let view = ClusterView::from_json("the GarageCluster", &stored).ok()?;
     let is_lost = |key| takes_back(&view, key).is_some();
-    let stand = REQUESTS.into_iter().zip([hold, acknowledgement, replace]);
-    if !stand.filter(|(_, value)| value.is_some()).any(|(key, _)| is_lost(key)) {
+    if !in_effect.any(|kind| is_lost(kind.key())) {
         return None;
     }
     // What an apply leaves out that it had before is given up by it, and removed where nobody else has it.
-    let kept = REQUESTS.into_iter().filter(|key| is_lost(key) || is_ours(cluster, key));
+    let kept = protected.map(RequestKind::key).filter(|key| is_lost(key) || is_ours(cluster, key));
     Some(Action::KeepAnnotations {
         target: Target::namespaced(Kind::GarageCluster, &cluster.namespace()?, &cluster.name_any()),
         uid: cluster.uid()?,
@@ -53,6 +50,9 @@ fn is_ours(cluster: &GarageCluster, key: &str) -> bool {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, clippy::panic)]
+    use holdfast_crds::names::annotation::cluster::{
+        ACKNOWLEDGE_UNVERIFIED, OUT_OF_SERVICE, REPLACE_IDENTITY,
+    };
     use rstest::rstest;
     use serde_json::json;
 
@@ -88,7 +88,10 @@ mod tests {
         for (key, value) in &annotations {
             assert_eq!(stored["metadata"]["annotations"][key], **value);
         }
-        REQUESTS.into_iter().filter(|key| annotations.contains_key(*key)).collect()
+        [OUT_OF_SERVICE, ACKNOWLEDGE_UNVERIFIED, REPLACE_IDENTITY]
+            .into_iter()
+            .filter(|key| annotations.contains_key(*key))
+            .collect()
     }
 
     #[rstest]

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use holdfast_crds::requests::{Disruptive, RequestKind};
 use holdfast_crds::v1beta2::{GarageCluster, GarageClusterSpec};
 use http::StatusCode;
 use http::header::DATE;
@@ -25,6 +26,16 @@ pub struct Live {
     pub cluster: Arc<GarageCluster>,
     /// What the API server's clock showed when it answered, in whole seconds.
     pub answered_at: Option<Timestamp>,
+}
+
+impl Live {
+    /// Whether `fresh` is the same object, with the same values of the requests that `operation` depends on.
+    pub fn has_same_requests(&self, fresh: &Self, operation: Disruptive) -> bool {
+        let mut requests = RequestKind::all().filter(|kind| kind.spec().reread_before.contains(&operation));
+        fresh.cluster.metadata.uid == self.cluster.metadata.uid
+            && requests
+                .all(|kind| fresh.cluster.annotation(kind.key()) == self.cluster.annotation(kind.key()))
+    }
 }
 
 /// What is stored under its name.

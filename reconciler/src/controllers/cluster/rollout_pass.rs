@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use holdfast_crds::conditions::{Condition, ConditionType, DisruptionReason, RolloutReason};
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_IDENTITY, VERIFY_REDUNDANCY};
+use holdfast_crds::requests::Disruptive;
 use holdfast_crds::rollout::{MemberRollout, RenewalPhase};
 use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
 use holdfast_crds::v1beta2::GarageCluster;
@@ -219,11 +219,9 @@ pub(super) async fn act(
     let Some(fresh) = read::live(&shared.context.client, &namespace, &live.cluster.name_any()).await? else {
         return Ok(false);
     };
-    let same = |key: &str| fresh.cluster.annotation(key) == live.cluster.annotation(key);
-    if fresh.cluster.metadata.uid != live.cluster.metadata.uid
+    if !live.has_same_requests(&fresh, Disruptive::Rollout)
         || fresh.cluster.metadata.generation != live.cluster.metadata.generation
         || !is_on_record(step, &fresh)
-        || ![OUT_OF_SERVICE, REPLACE_IDENTITY, VERIFY_REDUNDANCY].into_iter().all(same)
     {
         tracing::info!(cluster = %live.cluster.name_any(), "the spec, a request or the rollout status changed during reconciliation; reconciling again");
         return Ok(true);

@@ -3,7 +3,7 @@
 
 use holdfast_crds::conditions::Condition;
 use holdfast_crds::explain::{Urgency, explain};
-use holdfast_crds::names::annotation::cluster::{ACKNOWLEDGE_UNVERIFIED, OUT_OF_SERVICE, REPLACE_IDENTITY};
+use holdfast_crds::requests::Disruptive;
 use holdfast_crds::status::NodeLocalService;
 use kube::ResourceExt as _;
 
@@ -125,10 +125,7 @@ pub(super) async fn act(
     // layout that several GarageClusters share is federated, where admission lets no service begin.
     let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
     let Some(fresh) = read::live(&shared.context.client, &namespace, &name).await? else { return Ok(false) };
-    let same = |key: &str| fresh.cluster.annotation(key) == live.cluster.annotation(key);
-    if fresh.cluster.metadata.uid != live.cluster.metadata.uid
-        || ![OUT_OF_SERVICE, ACKNOWLEDGE_UNVERIFIED, REPLACE_IDENTITY].into_iter().all(same)
-    {
+    if !live.has_same_requests(&fresh, Disruptive::Maintenance) {
         tracing::info!(cluster = %name, "the request changed during reconciliation; reconciling again");
         return Ok(true);
     }

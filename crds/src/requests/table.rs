@@ -1,0 +1,234 @@
+//! The table of requests: the annotations with which an administrator asks the operator to do something.
+//!
+//! Admission, lint, the protection from Flux, the reads before acting, the plugin's report, the reference page and the chart's
+//! webhook filter all derive from it.
+
+use super::{Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestToken};
+use crate::names::annotation::cluster as key;
+use crate::status::SpentRequests;
+
+/// Checks the syntax of a value.
+pub type SyntaxCheck = fn(&str) -> Result<(), InvalidRequest>;
+
+/// How one request is handled.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct RequestSpec {
+    /// The annotation on the GarageCluster.
+    pub key: &'static str,
+    /// The form of its value, for the reference page.
+    pub syntax: &'static str,
+    /// Its meaning, for the reference page.
+    pub meaning: &'static str,
+    /// Rule V1. With a check, the API server sends every change to the webhook, lint reports misspellings of the key, and the
+    /// plugin reports the value. Without one, the reconciler only compares the value with one that it has named.
+    pub check: Option<SyntaxCheck>,
+    /// It has no effect unless this other request has.
+    pub requires: Option<RequestKind>,
+    /// It is about one member. Admission looks up the members, and the reconciler validates it again before it acts.
+    pub names_member: bool,
+    /// The operator becomes a second owner of the annotation if Flux would remove it (H18).
+    pub protect_from_flux: bool,
+    /// It has no effect in the manifest that creates the cluster. The text completes admission's warning "on a new site ...".
+    pub ignored_on_create: Option<&'static str>,
+    /// Whether status records that this value has no effect any more.
+    pub is_spent: fn(&SpentRequests, &str) -> bool,
+    /// The operations that read it again right before they act, and start over if it changed.
+    pub reread_before: &'static [Disruptive],
+    /// The rules that lint cannot check without a cluster, and what they are about.
+    pub unchecked_offline: Option<(&'static str, &'static str)>,
+}
+
+/// An operation that stops members or changes the layout.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Disruptive {
+    /// A hold or a replacement.
+    Maintenance,
+    /// A restart after a change of the spec.
+    Rollout,
+}
+
+impl RequestSpec {
+    /// A request that needs no handling beyond its documentation.
+    const fn new(key: &'static str, syntax: &'static str, meaning: &'static str) -> Self {
+        Self {
+            key,
+            syntax,
+            meaning,
+            check: None,
+            requires: None,
+            names_member: false,
+            protect_from_flux: false,
+            ignored_on_create: None,
+            is_spent: |_, _| false,
+            reread_before: &[],
+            unchecked_offline: None,
+        }
+    }
+}
+
+/// Declares the enum, its list and its rows together, so that none can be left out.
+macro_rules! requests {
+    ($($(#[$doc:meta])* $kind:ident => $spec:expr,)*) => {
+        /// A request annotation of a GarageCluster.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[non_exhaustive]
+        pub enum RequestKind {
+            $($(#[$doc])* $kind,)*
+        }
+
+        const KINDS: &[RequestKind] = &[$(RequestKind::$kind),*];
+        const SPECS: &[RequestSpec] = &[$($spec),*];
+    };
+}
+
+requests! {
+    /// `verify-redundancy`.
+    Verify => RequestSpec {
+        check: Some(|value| RequestToken::parse(value).map(drop)),
+        reread_before: &[Disruptive::Rollout],
+        ..RequestSpec::new(
+            key::VERIFY_REDUNDANCY,
+            "any token of at most 253 characters",
+            "GarageCluster. A new value requests one full proof. An empty value is ignored. The operator never removes it.",
+        )
+    },
+    /// `accept-metadata-loss`.
+    AcceptMetadataLoss => RequestSpec::new(
+        key::ACCEPT_METADATA_LOSS,
+        "the code in the `FullyReplicated` message",
+        "GarageCluster. Accepts the current metadata after `MetadataMayBeLost`: a proof then deletes every block that it does not reference. A code is valid for one incident only.",
+    ),
+    /// `node-local-out-of-service`.
+    Hold => RequestSpec {
+        check: Some(|value| value.parse::<HoldRequest>().map(drop)),
+        names_member: true,
+        protect_from_flux: true,
+        ignored_on_create: Some("its member is not held"),
+        is_spent: SpentRequests::is_spent_hold,
+        reread_before: &[Disruptive::Maintenance, Disruptive::Rollout],
+        unchecked_offline: Some((
+            "V4, V6, V7",
+            "whether the member has a GarageNode, and whether another hold or a replacement is in progress",
+        )),
+        ..RequestSpec::new(
+            key::OUT_OF_SERVICE,
+            "`pool/kubernetes-node`",
+            "GarageCluster. Holds this member out of service while the annotation is set.",
+        )
+    },
+    /// `node-local-out-of-service-acknowledge-unverified`.
+    AcknowledgeUnverified => RequestSpec {
+        check: Some(|value| value.parse::<Acknowledgement>().map(drop)),
+        requires: Some(RequestKind::Hold),
+        names_member: true,
+        protect_from_flux: true,
+        ignored_on_create: Some("no member is stopped"),
+        reread_before: &[Disruptive::Maintenance],
+        ..RequestSpec::new(
+            key::ACKNOWLEDGE_UNVERIFIED,
+            "the member's identity (64 hex characters)",
+            "GarageCluster, only with a hold. Allows the hold of this broken member when no proof is possible.",
+        )
+    },
+    /// `node-local-replace-identity`.
+    Replace => RequestSpec {
+        check: Some(|value| value.parse::<ReplaceRequest>().map(drop)),
+        names_member: true,
+        protect_from_flux: true,
+        ignored_on_create: Some("nothing is replaced"),
+        is_spent: SpentRequests::is_spent_replacement,
+        reread_before: &[Disruptive::Maintenance, Disruptive::Rollout],
+        unchecked_offline: Some((
+            "V4, V5, V6, V7",
+            "whether the member has a GarageNode with this identity, and whether a hold or another replacement is in progress",
+        )),
+        ..RequestSpec::new(
+            key::REPLACE_IDENTITY,
+            "`pool/kubernetes-node/old-64-hex-id`",
+            "GarageCluster. Authorizes one replacement of exactly this identity. Afterwards the annotation has no effect, even if it is applied again.",
+        )
+    },
+    /// `upgrade-without-snapshot`.
+    UpgradeWithoutSnapshot => RequestSpec::new(
+        key::UPGRADE_WITHOUT_SNAPSHOT,
+        "the exact image",
+        "GarageCluster. Allows this image to start on members whose metadata snapshot cannot be taken. It has no effect on any other image.",
+    ),
+}
+
+impl RequestKind {
+    /// All requests, in the order of the table. Admission reports the first malformed one.
+    pub fn all() -> impl Iterator<Item = Self> + Clone {
+        KINDS.iter().copied()
+    }
+
+    /// The requests that admission validates.
+    pub fn validated() -> impl Iterator<Item = Self> + Clone {
+        Self::all().filter(|kind| kind.spec().check.is_some())
+    }
+
+    /// The request with this annotation key.
+    pub fn of_key(key: &str) -> Option<Self> {
+        Self::all().find(|kind| kind.key() == key)
+    }
+
+    /// Its row of the table.
+    pub const fn spec(self) -> &'static RequestSpec {
+        &SPECS[self as usize]
+    }
+
+    /// Its annotation key.
+    pub const fn key(self) -> &'static str {
+        self.spec().key
+    }
+
+    /// Its value, unless it is spent or the request that it requires has no effect.
+    pub fn in_effect<'v>(
+        self,
+        value_of: &impl Fn(Self) -> Option<&'v str>,
+        spent: &SpentRequests,
+    ) -> Option<&'v str> {
+        let spec = self.spec();
+        if let Some(required) = spec.requires {
+            required.in_effect(value_of, spent)?;
+        }
+        value_of(self).filter(|value| !(spec.is_spent)(spent, value))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_row_is_consistent() {
+        for kind in RequestKind::all() {
+            let spec = kind.spec();
+            assert_eq!(RequestKind::of_key(spec.key), Some(kind), "{kind:?} shares its key");
+            assert!(key::ALL.contains(&spec.key), "{kind:?}");
+            assert!(spec.requires.is_none_or(|other| other < kind), "{kind:?} must follow what it requires");
+            if spec.names_member {
+                assert!(spec.check.is_some(), "{kind:?} would never reach the webhook");
+                assert!(spec.protect_from_flux, "Flux could remove {kind:?} during an operation");
+                assert!(spec.ignored_on_create.is_some(), "{kind:?} would act on a restored cluster");
+                assert!(spec.reread_before.contains(&Disruptive::Maintenance), "{kind:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_acknowledgement_has_effect_only_while_its_hold_has() {
+        let acknowledgement = RequestKind::AcknowledgeUnverified;
+        let (fresh, spent) = (
+            SpentRequests::default(),
+            SpentRequests { out_of_service: Some("value".to_owned()), ..SpentRequests::default() },
+        );
+        assert_eq!(acknowledgement.in_effect(&|_| Some("value"), &fresh), Some("value"));
+        assert_eq!(acknowledgement.in_effect(&|_| Some("value"), &spent), None);
+        assert_eq!(
+            acknowledgement.in_effect(&|kind| (kind == acknowledgement).then_some("value"), &fresh),
+            None
+        );
+    }
+}
