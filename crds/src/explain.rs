@@ -218,8 +218,8 @@ table! {
             "A hold or another replacement is not finished."
             "Wait until the member that the message names is back. NodeLocalOutOfService shows what it is waiting for.";
         WaitingForLayoutRoles False Waiting
-            "The number of storage roles differs from the replication factor, or the number of storage nodes that are down is not exactly one."
-            "Bring the other nodes back. A replacement requires exactly as many storage nodes as the replication factor, with one of them down. On a site with spare nodes, use Garage's layout commands.";
+            "The layout has fewer storage roles than the replication factor, or another client removed the role of the member."
+            "Follow the message. A replacement requires at least as many storage nodes as the replication factor.";
         WaitingForOldIdentity False Waiting
             "The identity to replace is still up, or does not have this member's role."
             "If it runs on a healthy disk, remove the annotation: there is nothing to replace. If it still runs on a dead or removed disk, delete its Pod. Otherwise wait. Garage detects a stopped node within seconds, and a lost network link within 90 seconds.";

@@ -238,15 +238,15 @@ fn new_process(
     }
 }
 
-/// Exactly `factor` storage roles, and all of them but the old one up.
+/// At least `factor` storage roles, and all of them but the old one up.
 fn counts(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
     let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
-    if storage.len() != facts.factor {
+    if storage.len() < facts.factor {
         return Err((
             Reason::WaitingForLayoutRoles,
             format!(
-                "the layout has {} storage roles and replication.factor is {}; on a site with more nodes \
-                 than the factor, drain the dead node instead",
+                "the layout has {} storage roles and replication.factor is {}; set the factor to the value \
+                 that Garage runs with",
                 storage.len(),
                 facts.factor
             ),
@@ -256,10 +256,13 @@ fn counts(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
         return Err((Reason::WaitingForQuorum, format!("storage node {} is down too", down.short())));
     }
     let up = usize::try_from(core.health.storage_nodes_up).unwrap_or(usize::MAX);
-    if up + 1 != facts.factor {
+    if up + 1 != storage.len() {
         return Err((
             Reason::WaitingForQuorum,
-            format!("Garage counts {up} storage nodes up, and {} are needed", facts.factor.saturating_sub(1)),
+            format!(
+                "Garage counts {up} storage nodes up, and {} are needed",
+                storage.len().saturating_sub(1)
+            ),
         ));
     }
     Ok(())

@@ -12,7 +12,7 @@ type Break = fn(&mut World);
 type BreakFacts = fn(&mut Facts<'_>);
 
 #[rstest]
-#[case::too_many_roles(|w: &mut World| { w.roles(|r| { r.insert(id(0x33), role("kn-9")); }); w.garage.start_empty(id(0x33)); }, Reason::WaitingForLayoutRoles)]
+#[case::a_fourth_node_is_down(|w: &mut World| w.roles(|r| { r.insert(id(0x33), role("kn-9")); }), Reason::WaitingForQuorum)]
 #[case::another_node_is_down(|w: &mut World| w.down(B), Reason::WaitingForQuorum)]
 #[case::a_link_is_broken(|w: &mut World| w.garage.cut = Some((id(A), id(B))), Reason::WaitingForQuorum)]
 #[case::a_gateway_is_down(|w: &mut World| w.roles(|r| { r.insert(id(0x33), Role { capacity: None, ..role("kn-9") }); }), Reason::WaitingForQuorum)]
@@ -58,6 +58,7 @@ fn each_precondition_broken_alone_waits_with_its_own_reason_and_changes_nothing(
 
 #[rstest]
 #[case::another_hand(|f: &mut Facts<'_>| f.free = Err("a drain".into()), Reason::WaitingForOtherOperation)]
+#[case::fewer_roles_than_the_factor(|f: &mut Facts<'_>| f.factor = 4, Reason::WaitingForLayoutRoles)]
 #[case::used_elsewhere(|f: &mut Facts<'_>| f.used_by = Some("other".into()), Reason::IdentityInUse)]
 #[case::a_rule(|f: &mut Facts<'_>| f.allowed = Err("V8".into()), Reason::Refused)]
 #[case::pins_unread(|f: &mut Facts<'_>| f.pins = Err("unread".into()), Reason::WaitingForNewProcess)]
@@ -72,6 +73,20 @@ fn what_kubernetes_shows_is_asked_for_too(#[case] broken: BreakFacts, #[case] ex
     broken(&mut facts);
     let waiting = step(&facts, None);
     assert_eq!((reason(&waiting), waiting.actions.len()), (expected, 0));
+}
+
+#[test]
+fn a_site_with_more_nodes_than_the_factor_replaces_an_identity_in_one_version() {
+    let mut world = World::new();
+    world.roles(|roles| drop(roles.insert(id(0x33), role("kn-9"))));
+    let known = world.garage.newest().clone();
+    world.garage.nodes.insert(id(0x33), known);
+    world.back(0x33);
+    world.run_to(Phase::Completed);
+    let made: Vec<Vec<NodeId>> =
+        world.garage.made.values().flatten().map(|roles| roles.keys().copied().collect()).collect();
+    assert_eq!(made, [[A, B, 0x33, NEW].map(id)]);
+    assert_eq!(world.garage.skipped, [id(OLD)].into());
 }
 
 #[test]

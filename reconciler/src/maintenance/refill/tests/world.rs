@@ -100,7 +100,7 @@ impl World {
     }
 
     pub fn view(&self) -> GarageView {
-        let mut order = [A, B, NEW].map(id);
+        let mut order = [A, B, NEW, 0x33].map(id);
         order.sort_by_key(|one| *one != id(self.first));
         let recorded = self.stored.as_ref().and_then(|service| service.replacement.as_ref()?.layout_version);
         self.garage.view(&order, recorded)
