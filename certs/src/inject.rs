@@ -28,7 +28,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::Error;
-use crate::manage::{CALL_DEADLINE, deadline};
+use crate::deadline::{CALL_DEADLINE, deadline};
 
 /// For the CRD: it is half a megabyte, which a busy API server needs longer for. A call that is given up and made anew for ever would
 /// keep a rotation from going on and a new replica from being ready.

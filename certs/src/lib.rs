@@ -9,6 +9,7 @@
 //! after its last leaf expired.
 
 pub mod authority;
+mod deadline;
 pub mod inject;
 pub mod manage;
 #[cfg(test)]

@@ -18,13 +18,13 @@ use kube::{Api, Client};
 
 use crate::Error;
 use crate::authority::Leaf;
+pub use crate::deadline::CALL_DEADLINE;
+use crate::deadline::deadline;
 use crate::inject::{self, Found, Places, Wanted};
 use crate::phase::{Policy, Step, decide};
 use crate::serving::{Slot, certified_key, read_files};
 use crate::state::{ROTATE_ANNOTATION, State};
 
-/// Deadline of one call.
-pub const CALL_DEADLINE: Duration = Duration::from_secs(5);
 /// How often everything is looked at.
 const INTERVAL: Duration = Duration::from_secs(5);
 /// How often while there is no certificate yet, or nobody trusts it.
@@ -33,18 +33,6 @@ const FIRST_INTERVAL: Duration = Duration::from_millis(500);
 /// ValidatingWebhookConfiguration last of all. Then it serves without; the leader injects when it comes.
 /// Also how long one that did not read the CA Secret lately waits where it is gone: several turns of one that did.
 const ABSENT_FOR: Duration = Duration::from_secs(30);
-
-/// Bounds a call and names it in the error.
-pub(crate) async fn deadline<T>(
-    what: &'static str,
-    within: Duration,
-    call: impl Future<Output = kube::Result<T>>,
-) -> Result<T, Error> {
-    match tokio::time::timeout(within, call).await {
-        Ok(result) => result.map_err(|source| Error::Kube { what, source: Box::new(source) }),
-        Err(_) => Err(Error::Deadline(what)),
-    }
-}
 
 /// End of the served certificate in seconds since the epoch; 0 until there is one.
 #[derive(Debug, Clone, Default)]
