@@ -8,7 +8,7 @@
 //! replica, once at startup, adds the bundle wherever the CA of its own certificate is missing ([`Wanted::Trusting`]),
 //! and is not ready until it has read the bundle back. The API server therefore trusts the webhooks when `helm install
 //! --wait` returns. A replica that read the Secret just before the leader changed it may write a bundle that is one
-//! step old. The leader's next poll fixes that, and certificates are switched only after the newer bundle has been read
+//! step old. The leader notices and fixes that, and certificates are switched only after the newer bundle has been read
 //! back and has had time to propagate.
 
 use std::time::Duration;
@@ -136,7 +136,7 @@ pub async fn has_bundle(client: &Client, places: &Places) -> Result<bool, Error>
     Ok(webhooks.any(|webhook| webhook.client_config.ca_bundle.is_some_and(|bundle| !bundle.0.is_empty())))
 }
 
-/// A CRD with its name and its conversion alone: its schemas are nearly all of it, and the leader looks every few seconds.
+/// A CRD with its name and its conversion alone: its schemas are nearly all of it, and are not parsed.
 async fn conversion_of(client: &Client, name: &str) -> kube::Result<Option<CustomResourceDefinition>> {
     #[derive(Deserialize)]
     struct Definition {

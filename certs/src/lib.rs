@@ -17,6 +17,7 @@ mod model;
 pub mod phase;
 pub mod serving;
 pub mod state;
+mod watch;
 
 /// What can go wrong here. No text holds key material or raw Secret content.
 #[derive(Debug, thiserror::Error)]

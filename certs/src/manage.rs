@@ -1,8 +1,7 @@
 //! The loop around the pure parts. Each replica maintains its own serving certificate and checks at startup that the
 //! API server trusts it. The leader rotates the CA and keeps the bundles up to date.
 //!
-//! The loop polls by name instead of watching. That needs only `get` on three named objects, and no change can be lost
-//! to an interrupted watch.
+//! The loop reads the small CA Secret every few seconds. It reads the bundles only when `watch` says that it must.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -24,6 +23,7 @@ use crate::inject::{self, Found, Places, Wanted};
 use crate::phase::{Policy, Step, decide};
 use crate::serving::{Slot, certified_key, read_files};
 use crate::state::{ROTATE_ANNOTATION, State};
+use crate::watch::{Bundles, Changes};
 
 /// How often everything is looked at.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -87,6 +87,9 @@ fn is_trusted(found: Found, waited: Duration) -> bool {
 struct Kept {
     leaf: Option<Leaf>,
     carried: Option<Carried>,
+    /// When the leader last read the bundles, since the start.
+    bundles_read: Duration,
+    changes: Changes,
     /// What the Secret held when it was last read.
     known: Option<Known>,
     /// When it was first found gone, since the start.
@@ -161,14 +164,19 @@ impl SelfSigned {
     /// and tried again: the certificate that is there goes on serving.
     pub async fn run(self, leads: impl Fn() -> bool + Send) {
         let mut kept = Kept::default();
+        let changes = kept.changes.clone();
         let started = tokio::time::Instant::now();
-        loop {
-            if let Err(error) = self.turn(&mut kept, leads(), Timestamp::now(), started.elapsed()).await {
-                tracing::warn!(%error, "certificates");
+        let this = &self;
+        let turns = async move {
+            loop {
+                if let Err(error) = this.turn(&mut kept, leads(), Timestamp::now(), started.elapsed()).await {
+                    tracing::warn!(%error, "certificates");
+                }
+                let first = kept.leaf.is_none() || !this.trust.is_given();
+                tokio::time::sleep(if first { FIRST_INTERVAL } else { INTERVAL }).await;
             }
-            let first = kept.leaf.is_none() || !self.trust.is_given();
-            tokio::time::sleep(if first { FIRST_INTERVAL } else { INTERVAL }).await;
-        }
+        };
+        tokio::join!(Box::pin(changes.watch(&self.client, &self.places)), Box::pin(turns));
     }
 
     async fn turn(
@@ -202,10 +210,19 @@ impl SelfSigned {
         if !leads {
             return Ok(());
         }
-        let before = kept.carried.take();
-        let found = inject::ensure(&self.client, &self.places, Wanted::Exactly(&bundle)).await?;
-        // Of the moment after the look, however slow it was: somebody else may have put the bundle in place meanwhile.
-        kept.carried = carried(before, &bundle, found, Timestamp::now());
+        let confirmed = kept.carried.as_ref().filter(|carried| carried.bundle == bundle);
+        let bundles = Bundles {
+            confirmed: confirmed.map(|_| elapsed.saturating_sub(kept.bundles_read)),
+            changed: kept.changes.take(),
+            switch_pending: state.next.is_some(),
+        };
+        if bundles.need_reading() {
+            let before = kept.carried.take();
+            let found = inject::ensure(&self.client, &self.places, Wanted::Exactly(&bundle)).await?;
+            // The time after the read, however slow it was: another writer may have put the bundle in place meanwhile.
+            kept.carried = carried(before, &bundle, found, Timestamp::now());
+            kept.bundles_read = elapsed;
+        }
         let requested = secret.metadata.annotations.as_ref().and_then(|a| a.get(ROTATE_ANNOTATION)).cloned();
         let since = kept.carried.as_ref().map(|carried| carried.since);
         let step = decide(&state.facts(requested.as_deref(), since), &self.policy, now);

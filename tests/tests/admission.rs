@@ -27,7 +27,7 @@ use cases::{
 };
 use certificates::{
     a_killed_replica_is_replaced_and_no_certificate_is_refused,
-    a_stale_bundle_in_one_of_the_two_places_is_repaired,
+    a_stale_bundle_in_one_of_the_two_places_is_repaired, an_idle_leader_does_not_read_the_bundles,
     certificates_rotate_under_load_without_a_failed_request,
 };
 use conversion::{
@@ -61,6 +61,7 @@ fn main() -> ExitCode {
             test!(an_unknown_version_and_a_damaged_carrier_fail_by_name),
             test!(conversion_answers_while_the_api_server_is_away),
             test!(the_printed_crds_applied_over_those_of_the_chart_leave_conversion_alone),
+            test!(an_idle_leader_does_not_read_the_bundles),
             test!(a_stale_bundle_in_one_of_the_two_places_is_repaired),
             test!(certificates_rotate_under_load_without_a_failed_request),
             test!(a_killed_replica_is_replaced_and_no_certificate_is_refused),

@@ -262,6 +262,8 @@ fn the_roles_permit_to_watch_exactly_what_the_caches_watch_with_and_without_the_
             .flat_map(|d| d["rules"].as_array().unwrap())
             // Asked for once in a while, and never watched.
             .filter(|rule| rule["resources"] != json!(["events"]))
+            // The two objects with a CA bundle, which are watched by name.
+            .filter(|rule| rule["resourceNames"].is_null())
             .filter(|rule| {
                 ["list", "watch"].iter().any(|verb| words(&rule["verbs"]).contains(&(*verb).into()))
             })

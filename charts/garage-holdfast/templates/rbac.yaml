@@ -55,12 +55,12 @@ rules:
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations]
     resourceNames: [{{ $name }}-{{ .Release.Namespace }}]
-    verbs: [get, patch]
+    verbs: [get, list, watch, patch]
   # Needed even with crds.install=false: a CRD that uses this conversion webhook must trust the next CA.
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
     resourceNames: [garageclusters.garage.rajsingh.info]
-    verbs: [get, patch]
+    verbs: [get, list, watch, patch]
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use holdfast_tests::bed::{Bed, wait};
-use holdfast_tests::product::NAMESPACE;
+use holdfast_tests::product::{NAMESPACE, is_products_own};
 use holdfast_tests::suite::TestResult;
 use holdfast_tests::times::sleep;
 use holdfast_tests::webhook_client::{Failure, WebhookClient};
@@ -28,6 +28,33 @@ const DEPLOYMENT: &str = "deployment/garage-holdfast";
 const CA_SECRET: &str = "garage-holdfast-ca";
 /// The shortest that the product takes: renewed when 20 s are left.
 const LEAF_SECONDS: &str = "60";
+
+pub async fn an_idle_leader_does_not_read_the_bundles(bed: Arc<Bed>) -> TestResult {
+    let_one_lead(&bed).await?;
+    let begun = Instant::now();
+    loop {
+        let mark = bed.audit_mark()?;
+        let reads = |resources: &[&str]| -> holdfast_tests::Result<usize> {
+            let events = bed.audited_since(mark)?.into_iter().filter(is_products_own);
+            let events = events.filter(|event| event["verb"] == "get" || event["verb"] == "list");
+            Ok(events
+                .filter(|event| resources.iter().any(|resource| event["objectRef"]["resource"] == *resource))
+                .count())
+        };
+        // Long enough for three turns of the leader's loop, each of which reads the CA Secret.
+        sleep(Duration::from_secs(16)).await;
+        let bundles = reads(&["customresourcedefinitions", "validatingwebhookconfigurations"])?;
+        if bundles == 0 && reads(&["secrets"])? >= 6 {
+            break;
+        }
+        assert!(begun.elapsed() < 5 * MINUTE, "the bundles were read {bundles} times in 16 s");
+    }
+    let forbidden = bed.asked_since(0)?.forbidden;
+    let of_bundles =
+        |asked: &&String| asked.contains("apiextensions") || asked.contains("admissionregistration");
+    assert_eq!(forbidden.iter().find(of_bundles), None);
+    Ok(())
+}
 
 pub async fn a_stale_bundle_in_one_of_the_two_places_is_repaired(bed: Arc<Bed>) -> TestResult {
     let_one_lead(&bed).await?;
