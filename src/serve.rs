@@ -8,11 +8,12 @@ use arc_swap::ArcSwapOption;
 use holdfast_certs::inject::Places;
 use holdfast_certs::manage::{Expiry, Files, SelfSigned, Trust};
 use holdfast_certs::phase::Policy;
+use holdfast_crds::node::GarageNode;
 use holdfast_reconciler::controllers::Context;
 use holdfast_reconciler::controllers::cluster::{self, Settings};
 use holdfast_reconciler::lease::{Election, Timing};
 use holdfast_reconciler::{caches, site};
-use holdfast_webhook::{CertSlot, Config, KubeLookups, Server};
+use holdfast_webhook::{CachedNodes, CertSlot, Config, KubeLookups, Server};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, Client};
 use prometheus_client::collector::Collector;
@@ -159,9 +160,10 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
 
     // Webhooks: on every replica, with or without leadership.
     let garage_nodes = namespaces(&args)
-        .map(|namespace| caches::watch_garage_nodes(&client, namespace, &mut watches))
+        .map(|namespace| caches::index_garage_nodes(&client, namespace, &mut watches))
         .collect::<Vec<_>>();
-    let lookups = KubeLookups::new(client.clone(), garage_nodes, Duration::from_secs(2));
+    let nodes_of = move |namespace: &str, cluster: &str| cached_nodes(&garage_nodes, namespace, cluster);
+    let lookups = KubeLookups::indexed(client.clone(), nodes_of, Duration::from_secs(2));
     let lookups = Arc::new(lookups.only_in(args.namespaces.clone()));
     let mut config = Config::new(args.webhook_listen);
     config.max_connections = config.max_connections.min(connections(descriptors()));
@@ -209,6 +211,21 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
 
     tracing::info!(version = env!("CARGO_PKG_VERSION"), webhooks = %args.webhook_listen, metrics = %args.metrics_listen, "started");
     supervise(parts, endless, watches, shutdown).await
+}
+
+/// The GarageNodes of a cluster, from one index for each watched namespace or one for all.
+fn cached_nodes(indexes: &[caches::Index<GarageNode>], namespace: &str, cluster: &str) -> CachedNodes {
+    if !indexes.iter().all(caches::Index::is_filled) {
+        return CachedNodes::NotLoaded;
+    }
+    let mut nodes = Vec::new();
+    for index in indexes {
+        nodes.extend(index.of(namespace, cluster).values().cloned());
+        if !index.is_readable(namespace) {
+            return CachedNodes::Unparsable;
+        }
+    }
+    CachedNodes::Listed(nodes)
 }
 
 /// How many file descriptors this process may have, once it was allowed as many as it may be. Containers often begin
@@ -325,6 +342,13 @@ mod tests {
         let raised = descriptors();
         assert!(raised >= 1024, "{raised}");
         assert_eq!(raised, descriptors(), "once raised it stays");
+    }
+
+    #[test]
+    fn admission_knows_no_members_until_every_index_is_filled() {
+        let (filled, loading) = (caches::Index::unwatched(), caches::Index::default());
+        assert!(matches!(cached_nodes(&[filled.clone(), loading], "a", "b"), CachedNodes::NotLoaded));
+        assert!(matches!(cached_nodes(&[filled], "a", "b"), CachedNodes::Listed(nodes) if nodes.is_empty()));
     }
 
     #[tokio::test]

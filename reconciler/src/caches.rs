@@ -166,7 +166,21 @@ pub fn start(
     (clusters, stores, receiver)
 }
 
-/// GarageNodes alone, as every replica's admission needs them.
+/// Watches only the GarageNodes and indexes them by cluster, for the admission webhook of every replica.
+pub fn index_garage_nodes(client: &Client, namespace: Option<&str>, tasks: &mut Tasks) -> Index<GarageNode> {
+    let index = Index::default();
+    let events = listed(api::<DeserializeGuard<GarageNode>>(client, namespace), "");
+    // The channel is closed at once: no reconciliation is triggered.
+    tasks.spawn(pump(
+        indexed(events, &index, of_garage_node),
+        "GarageNodes",
+        mpsc::channel(1).0,
+        face_of_garage_node,
+    ));
+    index
+}
+
+/// As [`index_garage_nodes`], into a store without an index.
 pub fn watch_garage_nodes(
     client: &Client,
     namespace: Option<&str>,

@@ -4,12 +4,12 @@
 //!
 //! ```no_run
 //! # use std::sync::Arc;
-//! # use holdfast_webhook::{CertSlot, Config, KubeLookups, Server};
-//! # async fn wire(client: kube::Client, nodes: kube::runtime::reflector::Store<kube::core::DeserializeGuard<holdfast_crds::node::GarageNode>>) -> Result<(), holdfast_webhook::Error> {
+//! # use holdfast_webhook::{CachedNodes, CertSlot, Config, KubeLookups, Server};
+//! # async fn wire(client: kube::Client, nodes_of: fn(&str, &str) -> CachedNodes) -> Result<(), holdfast_webhook::Error> {
 //! // The certificate manager fills and swaps this slot; the server only reads it.
 //! let slot = Arc::new(arc_swap::ArcSwapOption::<rustls::sign::CertifiedKey>::empty());
 //! let mut registry = prometheus_client::registry::Registry::with_prefix("garage_holdfast");
-//! let lookups = Arc::new(KubeLookups::new(client, vec![nodes], std::time::Duration::from_secs(2)));
+//! let lookups = Arc::new(KubeLookups::indexed(client, nodes_of, std::time::Duration::from_secs(2)));
 //! let shutdown = tokio_util::sync::CancellationToken::new();
 //!
 //! let server = Server::bind(Config::new(([0, 0, 0, 0], 9443).into()), CertSlot::new(slot), lookups, &mut registry)?;
@@ -39,6 +39,7 @@
 mod admission;
 mod body;
 mod cert;
+mod compat;
 mod config;
 mod connection;
 mod conversion;
@@ -57,7 +58,7 @@ pub use cert::CertSlot;
 pub use config::Config;
 pub use limits::{Place, Places};
 pub use listen::listen;
-pub use lookup::{KubeLookups, Lookups, member};
+pub use lookup::{CachedNodes, KubeLookups, Lookups, member};
 pub use route::{CLUSTER_PATH, CONVERT_PATH, NODE_PATH};
 pub use server::{Error, Readiness, Server, serve};
 pub use spans::SPANS;

@@ -2,15 +2,13 @@
 //! live read.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt};
 use holdfast_crds::ids::{Quoted, is_dns_label, is_dns_subdomain};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::validate::{ClusterView, Fact, Member, Parent};
-use kube::ResourceExt;
-use kube::core::DeserializeGuard;
-use kube::runtime::reflector::Store;
 use tokio::time::Instant;
 
 use crate::log_limit::Seldom;
@@ -24,12 +22,26 @@ pub trait Lookups: Send + Sync + 'static {
     fn parent<'a>(&'a self, namespace: &'a str, name: &'a str) -> BoxFuture<'a, Fact<Option<Parent>>>;
 }
 
-/// Lookups over a reflector's store and a client.
+/// What a cache knows of the GarageNodes of one cluster.
+#[derive(Debug, Clone)]
+pub enum CachedNodes {
+    /// They are all among these.
+    Listed(Vec<Arc<GarageNode>>),
+    /// The cache has not been filled yet.
+    NotLoaded,
+    /// A GarageNode of the namespace cannot be parsed, and may belong to any cluster.
+    Unparsable,
+}
+
+/// Returns the GarageNodes of the cluster with this namespace and name.
+type NodeIndex = Box<dyn Fn(&str, &str) -> CachedNodes + Send + Sync>;
+
+/// Lookups over a cache of GarageNodes and a client.
 pub struct KubeLookups {
     client: kube::Client,
     /// Of the client: its connections are kept by tasks that must not end with the webhook server.
     runtime: tokio::runtime::Handle,
-    nodes: Vec<Store<DeserializeGuard<GarageNode>>>,
+    nodes: NodeIndex,
     /// The only ones of which anything is known; empty: all.
     namespaces: Vec<String>,
     deadline: Duration,
@@ -44,21 +56,22 @@ fn path(namespace: &str, name: &str) -> Option<String> {
 }
 
 impl KubeLookups {
-    /// `nodes` are the stores of reflectors over GarageNodes, one for each watched namespace or one for all;
+    /// `nodes` returns the GarageNodes of the cluster with a namespace and a name, without blocking.
     /// `deadline` is for a live read and must leave room in the admission deadline (2 s is a good value).
     ///
     /// # Panics
     /// Outside the runtime in which the client lives: that is where it is used, wherever the server runs.
-    pub fn new(
+    pub fn indexed(
         client: kube::Client,
-        nodes: Vec<Store<DeserializeGuard<GarageNode>>>,
+        nodes: impl Fn(&str, &str) -> CachedNodes + Send + Sync + 'static,
         deadline: Duration,
     ) -> Self {
+        let nodes = Box::new(nodes);
         let runtime = tokio::runtime::Handle::current();
         Self { client, runtime, nodes, namespaces: Vec::new(), deadline, failed: Seldom::default() }
     }
 
-    /// The namespaces that the stores are of, where that is not all. Of another one every fact is unknown: that a store
+    /// The namespaces that the cache covers, where that is not all. Of another one every fact is unknown: that the cache
     /// has nothing of it does not say that there is nothing, and no role permits to read it live.
     #[must_use]
     pub fn only_in(self, namespaces: Vec<String>) -> Self {
@@ -122,24 +135,17 @@ impl Lookups for KubeLookups {
         if let Some(why) = self.unwatched(namespace) {
             return Fact::Unknown(why);
         }
-        let ready = |store: &Store<DeserializeGuard<GarageNode>>| {
-            matches!(store.wait_until_ready().now_or_never(), Some(Ok(())))
-        };
-        if !self.nodes.iter().all(ready) {
-            return Fact::Unknown(Cow::Borrowed("the list of GarageNodes is not loaded yet"));
-        }
-        let mut members = Vec::new();
-        for node in self.nodes.iter().flat_map(Store::state) {
-            match &node.0 {
-                Ok(node) => members.extend(member(node, namespace, cluster)),
-                // Nobody knows whose it is.
-                Err(_) if node.namespace().as_deref() == Some(namespace) => {
-                    return Fact::Unknown(Cow::Borrowed("a GarageNode of this namespace cannot be parsed"));
-                }
-                Err(_) => {}
+        match (self.nodes)(namespace, cluster) {
+            CachedNodes::Listed(nodes) => {
+                Fact::Known(nodes.iter().filter_map(|node| member(node, namespace, cluster)).collect())
+            }
+            CachedNodes::NotLoaded => {
+                Fact::Unknown(Cow::Borrowed("the list of GarageNodes is not loaded yet"))
+            }
+            CachedNodes::Unparsable => {
+                Fact::Unknown(Cow::Borrowed("a GarageNode of this namespace cannot be parsed"))
             }
         }
-        Fact::Known(members)
     }
 
     fn parent<'a>(&'a self, namespace: &'a str, name: &'a str) -> BoxFuture<'a, Fact<Option<Parent>>> {
@@ -168,6 +174,7 @@ pub fn member(node: &GarageNode, namespace: &str, cluster: &str) -> Option<Membe
 mod tests {
     #![allow(clippy::unwrap_used, clippy::panic)]
     use holdfast_crds::names::annotation::node::RECOVERY_PIN;
+    use kube::core::DeserializeGuard;
     use serde_json::json;
 
     use super::*;

@@ -137,6 +137,11 @@ impl<K> Index<K> {
         shelves.now.put(Entry { key, whose: Whose::Of(cluster.to_owned(), object) });
     }
 
+    /// Whether the first listing is complete.
+    pub fn is_filled(&self) -> bool {
+        *self.0.filled.borrow()
+    }
+
     /// Resolves once it was filled.
     pub async fn filled(&self) {
         // The sender is ours.
