@@ -1,5 +1,8 @@
 //! Every condition type and reason that the operator sets.
 
+#[allow(deprecated)]
+pub use crate::compat::PeerReason;
+
 /// Longest message of a condition, in bytes.
 pub const MESSAGE_MAX: usize = 4096;
 

@@ -4,6 +4,7 @@
 
 pub mod claims;
 pub mod cluster_status;
+mod compat;
 pub mod conditions;
 pub mod convert;
 pub mod crd;

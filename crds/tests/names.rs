@@ -45,7 +45,7 @@ fn sources(directory: &Path, out: &mut Vec<PathBuf>) {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
         let for_tests = ["tests", "testing", "sim", "models", "names"].contains(&name.as_str())
             || name.ends_with("tests.rs")
-            || name == "reference.rs";
+            || ["reference.rs", "compat.rs"].contains(&name.as_str());
         if for_tests {
             continue;
         }

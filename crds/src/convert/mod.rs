@@ -15,7 +15,7 @@
 
 use std::fmt;
 
-use crate::names::GROUP;
+pub use crate::names::GROUP;
 use crate::names::annotation::cluster as key;
 
 mod alias;

@@ -17,6 +17,9 @@ pub use config::{
     static_credentials_revision,
 };
 
+#[allow(deprecated)]
+pub use crate::compat::{finalizer, lease};
+
 /// The API group.
 pub const GROUP: &str = "garage.rajsingh.info";
 /// The prefix of every label and annotation of the group, slash included.
@@ -118,6 +121,9 @@ pub mod annotation {
 
     /// On a DaemonSet, its Pods and the configuration they mount.
     pub mod workload {
+        #[allow(deprecated)]
+        pub use crate::compat::{MEMBERSHIP_FENCE, ROLLOUT_ADOPTION_FENCE};
+
         keys! {
             /// The key of the activation label that the DaemonSet selects.
             ACTIVATION_LABEL = "node-local-pool-activation-label";
@@ -163,6 +169,9 @@ pub const ONE_SHOT: [&str; 14] = [
 
 /// Label keys.
 pub mod label {
+    #[allow(deprecated)]
+    pub use crate::compat::TIER_GATEWAY;
+
     keys! {
         /// The GarageCluster's name. Never on a Pod that is not Garage.
         CLUSTER = "cluster";
