@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use super::garage::{
     BlockErrors, Core, GarageView, Health, NodeState, NotObserved, PeerView, Requests, Silence, Worker,
 };
+use super::peers::{Seen, believed_peers, health_of_all_up, newer_version};
 use super::{databases, judge};
 pub use crate::garage::Endpoint;
 use crate::garage::{self, Client, Error, FailedCalls, Http, Multi, Nodes, StatusKind, TableSizes};
@@ -179,9 +180,6 @@ struct Site<'a> {
     status: OnceCell<Result<Status, Error>>,
     health: OnceCell<Result<Health, Error>>,
 }
-
-/// Garage's own number, of every layout.
-const PARTITIONS: u32 = 256;
 
 type Status = (LayoutVersion, BTreeMap<NodeId, NodeState>);
 
@@ -467,32 +465,6 @@ fn nobody<T>(answers: &BTreeMap<NodeId, Result<T, Silence>>) -> bool {
     answers.values().all(Result::is_err)
 }
 
-/// A node's own view as it was read, with whom and which layout version it spoke of.
-pub(crate) struct Seen {
-    pub(crate) identity: Option<NodeId>,
-    pub(crate) version: LayoutVersion,
-    pub(crate) view: PeerView,
-}
-
-/// What a node that sees everybody up says of the site's health, without being asked: it judges by the same list (G49).
-pub(crate) fn health_of_all_up(
-    version: LayoutVersion,
-    nodes: &BTreeMap<NodeId, NodeState>,
-) -> Option<Health> {
-    let seen = u32::try_from(nodes.len()).ok()?;
-    let all_up = version > LayoutVersion(0) && nodes.values().all(|node| node.is_up && !node.draining);
-    all_up.then(|| Health {
-        status: "healthy".to_owned(),
-        known_nodes: seen,
-        connected_nodes: seen,
-        storage_nodes: seen,
-        storage_nodes_up: seen,
-        partitions: PARTITIONS,
-        partitions_quorum: PARTITIONS,
-        partitions_all_ok: PARTITIONS,
-    })
-}
-
 async fn peer_view(site: &Site<'_>) -> Result<Seen, Error> {
     let (version, nodes) = site.status().await.as_ref().map_err(|error| *error)?;
     let health = match health_of_all_up(*version, nodes) {
@@ -533,49 +505,6 @@ async fn by_identity<'a, T, F: Future<Output = Result<T, Error>>>(
         .enumerate()
         .map(|(place, site)| (site.endpoint.node, answers.remove(&place).unwrap_or(Err(Silence::TimedOut))))
         .collect()
-}
-
-/// The highest layout version above `current` that a node of known identity shows.
-pub(crate) fn newer_version(
-    seen: &[(Option<NodeId>, Result<Seen, Silence>)],
-    current: LayoutVersion,
-) -> Option<LayoutVersion> {
-    seen.iter()
-        .filter_map(|(known, answer)| {
-            let seen = answer.as_ref().ok()?;
-            (known.is_some() && *known == seen.identity).then_some(seen.version)
-        })
-        .filter(|version| *version > current)
-        .max()
-}
-
-/// A view counts for the identity that gave it, and only when it is of the layout that the pass
-/// believes; a node that answers for another identity than the one known at that address does not count.
-pub(crate) fn believed_peers(
-    seen: Vec<(Option<NodeId>, Result<Seen, Silence>)>,
-    core: Option<&Core>,
-) -> BTreeMap<NodeId, Result<PeerView, Silence>> {
-    let mut views = BTreeMap::new();
-    for (known, answer) in seen {
-        let (id, view) = match answer {
-            Ok(seen) => {
-                let id = seen.identity.or(known);
-                let old = core.is_some_and(|core| seen.version < core.layout.version);
-                if let Some(known) = known.filter(|known| Some(*known) != id) {
-                    views.insert(known, Err(Silence::Failed));
-                }
-                (id, if old { Err(Silence::Failed) } else { Ok(seen.view) })
-            }
-            Err(silence) => (known, Err(silence)),
-        };
-        if let Some(id) = id {
-            // Two endpoints for one identity (a Pod being replaced): the one that answered counts.
-            if view.is_ok() || !matches!(views.get(&id), Some(Ok(_))) {
-                views.insert(id, view);
-            }
-        }
-    }
-    views
 }
 
 /// What one metrics page says.

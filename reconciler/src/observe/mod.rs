@@ -9,6 +9,7 @@ pub mod garage;
 pub mod judge;
 pub mod kubernetes;
 pub mod locality;
+pub(crate) mod peers;
 
 pub use fetch::{Ask, Endpoint, Limits, observe_garage, worker_variables};
 pub use garage::{
