@@ -318,9 +318,11 @@ reasons! {
         MemberLimitExceeded,
         /// False: the marker file is missing, so the disk counts as not mounted.
         MarkerMissing,
+        /// False: a claim of a member has no usable volume.
+        VolumeUnavailable,
         /// False: Kubernetes makes no Pod for a member: a taint, Pod Security, a quota, another admission rule.
         PodRefused,
-        /// False: a default storage group or a gateway tier that is not run here.
+        /// False: a gateway tier, or members on claims that the site has not opted in to.
         NotManaged,
         /// False: removing members is not done here.
         RemovalNotManaged,

@@ -306,12 +306,15 @@ table! {
         MarkerMissing False Act
             "The marker file is missing, so the operator treats the disk as not mounted and the Pod does not start."
             "Mount the disk. Create the marker file that the message names only if the disk is mounted and new.";
+        VolumeUnavailable False Waiting
+            "A member cannot start because one of its claims has no volume, has lost its volume, or is being deleted."
+            "If a provisioner is creating the volume, wait. Otherwise follow the message: add a volume, correct the StorageClass, or replace the claims of the member.";
         PodRefused False Act
             "Kubernetes does not create a member's Pod, because of a Node taint, a Pod Security level that forbids HostPath, a quota or another admission rule."
             "Follow the message. Kubernetes then creates the Pod within a few minutes.";
         NotManaged False Act
-            "The cluster has a default storage group or a gateway tier, which this operator does not run. It still runs the pools."
-            "Set storage.replicas to 0 and remove the gateway tier, or run another operator for these and set pools.manage to false.";
+            "The cluster has a gateway tier, which this operator does not run, or a site that ran only pools has not opted in to its members on claims. The other members are unaffected."
+            "Follow the message: opt in, or set storage.replicas to 0. Remove a gateway tier, or run another operator for it and set pools.manage to false.";
         RemovalNotManaged False Act
             "A Node is gone, is no longer selected, or came back after its role moved to another Node. Or another operator is removing a member. This operator does not remove members."
             "Follow the message: select the Node again, give its role to the machine that replaces it, or let the other operator finish.";

@@ -14,8 +14,8 @@ use holdfast_crds::names::{self, label};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::v1beta2::GarageCluster;
 use k8s_openapi::NamespaceResourceScope;
-use k8s_openapi::api::apps::v1::DaemonSet;
-use k8s_openapi::api::core::v1::{ConfigMap, Node, NodeCondition, Pod, Service};
+use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
+use k8s_openapi::api::core::v1::{ConfigMap, Node, NodeCondition, PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::core::{DeserializeGuard, PartialObjectMeta};
 use kube::runtime::reflector::store::Writer;
@@ -77,6 +77,8 @@ pub fn watched(pools_managed: bool) -> Vec<Watched> {
     ];
     if pools_managed {
         all.extend([
+            Watched::of::<StatefulSet>(),
+            Watched::of::<PersistentVolumeClaim>(),
             Watched::of::<ConfigMap>(),
             Watched::of::<Service>(),
             Watched::of::<PodDisruptionBudget>(),
@@ -99,6 +101,10 @@ pub struct Stores {
     pub nodes: Index<Node>,
     /// DaemonSets with that label.
     pub daemon_sets: Index<DaemonSet>,
+    /// StatefulSets with that label.
+    pub stateful_sets: Index<StatefulSet>,
+    /// PersistentVolumeClaims with that label.
+    pub claims: Index<PersistentVolumeClaim>,
     /// ConfigMaps with that label.
     pub config_maps: Index<ConfigMap>,
     /// Services with that label.
@@ -147,6 +153,16 @@ pub fn start(
             index
         },
         daemon_sets: watch_labelled(client, namespace, "DaemonSets", kinds, tasks, wakes.clone(), |_| ()),
+        stateful_sets: watch_labelled(client, namespace, "StatefulSets", kinds, tasks, wakes.clone(), |_| ()),
+        claims: watch_labelled(
+            client,
+            namespace,
+            "PersistentVolumeClaims",
+            kinds,
+            tasks,
+            wakes.clone(),
+            |_| (),
+        ),
         config_maps: watch_labelled(client, namespace, "ConfigMaps", kinds, tasks, wakes.clone(), |_| ()),
         services: watch_labelled(client, namespace, "Services", kinds, tasks, wakes.clone(), |_| ()),
         disruption_budgets: watch_labelled(
@@ -426,6 +442,8 @@ pub async fn filled(
         one("Pods", &mut stores.pods.filled().boxed()).await?;
         one("Nodes", &mut stores.nodes.filled().boxed()).await?;
         one("DaemonSets", &mut stores.daemon_sets.filled().boxed()).await?;
+        one("StatefulSets", &mut stores.stateful_sets.filled().boxed()).await?;
+        one("PersistentVolumeClaims", &mut stores.claims.filled().boxed()).await?;
         one("ConfigMaps", &mut stores.config_maps.filled().boxed()).await?;
         one("Services", &mut stores.services.filled().boxed()).await?;
         one("PodDisruptionBudgets", &mut stores.disruption_budgets.filled().boxed()).await
@@ -519,7 +537,7 @@ mod tests {
         }
         assert_eq!(
             fills(&watched(true), &watched(false)).await.0,
-            Err("ConfigMaps"),
+            Err("StatefulSets"),
             "one that is not permitted"
         );
     }

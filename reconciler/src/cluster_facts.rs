@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::ids::{NodeId, Pair, RequestToken};
-use holdfast_crds::names::{HostPathClaim, annotation, label};
+use holdfast_crds::names::{HostPathClaim, annotation};
 use holdfast_crds::rollout::RenewalPhase;
 use holdfast_crds::spec;
 use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
@@ -16,7 +16,7 @@ use kube::ResourceExt as _;
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::started_at;
 use crate::proof::{Busy, Member, PodFacts, PreviousCondition, Site, SiteRole};
-use crate::site::{self, identity};
+use crate::site::{self, identity, pods};
 
 /// What the proof needs to know of this cluster.
 pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
@@ -81,7 +81,7 @@ fn pods(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId, PodFac
     for node in
         view.garage_nodes.iter().flat_map(|nodes| nodes.values()).filter(|node| node.spec.external.is_none())
     {
-        let (Some(id), Some(pair)) = (node.node_id(), node.pair()) else { continue };
+        let (Some(id), Some(pair)) = (node.node_id(), node.member()) else { continue };
         if pods.contains_key(&id) {
             continue;
         }
@@ -99,8 +99,7 @@ fn running(pod: &Pod) -> Option<PodFacts> {
 }
 
 fn is_in_place(pod: &Pod, pair: &Pair) -> bool {
-    pod.labels().get(label::NODE_LOCAL_POOL).is_some_and(|pool| *pool == *pair.pool.as_str())
-        && pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref()) == Some(pair.node.as_str())
+    pods::node_name(pod).is_some() && pods::member_of(pod).as_ref() == Some(pair)
 }
 
 /// Another hand, or a service of ours; or what no proof can end with.
@@ -204,7 +203,7 @@ fn being_renewed(view: &KubernetesView) -> Option<String> {
         RenewalPhase::Deleting => true,
         RenewalPhase::Returning => named_by_roll(view).is_some(),
     };
-    is_deleted.then(|| format!("{}/{}", member.pool, member.kubernetes_node))
+    is_deleted.then(|| member.member())
 }
 
 /// The Pod that `status.memberRollout` names, as long as nobody is seen to have deleted it.
@@ -260,7 +259,7 @@ mod tests {
             "status": {"nodeId": id.to_string()},
         });
         let pod = json!({
-            "metadata": {"name": "pod", "uid": "of-the-pod", "labels": {(label::NODE_LOCAL_POOL): "fast"}},
+            "metadata": {"name": "pod", "uid": "of-the-pod", "labels": {(holdfast_crds::names::label::NODE_LOCAL_POOL): "fast"}},
             "spec": {"nodeName": "kn-1", "containers": []},
             "status": {"podIP": "10.0.0.1", "containerStatuses": [{
                 "name": "garage", "restartCount": 1, "ready": true, "image": "", "imageID": "",
@@ -276,6 +275,8 @@ mod tests {
             pods: vec![read(pod)],
             nodes: Arc::default(),
             daemon_sets: Arc::default(),
+            stateful_sets: Arc::default(),
+            claims: Arc::default(),
             refused_pods: BTreeMap::new(),
             config_maps: Arc::default(),
             services: Arc::default(),

@@ -34,6 +34,7 @@
 //! action is observed by the next reconciliation instead of remembered, so a process that is killed at any point resumes.
 
 pub mod act;
+mod backend;
 pub mod caches;
 pub mod clock;
 mod cluster_facts;
@@ -48,6 +49,7 @@ pub mod load;
 pub mod maintenance;
 mod node_names;
 pub mod observe;
+pub mod operate;
 pub mod proof;
 pub mod requeue;
 pub mod rollout;

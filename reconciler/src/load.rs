@@ -11,16 +11,18 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::DaemonSet;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret};
 use k8s_openapi::api::events::v1::Event;
 use kube::api::{Api, ListParams};
 use serde::de::DeserializeOwned;
 
+use crate::backend::claims;
 use crate::garage::Http;
 use crate::observe::kubernetes::{Stores, container_port, ready_condition, started_at};
 use crate::observe::{Endpoint, KubernetesView};
+use crate::operate::secrets_to_read;
 use crate::site::running::{self, Source};
-use crate::site::{Incarnation, Memory, Settings, identity, secrets_to_read};
+use crate::site::{Incarnation, Memory, Settings, identity, pods};
 
 /// How long one read of a Secret may take.
 const SECRET_DEADLINE: Duration = Duration::from_secs(5);
@@ -45,6 +47,8 @@ pub async fn load(
         ended_pods: stores.ended.now(),
         nodes: stores.nodes.of("", ""),
         daemon_sets: stores.daemon_sets.of(&namespace, &name),
+        stateful_sets: stores.stateful_sets.of(&namespace, &name),
+        claims: stores.claims.of(&namespace, &name),
         refused_pods: BTreeMap::new(),
         config_maps: stores.config_maps.of(&namespace, &name),
         services: stores.services.of(&namespace, &name),
@@ -56,6 +60,16 @@ pub async fn load(
     };
     if settings.manage {
         view.refused_pods = refused_pods(&view, client, &namespace).await;
+        let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &namespace);
+        let missing = claims::opt_in::is_allowed(&view).then(|| claims::volumes::not_cached(&view));
+        match read_by_name(&api, missing.unwrap_or_default()).await {
+            Ok(read) if read.is_empty() => {}
+            Ok(read) => Arc::make_mut(&mut view.claims).extend(read),
+            Err(why) => {
+                view.unread = Some(why);
+                return view;
+            }
+        }
     }
     if !settings.manage
         && let Err(why) = read_config_maps(&mut view, client, &namespace).await
@@ -123,7 +137,7 @@ where
     Ok(futures::future::try_join_all(read).await?.into_iter().flatten().collect())
 }
 
-/// Asks the Events of each DaemonSet that lacks a Pod why: nothing else says it. In steady state there is none to ask about.
+/// Asks the Events of each workload that lacks a Pod why: nothing else says it. In steady state there is none to ask about.
 async fn refused_pods(
     view: &KubernetesView,
     client: &kube::Client,
@@ -136,18 +150,28 @@ async fn refused_pods(
     };
     let api: Api<Event> = Api::namespaced(client.clone(), namespace);
     let mut refused = BTreeMap::new();
-    for (name, _) in view.daemon_sets.iter().filter(|(_, set)| lacks(set)) {
-        let of = format!("regarding.kind=DaemonSet,regarding.name={name},reason=FailedCreate");
+    let of_pools = view
+        .daemon_sets
+        .iter()
+        .filter(|(_, set)| lacks(set))
+        .map(|(name, _)| ("DaemonSet", name, name.clone()));
+    let has_pod = |name: &str| view.pods.iter().any(|pod| pods::garage_node(pod) == Some(name));
+    let on_claims =
+        view.stateful_sets.iter().filter(|(name, set)| claims::switch::replicas(set) > 0 && !has_pod(name));
+    let on_claims = on_claims.map(|(name, _)| ("StatefulSet", name, claims::roster::refusal_key(name)));
+    let lacking: Vec<_> = of_pools.chain(on_claims).collect();
+    for (kind, name, key) in lacking {
+        let of = format!("regarding.kind={kind},regarding.name={name},reason=FailedCreate");
         let of = ListParams::default().fields(&of);
         let asked = api.list(&of);
         match tokio::time::timeout(SECRET_DEADLINE, asked).await {
             Ok(Ok(events)) => {
                 let last = events.items.iter().max_by_key(|event| last_seen(event));
-                refused.extend(last.and_then(|event| Some((name.clone(), refusal(event.note.as_deref()?)))));
+                refused.extend(last.and_then(|event| Some((key, refusal(event.note.as_deref()?)))));
             }
             // It only explains: a member without a Pod is named without it too.
-            Ok(Err(error)) => tracing::debug!(%error, "Events of a DaemonSet"),
-            Err(_) => tracing::debug!("Events of a DaemonSet: no answer in time"),
+            Ok(Err(error)) => tracing::debug!(%error, kind, "Events of a workload"),
+            Err(_) => tracing::debug!(kind, "Events of a workload: no answer in time"),
         }
     }
     refused
@@ -162,6 +186,8 @@ fn last_seen(event: &Event) -> Option<Timestamp> {
 /// The words of the API server in `Error creating: pods "NAME" is forbidden: WHY`. Each try has another name.
 fn refusal(note: &str) -> String {
     let why = note.strip_prefix("Error creating: ").unwrap_or(note);
+    // A StatefulSet's has the form `create Pod NAME in StatefulSet NAME failed error: pods "NAME" ...`.
+    let why = why.split_once(" failed error: ").map_or(why, |(_, rest)| rest);
     let why =
         why.strip_prefix("pods \"").and_then(|rest| rest.split_once("\" ")).map_or(why, |(_, rest)| rest);
     why.strip_prefix("is forbidden: ").unwrap_or(why).to_owned()

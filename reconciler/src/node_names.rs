@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::conditions::MESSAGE_MAX;
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::names::{label, tag};
+use holdfast_crds::names::tag;
 use kube::ResourceExt as _;
 
 use crate::observe::{KubernetesView, Observation, Role};
-use crate::site::{self, identity};
+use crate::site::{self, identity, pods};
 
 #[cfg(test)]
 mod tests;
@@ -21,7 +21,7 @@ mod tests;
 /// Length of an identity in a message.
 const SHORT: usize = 16;
 
-/// The place of each identity, by its short form: `pool/node`, or the Node's name for an identity in no pool.
+/// The place of each identity, by its short form: its member's name, or its Node's for an identity that is no member.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Places(BTreeMap<String, String>);
 
@@ -96,7 +96,7 @@ fn add(found: &mut BTreeMap<NodeId, BTreeSet<String>>, id: NodeId, place: String
 fn of_members(kubernetes: &KubernetesView) -> impl Iterator<Item = (NodeId, String)> {
     let nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
     nodes.filter(|node| node.spec.external.is_none()).filter_map(|node| {
-        let pair = node.pair()?;
+        let pair = node.member()?;
         Some((node.node_id()?, pair.to_string()))
     })
 }
@@ -120,12 +120,8 @@ fn of_service(kubernetes: &KubernetesView) -> impl Iterator<Item = (NodeId, Stri
 fn of_pods(kubernetes: &KubernetesView, memory: &site::Memory) -> impl Iterator<Item = (NodeId, String)> {
     kubernetes.pods.iter().filter_map(|pod| {
         let id = memory.identities.get(&identity::incarnation(pod)?)?;
-        let node = pod.spec.as_ref()?.node_name.as_ref()?;
-        let place = match pod.labels().get(label::NODE_LOCAL_POOL) {
-            Some(pool) => format!("{pool}/{node}"),
-            None => node.clone(),
-        };
-        Some((*id, place))
+        let node = pods::node_name(pod)?;
+        Some((*id, pods::member_of(pod).map_or_else(|| node.to_owned(), |member| member.to_string())))
     })
 }
 

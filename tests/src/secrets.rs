@@ -16,7 +16,7 @@ use crate::site::Site;
 /// Shorter values are found everywhere by chance.
 const SHORTEST: usize = 12;
 /// What `kubectl` shows of the bed, Secrets left out.
-const KINDS: &str = "garageclusters.garage.rajsingh.info,garagenodes,events,configmaps,pods,daemonsets,deployments,nodes,\
+const KINDS: &str = "garageclusters.garage.rajsingh.info,garagenodes,events,configmaps,pods,daemonsets,statefulsets,deployments,nodes,\
                      leases,services,poddisruptionbudgets,validatingwebhookconfigurations,customresourcedefinitions";
 
 /// Secret values by what they are.

@@ -100,9 +100,9 @@ rules:
     resources: [garagenodes/status]
     verbs: [patch]
   {{- if .Values.pools.manage }}
-  # Needed to set owner references on the pools' objects, if the API server enforces this permission.
+  # Needed to set owner references on the members' objects, if the API server enforces this permission.
   - apiGroups: [garage.rajsingh.info]
-    resources: [garageclusters/finalizers]
+    resources: [garageclusters/finalizers, garagenodes/finalizers]
     verbs: [update]
   {{- end }}
   - apiGroups: [""]
@@ -120,7 +120,14 @@ rules:
     resources: [configmaps]
     verbs: [{{ if .Values.pools.manage }}list, watch, create, delete{{ else }}get{{ end }}]
   {{- if .Values.pools.manage }}
-  # Objects that the operator creates, and watches, only for the pools.
+  # Objects that the operator creates, and watches, only where it runs the members.
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    verbs: [get, list, watch, create, update, patch, delete]
+  # patch: expansion. delete: a claim that never got a volume, or one that the retention policy gives up.
+  - apiGroups: [""]
+    resources: [persistentvolumeclaims]
+    verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [""]
     resources: [services]
     verbs: [list, watch, create, update]
@@ -128,7 +135,7 @@ rules:
     resources: [poddisruptionbudgets]
     verbs: [list, watch, create, update, delete]
   {{- end }}
-  # list: when a pool's Pod is missing, only an Event says why the API server rejected it.
+  # list: when a member's Pod is missing, only an Event says why the API server rejected it.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create{{ if .Values.pools.manage }}, list{{ end }}]

@@ -30,6 +30,10 @@ pub enum Kind {
     Service,
     /// `policy/v1`.
     PodDisruptionBudget,
+    /// `apps/v1`.
+    StatefulSet,
+    /// `v1`.
+    PersistentVolumeClaim,
 }
 
 impl Kind {
@@ -38,8 +42,13 @@ impl Kind {
         match self {
             Self::GarageCluster => "garage.rajsingh.info/v1beta2",
             Self::GarageNode => "garage.rajsingh.info/v1beta1",
-            Self::Node | Self::Pod | Self::ConfigMap | Self::Secret | Self::Service => "v1",
-            Self::DaemonSet => "apps/v1",
+            Self::Node
+            | Self::Pod
+            | Self::ConfigMap
+            | Self::Secret
+            | Self::Service
+            | Self::PersistentVolumeClaim => "v1",
+            Self::DaemonSet | Self::StatefulSet => "apps/v1",
             Self::PodDisruptionBudget => "policy/v1",
         }
     }
@@ -52,6 +61,8 @@ impl Kind {
             Self::Node => "Node",
             Self::Pod => "Pod",
             Self::DaemonSet => "DaemonSet",
+            Self::StatefulSet => "StatefulSet",
+            Self::PersistentVolumeClaim => "PersistentVolumeClaim",
             Self::ConfigMap => "ConfigMap",
             Self::Secret => "Secret",
             Self::Service => "Service",
@@ -67,6 +78,8 @@ impl Kind {
             Self::Node => "nodes",
             Self::Pod => "pods",
             Self::DaemonSet => "daemonsets",
+            Self::StatefulSet => "statefulsets",
+            Self::PersistentVolumeClaim => "persistentvolumeclaims",
             Self::ConfigMap => "configmaps",
             Self::Secret => "secrets",
             Self::Service => "services",

@@ -45,6 +45,8 @@ fn endpoints_on_nodes_that_are_not_ready_come_last_and_of_the_others_the_oldest_
         // The fifth one was taken away.
         nodes: Arc::new([node(1, "Unknown"), node(2, "False"), node(3, "True"), node(4, "True")].into()),
         daemon_sets: Arc::default(),
+        stateful_sets: Arc::default(),
+        claims: Arc::default(),
         refused_pods: BTreeMap::new(),
         config_maps: Arc::default(),
         services: Arc::default(),

@@ -9,11 +9,12 @@ use holdfast_crds::requests::Acknowledgement;
 use holdfast_crds::status::{NodeLocalService, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use holdfast_crds::validate::{self, ClusterView, Fact, Lookup};
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt as _;
 
+use super::member::{self, Seen};
 use super::{Input, Pairs, keep};
+use crate::backend::claims::switch::{self, RUNNING};
 use crate::caches::ended;
 use crate::cluster_facts;
 use crate::disruption;
@@ -21,10 +22,8 @@ use crate::maintenance::hold::{Facts, Judged, NodeFacts, Others, PairPod, Reques
 use crate::observe::kubernetes::ready_condition;
 use crate::observe::{Core, GarageView, KubernetesView, judge};
 use crate::site::clients;
-use crate::site::condition::hindrance;
-use crate::site::gate;
-use crate::site::membership::Member;
-use crate::site::model::Site;
+use crate::site::member::Member;
+use crate::site::pods;
 use crate::site::running;
 
 /// Kubernetes' own statement that a machine is off.
@@ -45,7 +44,11 @@ pub(super) fn of_hold(
     let kubernetes = &input.observation.kubernetes;
     let garage = &input.observation.garage;
     let cluster = &kubernetes.cluster;
-    let label_key = cluster.id().map(|id| id.activation_label(&pair.pool)).unwrap_or_default();
+    let label_key = cluster
+        .id()
+        .filter(|_| pair.fixed_node().is_some())
+        .map(|id| id.activation_label(&pair.pool))
+        .unwrap_or_default();
     let live = input.live.filter(|live| live.pair == *pair);
     let mut facts = Facts {
         now,
@@ -170,7 +173,7 @@ pub(super) fn is_active_again(input: &Input<'_>, pair: &Pair) -> bool {
 
 /// Whether no Node is left that its activation could return to, and another member may take its role over.
 pub(super) fn is_gone(input: &Input<'_>, pair: &Pair) -> bool {
-    let live = input.live.filter(|live| live.pair == *pair);
+    let live = input.live.filter(|live| live.pair == *pair && pair.fixed_node().is_some());
     input.settings.manage && live.is_some_and(|live| matches!(live.node, Ok(None)))
 }
 
@@ -253,13 +256,29 @@ fn rest_proof(input: &Input<'_>, out: Option<NodeId>) -> Result<bool, String> {
 
 fn node(live: Option<&Pairs>, key: &str) -> Result<NodeFacts, String> {
     let live = live.ok_or_else(|| "the Node was not read".to_owned())?;
-    Ok(live.node.clone()?.map(|node| node_facts(&node, key)).unwrap_or_default())
+    let node = live.node.as_ref().map_err(Clone::clone)?;
+    let machine = node.as_ref().map(|node| node_facts(node, key)).unwrap_or_default();
+    let Some(on_claims) = &live.on_claims else { return Ok(machine) };
+    let set = on_claims.stateful_set.as_ref().map_err(Clone::clone)?.as_deref();
+    Ok(NodeFacts {
+        uid: set.and_then(kube::ResourceExt::uid).unwrap_or_default(),
+        resource_version: set.and_then(kube::ResourceExt::resource_version).unwrap_or_default(),
+        label: set
+            .map(switch::replicas)
+            .filter(|replicas| *replicas > 0)
+            .map(|replicas| replicas.to_string()),
+        name: on_claims.machine.clone(),
+        is_deleted: on_claims.machine.is_some() && node.is_none(),
+        ..machine
+    })
 }
 
 fn node_facts(node: &Node, key: &str) -> NodeFacts {
     let ready = ready_condition(node);
     let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
     NodeFacts {
+        name: None,
+        is_deleted: false,
         uid: node.uid().unwrap_or_default(),
         resource_version: node.resource_version().unwrap_or_default(),
         label: node.labels().get(key).cloned(),
@@ -286,7 +305,8 @@ fn pods(live: Option<&Pairs>, now: Time) -> Result<Vec<PairPod>, String> {
     let pair_pod = |pod: &Pod| PairPod {
         name: pod.name_any(),
         uid: pod.uid().unwrap_or_default(),
-        gated: gate::is_gated(pod) && unscheduled(pod),
+        // The Pod of a StatefulSet has no gate.
+        gated: (pods::is_gated(pod) || pods::garage_node(pod).is_some()) && unscheduled(pod),
         deleting: pod.metadata.deletion_timestamp.is_some(),
         // The deletion's time is the end of its grace.
         overdue: pod
@@ -306,25 +326,28 @@ struct Known {
     elsewhere: BTreeSet<NodeId>,
 }
 
-/// What the pools' membership knows of the pair and of the others.
+/// What the backends know of the pair and of the others.
 fn with_members(input: &Input<'_>, facts: &mut Facts) -> Known {
     let now = facts.now.timestamp();
     let mut known = Known::default();
-    let read = super::with_members(input, |site, members, problems| {
-        let absent = super::absent(input, site, members, problems, &facts.pair);
+    let read = member::with_site(input, now, |seen| {
+        let Seen { members, problems, .. } = seen;
+        let absent = seen.absent(input, &facts.pair);
         if let Some(member) = members.all.get(&facts.pair) {
-            facts.token = member.token.clone().ok_or_else(|| no_token(member));
+            facts.token = token(seen, &facts.pair);
             facts.identity = facts.identity.or(member.recorded).or_else(|| member.record?.node_id());
             let answered = member.process.as_ref().and_then(|process| process.id);
             facts.other_identity =
                 answered.filter(|id| facts.identity.is_some_and(|recorded| recorded != *id));
-            known.hindered = hindrance(site, member, now);
+            known.hindered = member.hindrance().map(|problem| problem.message);
         }
         let core = input.observation.garage.core.as_ref().ok();
         let others = || members.all.values().filter(|member| member.pair != facts.pair);
-        facts.cordoned = others().filter(|it| it.is_cordoned()).map(|it| it.pair.node.clone()).collect();
+        facts.cordoned =
+            others().filter(|it| it.is_cordoned()).filter_map(|it| it.node_name()?.parse().ok()).collect();
+        facts.cordoned.dedup();
         known.elsewhere = others().filter_map(|member| member.process.as_ref()?.id).collect();
-        let wrong = others().find_map(|member| wrong_with(site, member, core, now));
+        let wrong = others().find_map(|member| wrong_with(member, core));
         facts.rest = wrong.clone().map_or(Ok(()), Err);
         facts.members = if members.stopped || members.conflict {
             let why = problems.first().map(|problem| problem.message.clone());
@@ -335,7 +358,7 @@ fn with_members(input: &Input<'_>, facts: &mut Facts) -> Known {
             wrong.map_or(Ok(()), Err)
         };
         // Where the pools put the label back, what keeps them from it is what a person has to mend.
-        let alone = || super::left_alone(site, members, problems, &facts.pair);
+        let alone = || seen.left_alone(&facts.pair);
         if let Some(why) = absent.or_else(|| alone().filter(|_| facts.pools_managed)) {
             facts.token = Err(why);
         }
@@ -346,21 +369,22 @@ fn with_members(input: &Input<'_>, facts: &mut Facts) -> Known {
     known
 }
 
-/// Why a member has no activation to return to.
-fn no_token(member: &Member<'_>) -> String {
-    match member.daemon_set {
-        None => format!("the DaemonSet of pool {} does not exist yet", member.pair.pool),
+/// The state of a member's switch while it runs, or why there is none to return to.
+fn token(seen: &Seen<'_>, pair: &Pair) -> Result<String, String> {
+    let Some(member) = seen.pools.all.get(pair) else { return Ok(RUNNING.to_string()) };
+    member.token.clone().ok_or_else(|| match member.daemon_set {
+        None => format!("the DaemonSet of pool {} does not exist yet", pair.pool),
         Some(_) => "its DaemonSet has no activation token yet".to_owned(),
-    }
+    })
 }
 
-fn wrong_with(site: &Site, member: &Member<'_>, core: Option<&Core>, now: Timestamp) -> Option<String> {
+fn wrong_with(member: &Member<'_>, core: Option<&Core>) -> Option<String> {
     let pair = &member.pair;
-    if !member.is_active(site) {
-        return Some(format!("the Node of {pair} does not have the current activation label"));
+    if member.inactive.is_some() {
+        return member.inactive.clone();
     }
     let Some(id) = member.identity() else {
-        let why = hindrance(site, member, now);
+        let why = member.hindrance().map(|problem| problem.message);
         return Some(why.unwrap_or_else(|| format!("{pair} is not running with its recorded identity")));
     };
     let core = core?;

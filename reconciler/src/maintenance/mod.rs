@@ -17,9 +17,9 @@ use holdfast_crds::ids::Pair;
 use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_IDENTITY};
 use holdfast_crds::status::{NodeLocalService, ServiceOperation, ServicePhase as Phase, SpentRequests, Time};
 use holdfast_crds::v1beta2::GarageCluster;
-use kube::ResourceExt as _;
 
 use crate::act::Action;
+use crate::backend;
 use crate::observe::KubernetesView;
 
 pub use crate::maintenance::member::{Input, Pairs, absent, left_alone, live, with_members};
@@ -85,8 +85,8 @@ pub fn looked_at(cluster: &GarageCluster) -> Option<Pair> {
 }
 
 /// H10: the pair that ordinary activation leaves alone: from the intent to deactivate it until it is released; and
-/// where the record was lost, the pair that the annotation names as long as its Node lacks the label. A hold that only
-/// waits keeps nobody down: a label that was there since it was asked for is put back.
+/// where the record was lost, the pair that the annotation names as long as it is stopped. A hold that only waits keeps
+/// nobody down: a member that ran since it was requested is started again.
 pub fn held(kubernetes: &KubernetesView) -> Option<Pair> {
     let cluster = &kubernetes.cluster;
     let service = cluster.service();
@@ -100,9 +100,7 @@ pub fn held(kubernetes: &KubernetesView) -> Option<Pair> {
     if service.is_some_and(was_active) {
         return None;
     }
-    let node = kubernetes.nodes.get(pair.node.as_str())?;
-    let label = cluster.id()?.activation_label(&pair.pool);
-    (!node.labels().contains_key(&label)).then_some(pair)
+    backend::is_stopped(kubernetes, &pair).then_some(pair)
 }
 
 /// A replacement that only waited and was withdrawn leaves its member where the hold before it left it.

@@ -6,8 +6,8 @@ use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_IDENTITY
 use holdfast_crds::requests::{HoldRequest, ReplaceRequest};
 use holdfast_crds::status::{NodeLocalService, ServicePhase, SpentRequests};
 use holdfast_crds::v1beta2::GarageCluster;
-use kube::ResourceExt as _;
 
+use crate::backend;
 use crate::maintenance::refill;
 use crate::observe::KubernetesView;
 
@@ -87,7 +87,7 @@ fn completed(service: &NodeLocalService) -> Option<String> {
 
 fn is_identity_of(kubernetes: &KubernetesView, done: &ReplaceRequest) -> bool {
     let mut nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
-    nodes.any(|node| node.node_id() == Some(done.old_node_id) && node.pair().as_ref() == Some(&done.pair))
+    nodes.any(|node| node.node_id() == Some(done.old_node_id) && node.member().as_ref() == Some(&done.pair))
 }
 
 /// Whether a member has this identity and a role: another hand gave it one.
@@ -146,8 +146,5 @@ fn is_new(cluster: &GarageCluster) -> bool {
 /// disk in hand still.
 fn is_known(kubernetes: &KubernetesView, pair: &Pair) -> bool {
     let Some(nodes) = &kubernetes.garage_nodes else { return true };
-    let claim = kubernetes.cluster.id().map(|id| id.host_path_claim_annotation(&pair.pool));
-    let node = kubernetes.nodes.get(pair.node.as_str());
-    nodes.values().any(|node| node.pair().as_ref() == Some(pair))
-        || node.zip(claim).is_some_and(|(node, claim)| node.annotations().contains_key(&claim))
+    nodes.values().any(|node| node.member().as_ref() == Some(pair)) || backend::has_disks(kubernetes, pair)
 }

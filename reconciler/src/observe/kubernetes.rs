@@ -6,8 +6,8 @@ use std::sync::Arc;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::DaemonSet;
-use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod, Secret, Service};
+use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
+use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, Pod, Secret, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 
 use crate::caches::Objects;
@@ -28,7 +28,11 @@ pub struct KubernetesView {
     pub nodes: Objects<Node>,
     /// Its DaemonSets, by name.
     pub daemon_sets: Objects<DaemonSet>,
-    /// Why the API server takes no Pod of a DaemonSet, by the DaemonSet's name, in its own words.
+    /// Its StatefulSets, by name.
+    pub stateful_sets: Objects<StatefulSet>,
+    /// The PersistentVolumeClaims of its members, by name. An `existingClaim` is here only if it has the cluster's label.
+    pub claims: Objects<PersistentVolumeClaim>,
+    /// Why the API server rejects the Pods of a workload, in its own words; by a DaemonSet's name or `StatefulSet/NAME`.
     pub refused_pods: BTreeMap<String, String>,
     /// Its ConfigMaps, by name.
     pub config_maps: Objects<ConfigMap>,

@@ -1,7 +1,7 @@
-//! Applies a spec change to the pools' members one at a time. Pure. Its rules are N32 to N39 in
+//! Applies a spec change to the members one at a time. Pure. Its rules are N32 to N39 in
 //! `docs/src/rules/pools.md`.
 //!
-//! The DaemonSets use `OnDelete`, so deleting a Pod updates it. The operator deletes one Pod at a time, when the site
+//! The workloads of both backends use `OnDelete`, so deleting a Pod updates it. The operator deletes one Pod at a time, when the site
 //! can tolerate the loss of a node (`disruption`). It records each step in `status.memberRollout` before it acts.
 
 mod snapshots;
@@ -72,6 +72,8 @@ pub struct Pools {
     pub by_hand: bool,
     /// The change of Garage's version, if there is one.
     pub upgrade: Upgrade,
+    /// A digest that changes when a hand-written GarageNode is edited; `None` if there is none.
+    pub written_nodes: Option<String>,
 }
 
 /// The Pod that `status.memberRollout` names.
@@ -165,7 +167,9 @@ pub fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> Step {
     if previous.is_none() || facts.observed_generation > Some(record.observed_generation) {
         // What differed before anybody looked here is not rolled by itself.
         record.settled_generation = facts.generation;
+        record.settled_nodes = None;
     }
+    record.settled_nodes = record.settled_nodes.take().or_else(|| facts.pools.written_nodes.clone());
     record.observed_generation = facts.generation;
     let mut step = Step {
         record,
@@ -181,9 +185,15 @@ pub fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> Step {
     };
     let rolls = step.record.member.is_some()
         || step.condition.reason == Reason::RollingOut
-        || step.condition.reason == Reason::Waiting && facts.generation > step.record.settled_generation;
+        || step.condition.reason == Reason::Waiting && is_edited(facts, &step.record);
     step.record.since = step.record.since.filter(|_| rolls).or_else(|| rolls.then_some(facts.now));
     step
+}
+
+/// Whether the cluster or a hand-written GarageNode was edited since the last rollout.
+fn is_edited(facts: &Facts<'_>, record: &MemberRollout) -> bool {
+    let nodes = &facts.pools.written_nodes;
+    facts.generation > record.settled_generation || nodes.is_some() && *nodes != record.settled_nodes
 }
 
 fn judge(facts: &Facts<'_>, step: &mut Step) -> Result<String, (Reason, String)> {
@@ -210,13 +220,14 @@ fn judge(facts: &Facts<'_>, step: &mut Step) -> Result<String, (Reason, String)>
     let rolls = !outdated.is_empty()
         && !facts.pools.by_hand
         && facts.no_spare.is_none()
-        && facts.generation > step.record.settled_generation;
+        && is_edited(facts, &step.record);
     // The generation is not settled while its image is withheld: it has yet to be rolled out.
     if let Some(wait) = withheld.as_ref().filter(|_| !rolls) {
         return Err(wait.clone());
     }
     if outdated.is_empty() {
         step.record.settled_generation = facts.generation;
+        step.record.settled_nodes.clone_from(&facts.pools.written_nodes);
         return returned(facts, members, step);
     }
     if facts.pools.by_hand {
@@ -237,7 +248,7 @@ fn judge(facts: &Facts<'_>, step: &mut Step) -> Result<String, (Reason, String)>
             ),
         ));
     }
-    if facts.generation <= step.record.settled_generation {
+    if !is_edited(facts, &step.record) {
         return Err((
             Reason::Waiting,
             format!(
@@ -249,10 +260,7 @@ fn judge(facts: &Facts<'_>, step: &mut Step) -> Result<String, (Reason, String)>
     }
     if let Some(renewed) = step.record.member.as_ref().filter(|member| member.phase == Phase::Deleting) {
         step.wake_after = Some(SOON);
-        return Err((
-            Reason::RollingOut,
-            format!("{old}: {}/{} is restarting", renewed.pool, renewed.kubernetes_node),
-        ));
+        return Err((Reason::RollingOut, format!("{old}: {} is restarting", renewed.member())));
     }
     let stuck = stuck(members, &outdated, &step.record);
     let goes_first = |first: &&First| match stuck {
@@ -303,9 +311,9 @@ fn stuck<'a>(
 /// Every member has a Pod of the current template, or will get one.
 fn returned(facts: &Facts<'_>, members: &[Member], step: &mut Step) -> Result<String, (Reason, String)> {
     if let Some(member) = &step.record.member {
-        let (pool, node) = (&member.pool, &member.kubernetes_node);
+        let name = member.member();
         let why = facts.allowed.as_ref().err().map_or("it has only just come back", String::as_str);
-        return Err((Reason::RollingOut, format!("{pool}/{node} was restarted last: {why}")));
+        return Err((Reason::RollingOut, format!("{name} was restarted last: {why}")));
     }
     match members.iter().find(|member| !member.runs) {
         Some(away) => {
@@ -359,14 +367,13 @@ fn renew(
     step.wake_after = Some(SOON);
     if let Some(renewed) = &step.record.member {
         let why = facts.allowed.as_ref().err().map_or("it is restarting", String::as_str);
-        return rolling(format!(
-            "the next member waits for {}/{}: {why}",
-            renewed.pool, renewed.kubernetes_node
-        ));
+        return rolling(format!("the next member waits for {}: {why}", renewed.member()));
     }
     let cordoned = members.iter().find(|member| member.is_cordoned).map(|member| {
-        let node = &member.pair.node;
-        format!("Node {node} is cordoned, as before a reboot: uncordon it when that maintenance is finished")
+        let pair = &member.pair;
+        let node =
+            pair.fixed_node().map_or_else(|| format!("the Node of {pair}"), |node| format!("Node {node}"));
+        format!("{node} is cordoned, as before a reboot: uncordon it when that maintenance is finished")
     });
     if let Some(why) = facts.allowed.as_ref().err().or(cordoned.as_ref()) {
         return Err((Reason::Waiting, format!("{old}, but no member may restart now: {why}")));

@@ -13,9 +13,9 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use super::condition::Problem;
-use super::membership::{Member, Members};
+use super::member::{Member, Roster};
 use super::status::is_ready;
-use super::{Incarnation, Input, Memory, PoolStep, gate, identity};
+use super::{Incarnation, Input, Memory, PoolStep, identity, pods};
 use crate::act::{Action, PatchBuilder};
 use crate::observe::{Core, GarageView, KubernetesView, judge};
 
@@ -66,11 +66,12 @@ pub fn is_sent_to(pod: &Pod) -> bool {
 
 /// Whether clients are sent to a member and can be sent to another one.
 pub fn can_leave(kubernetes: &KubernetesView, pair: &Pair) -> bool {
-    let (own, others): (Vec<&Pod>, Vec<&Pod>) =
-        kubernetes.pods.iter().map(|pod| &**pod).filter(|pod| is_sent_to(pod)).partition(|pod| {
-            pod.labels().get(label::NODE_LOCAL_POOL).is_some_and(|pool| pool == pair.pool.as_str())
-                && gate::target_node(pod) == Some(pair.node.as_str())
-        });
+    let (own, others): (Vec<&Pod>, Vec<&Pod>) = kubernetes
+        .pods
+        .iter()
+        .map(|pod| &**pod)
+        .filter(|pod| is_sent_to(pod))
+        .partition(|pod| pods::member_of(pod).as_ref() == Some(pair));
     !own.is_empty() && !others.is_empty()
 }
 
@@ -103,8 +104,8 @@ enum Judged {
 }
 
 /// Puts the label on the Pods that serve and takes it off those that do not.
-pub fn plan(
-    members: &Members<'_>,
+pub(crate) fn plan(
+    members: &Roster<'_>,
     input: &Input<'_>,
     now: Timestamp,
     step: &mut PoolStep,
@@ -211,8 +212,7 @@ pub fn wrong_with_database(garage: &GarageView, core: &Core, id: NodeId) -> Opti
 
 /// The member as a person calls it.
 fn name(pod: &Pod) -> String {
-    let pool = pod.labels().get(label::NODE_LOCAL_POOL).map_or("storage", String::as_str);
-    format!("{pool}/{}", gate::target_node(pod).unwrap_or("?"))
+    pods::member_of(pod).map_or_else(|| format!("Pod {}", pod.name_any()), |member| member.to_string())
 }
 
 fn is_unheard(input: &Input<'_>, run: &Incarnation) -> bool {
@@ -225,5 +225,5 @@ fn is_unheard(input: &Input<'_>, run: &Incarnation) -> bool {
 fn send(pod: &Pod, to_it: bool) -> Action {
     let patch = PatchBuilder::new().test(["metadata", "uid"], pod.metadata.uid.clone().unwrap_or_default());
     let key = ["metadata", "labels", label::API_SERVING];
-    gate::pod_patch(pod, if to_it { patch.add(key, SERVES) } else { patch.remove(key) })
+    pods::pod_patch(pod, if to_it { patch.add(key, SERVES) } else { patch.remove(key) })
 }

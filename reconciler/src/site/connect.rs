@@ -4,7 +4,7 @@
 use holdfast_crds::ids::NodeId;
 
 use super::Input;
-use super::membership::{Member, Members, Process};
+use super::member::{Member, Process, Roster};
 use crate::act::{Action, Peer};
 
 /// Most members that are told of others in one pass, beside the answering one: each may take seconds to try an address
@@ -14,7 +14,7 @@ const TOLD: usize = 4;
 /// Tells the answering node of every running member that it does not see up, and where it does not know
 /// who answers, the first member of all others. Garage passes addresses on by itself, but of a member that came back
 /// at another one it may pass on the old one: two such members are told of each other.
-pub fn plan(members: &Members<'_>, apart: &[Apart<'_>], input: &Input<'_>, actions: &mut Vec<Action>) {
+pub(crate) fn plan(members: &Roster<'_>, apart: &[Apart<'_>], input: &Input<'_>, actions: &mut Vec<Action>) {
     let Ok(core) = &input.observation.garage.core else { return };
     // An identity that contradicts the records is introduced as well: a refill needs its peers to see it.
     let running: Vec<(&Process, Peer)> = members.all.values().filter_map(process).collect();
@@ -41,11 +41,11 @@ pub fn plan(members: &Members<'_>, apart: &[Apart<'_>], input: &Input<'_>, actio
 }
 
 /// A member, and those that it does not see.
-pub type Apart<'a> = (&'a Member<'a>, Vec<&'a Member<'a>>);
+pub(crate) type Apart<'a> = (&'a Member<'a>, Vec<&'a Member<'a>>);
 
 /// Who does not see whom, by the members' own views, although the answering node sees both up. Each two are named once, by
 /// whoever is asked first.
-pub fn apart<'a>(members: &'a Members<'_>, input: &Input<'_>) -> Vec<Apart<'a>> {
+pub(crate) fn apart<'a>(members: &'a Roster<'_>, input: &Input<'_>) -> Vec<Apart<'a>> {
     let garage = &input.observation.garage;
     let (Ok(core), Some(views)) = (&garage.core, &garage.peer_views) else { return Vec::new() };
     let up: Vec<(&Member<'_>, NodeId)> = members

@@ -1,23 +1,21 @@
-//! Chooses the Garage image of a pool's Pods (N19). A site that names no image keeps the running one. No member starts
+//! Chooses the Garage image of the members (N19). A site that names no image keeps the running one. No member starts
 //! an older Garage than the one that wrote its disk, because the older one may be unable to read it.
 
 use std::collections::BTreeMap;
 
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::Pair;
-use holdfast_crds::names::{self, label};
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodSpec};
-use kube::ResourceExt as _;
 
 use super::condition::Problem;
-use super::membership::is_pool_pod;
 use super::model::{AskedImage, Site};
 use super::record::Record;
+use super::{pods, scope};
 use crate::garage::Version;
 use crate::garage::version::{repository, tag};
 use crate::observe::KubernetesView;
 
-/// Gives each pool its image, and says where that is not the one that the spec names.
+/// Gives each workload its image, and says where that is not the one that the spec names.
 pub fn keep(
     site: &mut Site,
     kubernetes: &KubernetesView,
@@ -25,46 +23,46 @@ pub fn keep(
     problems: &mut Vec<Problem>,
 ) {
     let wrote = newest(kubernetes, records);
-    for pool in &mut site.pools {
-        let set = kubernetes.daemon_sets.get(&names::daemon_set_name(&site.id.name, &pool.name));
-        let stands = set.and_then(|set| of_garage(set.spec.as_ref()?.template.spec.as_ref()?));
-        let asked = site.image.of_pool(stands);
+    let by_hand = site.by_hand;
+    for choice in scope::choices(site) {
+        let stands = choice.scope.template_to_follow(kubernetes).and_then(of_garage);
+        let asked = choice.asked.of_pool(stands);
         let newest =
-            wrote.iter().filter(|(pair, _)| pair.pool == pool.name).max_by_key(|(_, version)| *version);
-        pool.newest = newest.map(|(_, version)| version.clone());
+            wrote.iter().filter(|(pair, _)| choice.scope.has(pair)).max_by_key(|(_, version)| *version);
+        *choice.newest = newest.map(|(_, version)| version.clone());
         let Some((pair, version)) = newest else {
-            pool.image = asked;
+            *choice.image = asked;
             continue;
         };
         // Members of two major versions do not work together: all start the other one at once, and a person sees to that.
         let is_other = |image: &str| Version::of_image(image).is_some_and(|other| !other.works_with(version));
         let is_older = is_before(&asked, version);
-        if !is_older && (site.by_hand || !is_other(&asked)) {
-            pool.image = asked;
+        if !is_older && (by_hand || !is_other(&asked)) {
+            *choice.image = asked;
             continue;
         }
         let fits = |image: &&str| {
             Version::of_image(image).is_some() && !is_before(image, version) && !is_other(image)
         };
-        pool.image = match stands.filter(fits) {
+        *choice.image = match stands.filter(fits) {
             Some(stands) => stands.to_owned(),
             None => format!("{}:v{version}", repository(&asked)),
         };
-        if !matches!(site.image, AskedImage::Named(_)) {
+        if !matches!(choice.asked, AskedImage::Named(_)) {
             continue;
         }
         let why = if is_older {
             format!(
                 "but Garage {version} has written the disk of {pair}, and an older version may be unable \
-                 to read it. Pool {} keeps {}; set spec.image to Garage {version} or newer",
-                pool.name, pool.image
+                 to read it. {} keeps {}; set spec.image to Garage {version} or newer",
+                choice.scope, choice.image
             )
         } else {
             format!(
                 "which has a different major version from Garage {version}, and different major versions \
-                 cannot work together. Pool {} keeps {}. Follow Garage's migration guide; with \
+                 cannot work together. {} keeps {}. Follow Garage's migration guide; with \
                  spec.updateStrategy.type OnDelete, each Pod starts the new version when you delete it",
-                pool.name, pool.image
+                choice.scope, choice.image
             )
         };
         problems.push(Problem::new(PoolsReason::UnsafeChange, format!("spec.image is {asked}, {why}")));
@@ -91,13 +89,13 @@ pub fn is_before(image: &str, version: &Version) -> bool {
 }
 
 /// Whether two images may have different Garage versions. Two that name no version may.
-pub(super) fn is_another_version(one: &str, other: &str) -> bool {
+pub(crate) fn is_another_version(one: &str, other: &str) -> bool {
     let version = Version::of_image(one);
     one != other && (version.is_none() || version != Version::of_image(other))
 }
 
 /// Status of the `garage` container.
-pub(super) fn garage_status(pod: &Pod) -> Option<&ContainerStatus> {
+pub(crate) fn garage_status(pod: &Pod) -> Option<&ContainerStatus> {
     pod.status.as_ref()?.container_statuses.as_ref()?.iter().find(|container| container.name == "garage")
 }
 
@@ -107,12 +105,12 @@ pub fn of_garage(pod: &PodSpec) -> Option<&str> {
 }
 
 /// The newest Garage that is known to have run as each member.
-pub(super) fn newest(
+pub(crate) fn newest(
     kubernetes: &KubernetesView,
     records: &BTreeMap<Pair, Record>,
 ) -> BTreeMap<Pair, Version> {
     let recorded = records.iter().filter_map(|(pair, record)| Some((pair.clone(), record.newest_version()?)));
-    let running = kubernetes.pods.iter().filter(|pod| is_pool_pod(pod)).filter_map(|pod| ran(pod));
+    let running = kubernetes.pods.iter().filter(|pod| pods::is_member_pod(pod)).filter_map(|pod| ran(pod));
     let mut newest: BTreeMap<Pair, Version> = BTreeMap::new();
     for (pair, version) in recorded.chain(running) {
         let known = newest.entry(pair).or_insert_with(|| version.clone());
@@ -121,14 +119,9 @@ pub(super) fn newest(
     newest
 }
 
-/// What has run in a Pod of a pool, as far as its image says it. One that ended has been on the disk too.
+/// What has run in the Pod of a member, as far as its image says it. One that ended has been on the disk too.
 fn ran(pod: &Pod) -> Option<(Pair, Version)> {
-    let spec = pod.spec.as_ref()?;
-    let pair = Pair {
-        pool: pod.labels().get(label::NODE_LOCAL_POOL)?.parse().ok()?,
-        node: spec.node_name.as_ref()?.parse().ok()?,
-    };
-    Some((pair, started(pod)?))
+    Some((pods::member_of(pod)?, started(pod)?))
 }
 
 /// The version of the Garage that was started in a Pod, at any time.

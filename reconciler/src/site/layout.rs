@@ -11,26 +11,11 @@ use holdfast_crds::names::tag;
 use super::Input;
 use super::condition::Problem;
 use super::identity;
-use super::membership::{Member, Members};
+use super::member::{Member, Roster};
 use super::model::Site;
 use super::spec::ClusterView;
 use crate::act::{Action, same_change};
 use crate::observe::{Core, Role, StagedChange, judge};
-
-/// The role that a member should have.
-pub fn desired(site: &Site, member: &Member<'_>) -> Option<Role> {
-    let address = identity::public_address(site, member);
-    Some(Role {
-        zone: identity::zone(site, member)?,
-        capacity: Some(member.pool.capacity),
-        tags: site.id.role_tags(
-            &member.pair.pool,
-            &member.pair.node,
-            site.tags.iter().map(String::as_str),
-            address.as_deref(),
-        ),
-    })
-}
 
 /// Whether a role is what it should be. Tags are a multiset; an `rpc-address:` that we would not write is
 /// tolerated, a role that lacks only the uid tag is left as it is, and old roles may carry the bare
@@ -66,9 +51,9 @@ pub fn unsettled(core: &Core) -> Option<String> {
 }
 
 /// Stages and applies what the layout lacks.
-pub fn plan(
+pub(crate) fn plan(
     site: &Site,
-    members: &Members<'_>,
+    members: &Roster<'_>,
     input: &Input<'_>,
     cluster: &ClusterView,
     no_other_hand: bool,
@@ -92,16 +77,9 @@ pub fn plan(
         if member.record.and_then(super::record::Record::node_id) != Some(id) {
             continue;
         }
-        match desired(site, member) {
-            Some(role) => ours.push((member, StagedChange { id, role: Some(role) })),
-            None => problems.push(Problem::new(
-                PoolsReason::WaitingForMembers,
-                format!(
-                    "Node {} lacks the label {} that spec.zoneFrom names; set it",
-                    member.pair.node,
-                    site.zone_from.as_deref().unwrap_or_default()
-                ),
-            )),
+        match &member.role {
+            Ok(role) => ours.push((member, StagedChange { id, role: Some(role.clone()) })),
+            Err(why) => problems.push(Problem::new(PoolsReason::WaitingForMembers, why.clone())),
         }
     }
     let mut due: Vec<&StagedChange> = ours
@@ -157,13 +135,20 @@ pub fn plan(
         }
         return;
     }
-    if cluster.layout_is_manual() {
+    let is_manual = |id: NodeId| {
+        ours.iter().any(|(member, change)| change.id == id && cluster.layout_is_manual_for(&member.pair))
+    };
+    let staged_for_them = core.layout.staged.iter().any(|change| is_manual(change.id));
+    if staged_for_them || due.iter().any(|change| is_manual(change.id)) {
         problems.push(Problem::new(
             PoolsReason::WaitingForLayoutSync,
             "members are not in the layout and the layout policy is Manual: apply the layout manually"
                 .to_owned(),
         ));
-        return;
+        due.retain(|change| !is_manual(change.id));
+        if staged_for_them || due.is_empty() {
+            return;
+        }
     }
     if members.conflict {
         return;
@@ -200,7 +185,7 @@ pub fn plan(
         // Gateways too: no version settles without them.
         if let Some((down, role)) = core.layout.roles.iter().find(|(id, _)| !is_there(id)) {
             let (what, way_out) = if role.is_storage() {
-                ("storage node", replacement_of(*down, role))
+                ("storage node", replacement_of(*down, role, members))
             } else {
                 ("gateway", "if it is permanently gone, remove its role".to_owned())
             };
@@ -249,7 +234,11 @@ pub fn plan(
 }
 
 /// What to do where a storage node's machine never comes back.
-fn replacement_of(id: NodeId, role: &Role) -> String {
+fn replacement_of(id: NodeId, role: &Role, members: &Roster<'_>) -> String {
+    let on_claims = |member: &&Member<'_>| member.recorded == Some(id) && member.pair.garage_node().is_some();
+    if let Some(member) = members.all.values().find(on_claims) {
+        return format!("if its volumes are permanently gone, hold {} and give it new claims", member.pair);
+    }
     let tagged = |prefix: &str| role.tags.iter().find_map(|tag| tag.strip_prefix(prefix));
     let pair = tagged(tag::NODE_LOCAL_POOL).zip(tagged(tag::KUBERNETES_NODE));
     pair.map_or_else(

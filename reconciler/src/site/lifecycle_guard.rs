@@ -8,11 +8,11 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt as _;
 
 use super::condition::Condition;
-use super::membership::{Member, Members};
+use super::member::{Member, Roster};
 use super::model::Site;
-use super::render::workload::POSTPONE_LIFECYCLE;
-use super::{Input, gate, image};
-use crate::act::{Action, Kind, Target};
+use super::render::pod::POSTPONE_LIFECYCLE;
+use super::{Input, image, pods};
+use crate::act::Action;
 use crate::observe::judge;
 
 /// Half of the time by which the init container postpones the lifecycle worker.
@@ -39,14 +39,14 @@ fn expired<'a>(member: &Member<'a>, input: &Input<'_>, now: Timestamp) -> Option
 }
 
 /// Whether the operator may replace the Pod: the next one must be the same, and nobody else may be working on the member.
-fn may_replace(site: &Site, member: &Member<'_>, pod: &Pod) -> bool {
-    !site.by_hand && !member.replacing && !member.is_left_alone() && gate::is_from_template(member, pod)
+fn may_replace(site: &Site, member: &Member<'_>) -> bool {
+    !site.by_hand && !member.replacing && !member.is_left_alone() && member.is_current
 }
 
 /// N57: deletes the Pods whose init container has to run again.
-pub(super) fn plan(
+pub(crate) fn plan(
     site: &Site,
-    members: &Members<'_>,
+    members: &Roster<'_>,
     input: &Input<'_>,
     now: Timestamp,
     actions: &mut Vec<Action>,
@@ -55,21 +55,17 @@ pub(super) fn plan(
         return;
     }
     for member in members.all.values() {
-        if let Some(pod) = expired(member, input, now).filter(|pod| may_replace(site, member, pod)) {
-            actions.push(Action::Delete {
-                target: Target::namespaced(Kind::Pod, &site.id.namespace, &pod.name_any()),
-                uid: pod.uid().unwrap_or_default(),
-                dry_run: false,
-            });
+        if let Some(pod) = expired(member, input, now).filter(|_| may_replace(site, member)) {
+            actions.push(pods::delete(pod));
         }
     }
 }
 
 /// N56: names the first member that the init container does not protect.
-pub(super) fn note(
+pub(crate) fn note(
     condition: &mut Condition,
     site: &Site,
-    members: &Members<'_>,
+    members: &Roster<'_>,
     input: &Input<'_>,
     now: Timestamp,
 ) {
@@ -84,7 +80,7 @@ pub(super) fn note(
                  delete objects in buckets with lifecycle rules: fix the cause before the member restarts"
             ));
         }
-        expired(member, input, now).filter(|pod| !may_replace(site, member, pod)).map(|_| {
+        expired(member, input, now).filter(|_| !may_replace(site, member)).map(|_| {
             format!(
                 "delete Pod {name} of {pair} before you fix its crash loop, so that {POSTPONE_LIFECYCLE} runs again: otherwise that \
                  member may delete objects in buckets with lifecycle rules"

@@ -1,8 +1,9 @@
-//! A GarageCluster's spec as the pools need it: read once, validated, and with all defaults applied.
+//! A GarageCluster's spec as the members need it: read once, validated, and with all defaults applied.
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::ids::PoolName;
+use holdfast_crds::claims::Volumes;
+use holdfast_crds::ids::{Pair, PoolName};
 use holdfast_crds::names::{ClusterId, DiskLayout};
 use holdfast_crds::spec::RefillSpeed;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -37,7 +38,7 @@ impl Default for Settings {
     }
 }
 
-/// A site that the product runs.
+/// A site that the operator runs.
 #[derive(Debug, Clone)]
 pub struct Site {
     /// Who it is.
@@ -46,7 +47,9 @@ pub struct Site {
     pub generation: i64,
     /// The node-local pools, in the order of the spec.
     pub pools: Vec<Pool>,
-    /// What another operator would have to run: a default storage group, a gateway tier.
+    /// The members on claims, by the names of their GarageNodes.
+    pub(crate) claims: Vec<OnClaims>,
+    /// What another operator would have to run, such as a gateway tier.
     pub not_managed: Vec<&'static str>,
     /// `replication.factor`.
     pub factor: usize,
@@ -173,6 +176,88 @@ impl Pool {
     /// The marker files that the administrator makes, one for each `Directory`.
     pub fn markers(&self) -> Vec<String> {
         self.volumes().iter().filter(|v| v.has_marker()).map(Volume::marker).collect()
+    }
+}
+
+/// One member on claims: its GarageNode, completed with the settings of the cluster.
+#[derive(Debug, Clone)]
+pub(crate) struct OnClaims {
+    /// Its name.
+    pub(crate) pair: Pair,
+    /// The UID of its GarageNode.
+    pub(crate) uid: String,
+    /// The generation of its GarageNode.
+    pub(crate) generation: i64,
+    /// Whether it belongs to the default group.
+    pub(crate) is_generated: bool,
+    /// Its volumes; `None` if they are invalid or unsafe, so that its StatefulSet stays as it is.
+    pub(crate) volumes: Option<Volumes>,
+    /// Whether its claims are deleted with its StatefulSet.
+    pub(crate) deletes_claims: bool,
+    /// The capacity of its role in bytes.
+    pub(crate) capacity: Option<u64>,
+    /// Its zone, unless its Node has the label `zone_from`.
+    pub(crate) zone: String,
+    /// The label of its Node that holds its zone.
+    pub(crate) zone_from: Option<String>,
+    /// The tags of its GarageNode.
+    pub(crate) tags: Vec<String>,
+    /// Its stable RPC address.
+    pub(crate) public_address: Option<String>,
+    /// Lines of garage.toml that replace the site's, as key and value.
+    pub(crate) own_settings: Vec<(&'static str, String)>,
+    /// Whether it has a garage.toml of its own.
+    pub(crate) has_own_config: bool,
+    /// Its Pod fields.
+    pub(crate) template: PodTemplate,
+    /// Its `nodeSelector`.
+    pub(crate) node_selector: BTreeMap<String, String>,
+    /// The settings of its container that a pool takes from the site.
+    pub(crate) launch: Launch,
+    /// The image that it asks for.
+    pub(crate) asked_image: AskedImage,
+    /// The image of its `garage` container.
+    pub(crate) image: String,
+    /// As [`Pool::withheld_image`].
+    pub(crate) withheld_image: Option<String>,
+    /// As [`Pool::newest`].
+    pub(crate) newest: Option<Version>,
+}
+
+impl OnClaims {
+    /// The name of its GarageNode and of its StatefulSet.
+    pub(crate) fn name(&self) -> &str {
+        self.pair.node.as_str()
+    }
+
+    /// The mount paths of its volumes.
+    pub(crate) fn mounts(&self) -> Vec<String> {
+        self.volumes.iter().flat_map(Volumes::all).map(|volume| volume.mount.clone()).collect()
+    }
+}
+
+/// How Garage's container is started.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Launch {
+    /// `imagePullPolicy`.
+    pub(crate) image_pull_policy: Option<String>,
+    /// `imagePullSecrets`.
+    pub(crate) image_pull_secrets: Option<Value>,
+    /// `serviceAccountName`.
+    pub(crate) service_account_name: Option<String>,
+    /// `logging`.
+    pub(crate) logging: Logging,
+}
+
+impl Site {
+    /// How Garage's container is started, unless a GarageNode overrides it.
+    pub(crate) fn launch(&self) -> Launch {
+        Launch {
+            image_pull_policy: self.image_pull_policy.clone(),
+            image_pull_secrets: self.image_pull_secrets.clone(),
+            service_account_name: self.service_account_name.clone(),
+            logging: self.logging.clone(),
+        }
     }
 }
 

@@ -9,20 +9,20 @@ use holdfast_crds::node::Refill;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use super::membership::{Member, Members};
+use super::member::{Member, Roster};
 use super::model::Site;
 use super::record::Record;
 use super::status::{seconds, whole};
-use super::{Input, image};
+use super::{Input, image, pods};
 use crate::act::{Action, Kind, Target};
 use crate::garage::Version;
 use crate::observe::Partition;
 use crate::status_merge::{merge_conditions, replacing};
 
 /// Plans at most one write for each GarageNode.
-pub fn plan(
+pub(crate) fn plan(
     site: &Site,
-    members: &Members<'_>,
+    members: &Roster<'_>,
     input: &Input<'_>,
     refills: &BTreeMap<Pair, Option<Refill>>,
     now: Timestamp,
@@ -65,11 +65,17 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
     }
     // A GarageNode that was deleted and made again: what its Node still records, or no replacement could name the
     // identity that is to go.
-    if !refilling && record.node_id().is_none() && id.is_none() && record.pin() == member.recorded {
+    let is_pinned = member.pair.garage_node().is_some() || record.pin() == member.recorded;
+    if !refilling && record.node_id().is_none() && id.is_none() && is_pinned {
         status.extend(member.recorded.map(|id| ("nodeId".to_owned(), id.to_string().into())));
     }
     if let Some(pod) = id.and(member.pod) {
         status.insert("observedPodUid".into(), pod.metadata.uid.clone().unwrap_or_default().into());
+    }
+    if member.pair.garage_node().is_some()
+        && let Some(node) = member.pod.and_then(pods::node_name)
+    {
+        status.insert("kubernetesNode".into(), node.into());
     }
     if let Some(generation) = record.value["metadata"]["generation"].as_i64() {
         status.insert("observedGeneration".into(), generation.into());

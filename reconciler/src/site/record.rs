@@ -1,19 +1,21 @@
-//! A member's GarageNode, as the pools read it.
+//! A member's GarageNode, as the operator reads and updates it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use holdfast_crds::ids::{KubernetesNodeName, NodeId, Pair, PoolName};
+use holdfast_crds::ids::{NodeId, Pair};
 use holdfast_crds::names::annotation;
 use holdfast_crds::node::{self, GarageNode, Refill};
 use serde::Deserialize as _;
 use serde_json::Value;
 
+use super::compare;
+use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::finalizers::waits_for;
 use crate::garage::Version;
 use crate::observe::KubernetesView;
 
-/// A GarageNode with `backing: NodeLocalPool`.
+/// The GarageNode of a storage member.
 #[derive(Debug, Clone)]
 pub struct Record {
     /// Its JSON.
@@ -24,30 +26,35 @@ pub struct Record {
     pub pair: Pair,
 }
 
-/// The records of the cluster by pair; `None` where the GarageNodes could not be read.
+/// The records of the pool members, by name; `None` where the GarageNodes could not be read.
 pub fn read_all(kubernetes: &KubernetesView) -> Option<BTreeMap<Pair, Record>> {
-    let nodes = kubernetes.garage_nodes.as_ref()?;
-    Some(nodes.values().filter_map(Record::read).map(|record| (record.pair.clone(), record)).collect())
+    read_some(kubernetes, GarageNode::pair)
+}
+
+/// The records of all storage members, those on claims included.
+pub(crate) fn read_both_kinds(kubernetes: &KubernetesView) -> Option<BTreeMap<Pair, Record>> {
+    read_some(kubernetes, GarageNode::member)
+}
+
+fn read_some(
+    kubernetes: &KubernetesView,
+    name: fn(&GarageNode) -> Option<Pair>,
+) -> Option<BTreeMap<Pair, Record>> {
+    let read = |node: &Arc<GarageNode>| {
+        let pair = name(node)?;
+        let value = serde_json::to_value(node.as_ref()).ok()?;
+        Some((pair.clone(), Record { value, name: node.metadata.name.clone()?, pair }))
+    };
+    Some(kubernetes.garage_nodes.as_ref()?.values().filter_map(read).collect())
 }
 
 impl Record {
-    fn read(node: &Arc<GarageNode>) -> Option<Self> {
-        let value = serde_json::to_value(node.as_ref()).ok()?;
-        if value["spec"]["backing"] != "NodeLocalPool" {
-            return None;
-        }
-        let pool: PoolName = value["spec"]["nodeLocalPoolName"].as_str()?.parse().ok()?;
-        let node: KubernetesNodeName = value["spec"]["kubernetesNodeName"].as_str()?.parse().ok()?;
-        let name = value["metadata"]["name"].as_str()?.to_owned();
-        Some(Self { value, name, pair: Pair { pool, node } })
-    }
-
     fn text(&self, parent: &str, key: &str) -> Option<&str> {
         self.value[parent][key].as_str().filter(|text| !text.is_empty())
     }
 
     /// Whether the member has an identity, and so may have data on its disks.
-    pub(super) fn has_data(&self) -> bool {
+    pub(crate) fn has_data(&self) -> bool {
         self.node_id().or_else(|| self.pin()).is_some()
     }
 
@@ -121,5 +128,81 @@ impl Record {
     pub fn is_suspended(&self) -> bool {
         let maintenance = self.value["spec"]["maintenance"]["suspended"].as_bool();
         node::says_suspended(maintenance, self.annotation(annotation::node::OPERATOR_SUSPENDED))
+    }
+
+    /// `spec.nodeId`.
+    pub(crate) fn declared_id(&self) -> Option<NodeId> {
+        self.text("spec", "nodeId")?.parse().ok()
+    }
+
+    /// The Node on which a member on claims last ran.
+    pub(crate) fn last_node(&self) -> Option<&str> {
+        self.text("status", "kubernetesNode")
+    }
+
+    /// One patch with what differs. Entries of other clients stay, and the `optional` fields that `spec` lacks are removed.
+    pub(crate) fn update(
+        &self,
+        labels: &Value,
+        annotations: &Value,
+        spec: &Value,
+        optional: &[&str],
+    ) -> Option<Action> {
+        let metadata = &self.value["metadata"];
+        let mut patch = PatchBuilder::new().unchanged(self.uid(), self.resource_version());
+        let mut changed = false;
+        for (map, wanted) in [("labels", labels), ("annotations", annotations)] {
+            let have = &metadata[map];
+            let differing: Vec<(&String, &Value)> = wanted
+                .as_object()
+                .into_iter()
+                .flatten()
+                // A pin that is set is never changed here: only a refill moves it.
+                .filter(|(key, value)| {
+                    have[*key] != **value && (*key != annotation::node::RECOVERY_PIN || have[*key].is_null())
+                })
+                .collect();
+            if !differing.is_empty() {
+                changed = true;
+                patch = patch.ensure_map(map, have.is_object());
+                for (key, value) in differing {
+                    patch = patch.add(["metadata", map, key], value.clone());
+                }
+            }
+        }
+        let have = &self.value["spec"];
+        for (key, value) in spec.as_object().into_iter().flatten() {
+            let same = match key.as_str() {
+                "capacity" => {
+                    let texts = have[key].as_str().zip(value.as_str());
+                    texts.is_some_and(|(have, value)| compare::same_amount(have, value))
+                }
+                // A key that was removed from these must not stay.
+                "storage" | "env" | "envFrom" => have[key] == *value,
+                _ => compare::covers(&have[key], value),
+            };
+            if !same {
+                changed = true;
+                patch = patch.add(["spec", key], value.clone());
+            }
+        }
+        for &key in optional {
+            if spec.get(key).is_none()
+                && have[key].as_array().map_or(have[key].is_object(), |tags| !tags.is_empty())
+            {
+                changed = true;
+                patch = patch.remove(["spec", key]);
+            }
+        }
+        changed.then(|| Action::Patch {
+            target: Target::namespaced(
+                Kind::GarageNode,
+                self.text("metadata", "namespace").unwrap_or_default(),
+                &self.name,
+            ),
+            status: false,
+            patch: patch.build(),
+            dry_run: false,
+        })
     }
 }

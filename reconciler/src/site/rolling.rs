@@ -1,22 +1,23 @@
 //! What a rollout needs to know about the pools' members (`rollout`).
 
 use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::names::h16;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use super::condition::Problem;
-use super::membership::{Member, Members};
+use super::member::{Member, Roster};
 use super::model::Site;
-use super::{gate, image, upgrade};
+use super::{image, pods, upgrade};
 use crate::act::{Action, Kind};
 use crate::observe::{Core, Observation, judge};
 use crate::rollout::{self, PodName, Pools};
 
 /// Reads it. `planned` is what this pass is about to do: a workload that is yet to follow the spec makes nobody current, and a
 /// layout that changes needs everybody.
-pub fn read(
+pub(crate) fn read(
     site: &Site,
-    members: &Members<'_>,
+    members: &Roster<'_>,
     observation: &Observation,
     planned: &[Action],
     problems: &[Problem],
@@ -24,13 +25,17 @@ pub fn read(
     let follows = |action: &Action| match action {
         // Without its Secrets no workload is looked at.
         Action::Create(object) | Action::Update(object) => {
-            matches!(object.kind, Kind::DaemonSet | Kind::Secret)
+            matches!(object.kind, Kind::DaemonSet | Kind::StatefulSet | Kind::Secret)
+        }
+        // The StatefulSet of the default group follows its GarageNode one reconcile later.
+        Action::Patch { target, status: false, .. } if target.kind == Kind::GarageNode => {
+            site.claims.iter().any(|member| member.name() == target.name)
         }
         Action::UpdateLayout { .. } | Action::ApplyLayout { .. } => true,
         _ => false,
     };
     let stands = |problem: &Problem| problem.reason == PoolsReason::ConfigurationInvalid;
-    let has_workload = |member: &Member<'_>| member.token.is_some();
+    let has_workload = |member: &Member<'_>| member.has_workload;
     let is_known = !members.stopped
         && !members.all.is_empty()
         && !planned.iter().any(follows)
@@ -44,11 +49,20 @@ pub fn read(
         refused: refused.map(|problem| problem.message.clone()),
         by_hand: site.by_hand,
         upgrade: upgrade::read(site, members, observation),
+        written_nodes: written_nodes(site),
     }
 }
 
+/// A digest of the generations of the hand-written GarageNodes. Editing one does not change the cluster's generation.
+fn written_nodes(site: &Site) -> Option<String> {
+    let written = site.claims.iter().filter(|member| !member.is_generated);
+    let written: Vec<String> =
+        written.map(|member| format!("{} {}", member.uid, member.generation)).collect();
+    (!written.is_empty()).then(|| h16(&written.join(" ")))
+}
+
 fn look_at(member: &Member<'_>, core: Option<&Core>) -> rollout::Member {
-    let pod = member.pod.filter(|pod| !gate::is_gated(pod));
+    let pod = member.pod.filter(|pod| !pods::is_gated(pod));
     let runs = member.process.is_some();
     // Its Pod may have come up since the cache heard of it.
     let is_seen = member.recorded.is_some_and(|id| core.is_some_and(|core| judge::is_up(core, id)));
@@ -56,12 +70,12 @@ fn look_at(member: &Member<'_>, core: Option<&Core>) -> rollout::Member {
         pair: member.pair.clone(),
         pod: pod
             .map(|pod| PodName { name: pod.name_any(), uid: pod.metadata.uid.clone().unwrap_or_default() }),
-        is_current: pod.is_some_and(|pod| gate::is_from_template(member, pod)),
+        is_current: pod.is_some() && member.is_current,
         runs,
         is_up: runs && is_seen,
         is_stuck: !runs && !is_seen && pod.is_some_and(is_stuck),
         node: member.identity(),
-        changes_version: pod.is_some_and(|pod| changes_version(pod, &member.pool.image)),
+        changes_version: pod.is_some_and(|pod| changes_version(pod, member.image)),
         is_cordoned: member.is_cordoned(),
     }
 }

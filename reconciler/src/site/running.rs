@@ -13,11 +13,10 @@ use holdfast_crds::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
 
 use super::condition::Problem;
-use super::membership::is_pool_pod;
 use super::model::Site;
 use super::record::Record;
 use super::render::config::KEY;
-use super::{gate, image};
+use super::{image, pods};
 use crate::observe::KubernetesView;
 
 /// The object that holds the `garage.toml` of a Pod. It is a Secret when the file contains a Consul token.
@@ -28,13 +27,13 @@ pub(crate) enum Source<'a> {
 }
 
 impl<'a> Source<'a> {
-    pub(super) fn of(pod: &'a PodSpec) -> Option<Self> {
+    pub(crate) fn of(pod: &'a PodSpec) -> Option<Self> {
         let volume = pod.volumes.iter().flatten().find(|volume| volume.name == "config")?;
         let map = volume.config_map.as_ref().map(|map| Self::ConfigMap(&map.name));
         map.or_else(|| volume.secret.as_ref()?.secret_name.as_deref().map(Self::Secret))
     }
 
-    pub(super) fn text(self, view: &KubernetesView) -> Option<&str> {
+    pub(crate) fn text(self, view: &KubernetesView) -> Option<&str> {
         match self {
             Self::ConfigMap(name) => view.config_maps.get(name)?.data.as_ref()?.get(KEY).map(String::as_str),
             Self::Secret(name) => {
@@ -45,11 +44,7 @@ impl<'a> Source<'a> {
 
     fn config(self, view: &KubernetesView) -> Option<RunningConfig> {
         let text = self.text(view)?;
-        // Both operators write one top-level key on each line.
-        let value = |key: &str| {
-            let mut pairs = text.lines().filter_map(|line| line.split_once('='));
-            pairs.find(|(name, _)| name.trim() == key).map(|(_, value)| value.trim().trim_matches('"'))
-        };
+        let value = |key: &str| setting(text, key).map(|value| value.trim_matches('"'));
         Some(RunningConfig {
             database_engine: value("db_engine").unwrap_or("lmdb").to_owned(),
             replication_factor: value("replication_factor")?.parse().ok()?,
@@ -58,18 +53,25 @@ impl<'a> Source<'a> {
     }
 }
 
+/// The value of a top-level key of garage.toml, as it is written. Both operators write one such key on each line.
+pub(super) fn setting<'a>(text: &'a str, key: &str) -> Option<&'a str> {
+    let mut pairs = text.lines().filter_map(|line| line.split_once('='));
+    pairs.find(|(name, _)| name.trim() == key).map(|(_, value)| value.trim())
+}
+
 /// Every configuration that a Pod of the site mounts or that a new Pod would mount.
 pub(crate) fn sources(view: &KubernetesView) -> impl Iterator<Item = Source<'_>> {
     view.pods.iter().filter_map(|pod| pod.spec.as_ref()).chain(templates(view)).filter_map(Source::of)
 }
 
 fn templates(view: &KubernetesView) -> impl Iterator<Item = &PodSpec> {
-    view.daemon_sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref())
+    let of_pools = view.daemon_sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref());
+    of_pools.chain(view.stateful_sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref()))
 }
 
 /// The configuration of each Pod that is past its scheduling gate; `None` where it cannot be read.
 fn of_pods(view: &KubernetesView) -> impl Iterator<Item = (&Pod, Option<RunningConfig>)> {
-    let released = view.pods.iter().filter(|pod| !gate::is_gated(pod));
+    let released = view.pods.iter().filter(|pod| !pods::is_gated(pod));
     released.filter_map(|pod| Some((pod.as_ref(), Source::of(pod.spec.as_ref()?)?.config(view))))
 }
 
@@ -81,7 +83,7 @@ fn recorded(cluster: &GarageCluster) -> Option<&RunningConfig> {
 /// edit. The record outlives the Pods, so a restart of all of them changes nothing.
 pub(crate) fn observe(view: &KubernetesView) -> Option<RunningConfig> {
     let has_started = |pod: &Pod| image::garage_status(pod).is_some_and(image::was_started);
-    let members = of_pods(view).filter(|(pod, _)| is_pool_pod(pod) && has_started(pod));
+    let members = of_pods(view).filter(|(pod, _)| pods::is_member_pod(pod) && has_started(pod));
     let oldest = members.min_by_key(|(pod, _)| pod.metadata.creation_timestamp.clone());
     let previous = recorded(&view.cluster);
     let Some(mut config) = oldest.and_then(|(_, config)| config) else { return previous.cloned() };
@@ -96,7 +98,7 @@ pub(crate) fn observe(view: &KubernetesView) -> Option<RunningConfig> {
 }
 
 /// Keeps the running engine and factor in the site that is rendered, and reports each difference from the spec.
-pub(super) fn keep(
+pub(crate) fn keep(
     site: &mut Site,
     view: &KubernetesView,
     records: &BTreeMap<Pair, Record>,
@@ -116,7 +118,7 @@ pub(super) fn keep(
 
 /// Whether a gated Pod has the engine and factor of the site as it is rendered. One that was created from a template which is
 /// only now being corrected does not, and must not start.
-pub(super) fn fits(site: &Site, pod: &Pod, view: &KubernetesView) -> bool {
+pub(crate) fn fits(site: &Site, pod: &Pod, view: &KubernetesView) -> bool {
     let config = pod.spec.as_ref().and_then(|spec| Source::of(spec)?.config(view));
     config.is_none_or(|config| differences(site, &config).is_empty())
 }
@@ -126,7 +128,7 @@ fn differences(site: &Site, config: &RunningConfig) -> Vec<Difference> {
 }
 
 /// The site as it is rendered while [`keep`] overrides its spec, according to the status.
-pub(super) fn as_recorded(site: &Site, cluster: &GarageCluster) -> Option<Site> {
+pub(crate) fn as_recorded(site: &Site, cluster: &GarageCluster) -> Option<Site> {
     let running = recorded(cluster).filter(|running| !differences(site, running).is_empty())?;
     let mut kept = site.clone();
     apply(&mut kept, running);
@@ -161,7 +163,7 @@ pub(crate) fn acknowledges_one_copy(view: &KubernetesView) -> bool {
 
 /// `logging.journald` makes Garage exit unless the journal's socket is mounted, and no field of the spec can mount it. The
 /// setting stays only where a member runs with it, which takes a mutating webhook or a custom image.
-pub(super) fn keep_logging(site: &mut Site, view: &KubernetesView, problems: &mut Vec<Problem>) {
+pub(crate) fn keep_logging(site: &mut Site, view: &KubernetesView, problems: &mut Vec<Problem>) {
     let has_it = |pod: &PodSpec| {
         let garage = pod.containers.iter().filter(|container| container.name == "garage");
         garage
@@ -172,6 +174,9 @@ pub(super) fn keep_logging(site: &mut Site, view: &KubernetesView, problems: &mu
         |pod: &Pod| pod.spec.as_ref().is_some_and(has_it) && super::identity::incarnation(pod).is_some();
     if site.logging.journald && !view.pods.iter().any(|pod| runs_with_it(pod)) {
         site.logging.journald = false;
+        for member in &mut site.claims {
+            member.launch.logging.journald = false;
+        }
         problems.push(Problem::new(
             PoolsReason::UnsafeChange,
             "remove spec.logging.journald: Garage exits at startup because a Pod has no journal socket. The operator does not \

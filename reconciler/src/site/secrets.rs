@@ -11,8 +11,9 @@ use holdfast_crds::names::{self, ClusterId, StaticCredential, annotation, label}
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::{Map, Value, json};
 
-use super::model::{SecretKey, Site};
-use super::render::labels;
+use super::model::{Pool, SecretKey, Site};
+use super::render::config::{self, PoolConfig};
+use super::render::{garage_toml, labels};
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
 
 /// One file of a Secret in a Pod.
@@ -62,6 +63,18 @@ pub enum Plan {
     Refused(String),
 }
 
+/// A pool's configuration, rendered.
+pub fn pool_config(site: &Site, pool: &Pool, ready: &Ready) -> PoolConfig {
+    let text = garage_toml::render(&site.toml, site.factor, Some(pool), ready.consul_token.as_deref());
+    config::pool(&site.id, pool, &text, ready.token_key.as_ref())
+}
+
+/// The configuration of the members on claims that have none of their own.
+pub fn shared_config(site: &Site, ready: &Ready) -> Object {
+    let text = garage_toml::render(&site.toml, site.factor, None, ready.consul_token.as_deref());
+    config::shared(&site.id, &text, ready.token_key.as_ref())
+}
+
 /// Names of the Secrets that a pass must read for this site. Called again with what was read so far, it
 /// names those that can only be known then.
 pub fn to_read(site: &Site, have: &BTreeMap<String, Arc<Secret>>) -> BTreeSet<String> {
@@ -85,8 +98,8 @@ pub fn to_read(site: &Site, have: &BTreeMap<String, Arc<Secret>>) -> BTreeSet<St
             token_key: Some(rpc),
             consul_token: Some(String::from_utf8_lossy(token.bytes).trim().to_owned()),
         };
-        all.insert(super::workloads::shared_config(site, &ready).target().name);
-        all.extend(site.pools.iter().map(|pool| super::workloads::pool_config(site, pool, &ready).name));
+        all.insert(shared_config(site, &ready).target().name);
+        all.extend(site.pools.iter().map(|pool| pool_config(site, pool, &ready).name));
     }
     all
 }

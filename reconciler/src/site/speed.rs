@@ -13,7 +13,7 @@ use holdfast_crds::spec::RefillSpeed;
 use holdfast_crds::status::Time;
 use jiff::{SignedDuration, Timestamp};
 
-use super::membership::Members;
+use super::member::Roster;
 use super::model::Site;
 use super::{Input, PoolStep};
 use crate::act::Action;
@@ -134,7 +134,7 @@ pub fn is_refilling(kubernetes: &KubernetesView) -> bool {
 pub fn needs_variables(kubernetes: &KubernetesView, garage: &GarageView) -> BTreeSet<NodeId> {
     let Some(checks) = Checks::read(garage) else { return BTreeSet::new() };
     let nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
-    let needed = nodes.filter(|node| node.pair().is_some()).filter_map(|node| {
+    let needed = nodes.filter(|node| node.member().is_some()).filter_map(|node| {
         let refilled =
             node.status.as_ref().and_then(|status| status.refill.as_ref()).map(|refill| refill.node_id);
         refilled.or_else(|| node.node_id().filter(|id| checks.standing(*id) == Some(Standing::Behind)))
@@ -209,9 +209,9 @@ fn value(speed: RefillSpeed, name: &str, before: &str) -> String {
 }
 
 /// Decides for every member. What comes back goes on the status of its GarageNode; who is not in it keeps what is there.
-pub fn plan(
+pub(crate) fn plan(
     site: &Site,
-    members: &Members<'_>,
+    members: &Roster<'_>,
     input: &Input<'_>,
     now: Timestamp,
     step: &mut PoolStep,

@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use super::Input;
 use super::condition::{self, is_failure};
-use super::membership::Members;
+use super::member::Roster;
 use super::model::Site;
 use super::spec::ClusterView;
 use crate::observe::{BlockError, BlockErrors, Core, judge};
@@ -40,9 +40,9 @@ pub fn is_ready(pod: &Pod) -> bool {
 }
 
 /// Fills the fields.
-pub fn fill(
+pub(crate) fn fill(
     site: &Site,
-    members: &Members<'_>,
+    members: &Roster<'_>,
     input: &Input<'_>,
     condition: &condition::Condition,
     cluster: &ClusterView,

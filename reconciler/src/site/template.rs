@@ -1,4 +1,4 @@
-//! Compares the Pod template of an existing DaemonSet with the rendered one, including what the spec no longer has (N59).
+//! Compares the Pod template of an existing workload with the rendered one, including what the spec no longer has (N59).
 
 use holdfast_crds::names::annotation::workload::{
     ACTIVATION_LABEL, ACTIVATION_VALUE, CONFIG_HASH, POD_EXTRAS_HASH, POD_METADATA_HASH, POD_SPEC_HASH,
@@ -23,9 +23,9 @@ const NEVER_DEFAULTED: [&str; 7] = [
 /// Parts of the `garage` container that the API server never adds.
 const NEVER_DEFAULTED_IN_CONTAINER: [&str; 3] = ["resources", "securityContext", "envFrom"];
 
-/// Whether a DaemonSet has the wanted template. The comparison is by content, because the full operator computes another
+/// Whether a DaemonSet or StatefulSet has the wanted template. The comparison is by content, because the full operator computes another
 /// `pod-spec-hash` for the same Pod.
-pub(super) fn is_current(found: &Value, wanted: &Value) -> bool {
+pub(crate) fn is_current(found: &Value, wanted: &Value) -> bool {
     let (have, want) = (&found["spec"]["template"], &wanted["spec"]["template"]);
     let annotations = |template: &Value| without(&template["metadata"]["annotations"], &[POD_SPEC_HASH]);
     let hash = |template: &Value| template["metadata"]["annotations"][POD_SPEC_HASH].clone();
@@ -92,7 +92,7 @@ fn default_pull_policy(container: &Value) -> &'static str {
 
 /// Makes older Pods outdated once the user's labels or annotations change. A template that was never edited gets no hash, so
 /// an upgrade of the operator makes no member outdated.
-pub(super) fn mark_edited_metadata(found: &Value, wanted: &mut Value) {
+pub(crate) fn mark_edited_metadata(found: &Value, wanted: &mut Value) {
     let of_user = |set: &Value| {
         let metadata = &set["spec"]["template"]["metadata"];
         let not_the_users = [

@@ -1,85 +1,86 @@
-//! Keeps another Garage version out of a pool's Pod template until its members have metadata snapshots (N51), and tells the rollout
+//! Keeps another Garage version out of a Pod template until its members have metadata snapshots (N51), and tells the rollout
 //! which members need one and whether it fits (N52).
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use holdfast_crds::claims::METADATA_MOUNT;
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{NodeId, Pair};
 use holdfast_crds::names::annotation::cluster::UPGRADE_WITHOUT_SNAPSHOT;
-use holdfast_crds::names::{self, clean_path, label};
+use holdfast_crds::names::clean_path;
 use k8s_openapi::api::core::v1::Pod;
-use kube::ResourceExt as _;
 
 use super::condition::Condition;
 use super::image;
-use super::membership::{Member, Members};
-use super::model::{Pool, Site};
+use super::member::{Member, Roster};
+use super::model::Site;
 use super::record::Record;
-use super::running::Source;
+use super::running::{self, Source};
+use super::scope::{self, Choice};
 use crate::garage::version::repository;
 use crate::garage::{TableSizes, Version};
 use crate::observe::{KubernetesView, Observation, Partition, judge};
 use crate::rollout::{Pending, Space, Upgrade};
 
-/// Moves each pool's image to [`Pool::withheld_image`] if it is not prepared. Runs after everything else that chooses the image.
-pub(super) fn keep(site: &mut Site, kubernetes: &KubernetesView, records: &BTreeMap<Pair, Record>) {
+/// Moves each workload's image to its `withheld_image` if it is not prepared. Runs after everything else that chooses the image.
+pub(crate) fn keep(site: &mut Site, kubernetes: &KubernetesView, records: &BTreeMap<Pair, Record>) {
     let rollout = kubernetes.cluster.status.as_ref().and_then(|status| status.member_rollout.as_ref());
     let prepared = rollout.and_then(|rollout| rollout.prepared_image.as_deref());
     let wrote = image::newest(kubernetes, records);
-    for pool in &mut site.pools {
-        let set = kubernetes.daemon_sets.get(&names::daemon_set_name(&site.id.name, &pool.name));
-        let in_template = set.and_then(|set| image::of_garage(set.spec.as_ref()?.template.spec.as_ref()?));
-        if pool.stays {
-            pool.image = in_template.unwrap_or(&pool.image).to_owned();
+    let by_hand = site.by_hand;
+    for choice in scope::choices(site) {
+        let in_template = choice.scope.template(kubernetes).and_then(image::of_garage);
+        if choice.stays {
+            if let Some(image) = in_template {
+                image.clone_into(choice.image);
+            }
             continue;
         }
-        let version = Version::of_image(&pool.image);
+        let version = Version::of_image(choice.image);
         let is_new_to = |(pair, record): (&Pair, &Record)| {
-            let has_data = pair.pool == pool.name && record.has_data();
+            let has_data = choice.scope.has(pair) && record.has_data();
             has_data && (version.is_none() || wrote.get(pair) != version.as_ref())
         };
-        if prepared == Some(&pool.image)
-            || is_waived(kubernetes, &pool.image)
+        if prepared == Some(choice.image.as_str())
+            || is_waived(kubernetes, choice.image)
             || !records.iter().any(is_new_to)
         {
             continue;
         }
-        let current = current_image(pool, in_template, site.by_hand, kubernetes);
-        if let Some(current) = current.filter(|current| image::is_another_version(current, &pool.image)) {
-            pool.withheld_image = Some(std::mem::replace(&mut pool.image, current));
+        let current = current_image(&choice, in_template, by_hand, kubernetes);
+        if let Some(current) = current.filter(|current| image::is_another_version(current, choice.image)) {
+            *choice.withheld_image = Some(std::mem::replace(choice.image, current));
         }
     }
 }
 
 /// The image that new Pods get in the meantime: that of the template, unless it is gone or may not start on these disks (N19, N36).
 fn current_image(
-    pool: &Pool,
+    choice: &Choice<'_>,
     in_template: Option<&str>,
     by_hand: bool,
     kubernetes: &KubernetesView,
 ) -> Option<String> {
-    let fits = |image: &&str| match (Version::of_image(image), &pool.newest) {
+    let fits = |image: &&str| match (Version::of_image(image), &*choice.newest) {
         (Some(version), Some(newest)) => {
             !version.is_before(newest) && (by_hand || version.works_with(newest))
         }
         _ => true,
     };
-    let of_pool =
-        |pod: &&Pod| pod.labels().get(label::NODE_LOCAL_POOL).is_some_and(|name| name == pool.name.as_str());
-    let pods = || kubernetes.pods.iter().map(AsRef::as_ref).filter(of_pool);
+    let pods = || kubernetes.pods.iter().map(AsRef::as_ref).filter(|pod| choice.scope.owns(pod));
     let has_started = |pod: &&Pod| image::garage_status(pod).is_some_and(image::was_started);
     let started = || pods().filter(has_started).filter_map(|pod| image::of_garage(pod.spec.as_ref()?));
     // An image that the spec has dropped and that no member ever started may be a typo: no member could return with it.
     let is_usable = |image: &&str| {
-        !image::is_another_version(image, &pool.image)
+        !image::is_another_version(image, choice.image)
             || started().any(|other| other == *image)
-            || pool.newest.is_some() && pool.newest == Version::of_image(image)
+            || choice.newest.is_some() && *choice.newest == Version::of_image(image)
     };
     let usable = in_template.filter(is_usable).into_iter().chain(started());
     let in_pods = pods().filter_map(|pod| image::of_garage(pod.spec.as_ref()?));
     let found = usable.chain(in_template).chain(in_pods).find(fits).map(str::to_owned);
-    found.or_else(|| Some(format!("{}:v{}", repository(&pool.image), pool.newest.as_ref()?)))
+    found.or_else(|| Some(format!("{}:v{}", repository(choice.image), choice.newest.as_ref()?)))
 }
 
 fn is_suspect(kubernetes: &KubernetesView, node: NodeId) -> bool {
@@ -94,23 +95,29 @@ fn is_waived(kubernetes: &KubernetesView, image: &str) -> bool {
 
 /// Whether a Pod would bring a version to the disk that the pool is not meant to run: its template is about to be reverted, or was
 /// changed by another client.
-pub(super) fn is_unwanted(pool: &Pool, pod: &Pod) -> bool {
+pub(crate) fn is_unwanted(wanted: &str, newest: Option<&Version>, pod: &Pod) -> bool {
     let Some(image) = pod.spec.as_ref().and_then(image::of_garage) else { return false };
-    let is_on_disk = pool.newest.is_some() && pool.newest == Version::of_image(image);
-    !is_on_disk && image::is_another_version(image, &pool.image)
+    let is_on_disk = newest.is_some() && newest == Version::of_image(image).as_ref();
+    !is_on_disk && image::is_another_version(image, wanted)
+}
+
+/// The image of each workload, and the one that is withheld from it.
+fn images(site: &Site) -> impl Iterator<Item = (&String, Option<&String>)> {
+    let pools = site.pools.iter().map(|pool| (&pool.image, pool.withheld_image.as_ref()));
+    pools.chain(site.claims.iter().map(|member| (&member.image, member.withheld_image.as_ref())))
 }
 
 /// What the rollout has to know.
-pub(super) fn read(site: &Site, members: &Members<'_>, observation: &Observation) -> Upgrade {
+pub(crate) fn read(site: &Site, members: &Roster<'_>, observation: &Observation) -> Upgrade {
     Upgrade {
-        withheld: site.pools.iter().find_map(|pool| pool.withheld_image.clone()),
+        withheld: images(site).find_map(|(_, withheld)| withheld.cloned()),
         pending: members.all.values().filter_map(|member| pending(member, observation)).collect(),
     }
 }
 
 fn pending(member: &Member<'_>, observation: &Observation) -> Option<Pending> {
     let node = member.recorded.or_else(|| member.record?.node_id())?;
-    let next = member.pool.withheld_image.as_ref().unwrap_or(&member.pool.image);
+    let next = member.withheld_image.unwrap_or(member.image);
     let container = member.pod.and_then(image::garage_status);
     let started = member.pod.filter(|_| container.is_some_and(image::was_started));
     let started = started.and_then(|pod| image::of_garage(pod.spec.as_ref()?));
@@ -128,7 +135,7 @@ fn pending(member: &Member<'_>, observation: &Observation) -> Option<Pending> {
     Some(Pending {
         pair: member.pair.clone(),
         node,
-        image: next.clone(),
+        image: next.to_owned(),
         run: run.map(|run| format!("{}/{}", run.pod_uid, run.restarts)),
         cannot_start: waiting == Some("CrashLoopBackOff"),
         is_suspect: is_suspect(&observation.kubernetes, node),
@@ -144,9 +151,9 @@ fn space(member: &Member<'_>, node: NodeId, observation: &Observation) -> Space 
     let metadata = state.and_then(|state| state.metadata_partition);
     let target = match running_directory(member, &observation.kubernetes) {
         None => metadata,
-        Some(directory) => match mount_of(member.pool, &directory) {
+        Some(directory) => match mount_of(&member.mounts, &directory) {
             None => return Space::Unusable(directory),
-            Some(mount) if mount == member.pool.metadata().mount => metadata,
+            Some(mount) if mount == METADATA_MOUNT => metadata,
             Some(_) => state.and_then(|state| state.data_partition),
         },
     };
@@ -182,7 +189,7 @@ fn running_directory(member: &Member<'_>, kubernetes: &KubernetesView) -> Option
     let Some(text) = member.pod.and_then(|pod| Source::of(pod.spec.as_ref()?)?.text(kubernetes)) else {
         return directory_in_spec(kubernetes).map(str::to_owned);
     };
-    let value = text.lines().find_map(|line| line.strip_prefix("metadata_snapshots_dir = "))?;
+    let value = running::setting(text, "metadata_snapshots_dir")?;
     Some(serde_json::from_str(value).unwrap_or_else(|_| value.to_owned()))
 }
 
@@ -193,19 +200,25 @@ fn directory_in_spec(kubernetes: &KubernetesView) -> Option<&str> {
 
 /// The mount of the disk that `directory` is a subdirectory of. A mount itself does not count: Garage deletes all but two entries of
 /// the directory after each snapshot.
-fn mount_of(pool: &Pool, directory: &str) -> Option<String> {
+fn mount_of<'a>(mounts: &'a [String], directory: &str) -> Option<&'a String> {
     let directory = clean_path(&format!("/{directory}"));
-    let is_above =
-        |mount: &String| directory.strip_prefix(&clean_path(mount)).is_some_and(|rest| rest.starts_with('/'));
-    pool.volumes().into_iter().map(|volume| volume.mount).find(is_above)
+    let is_above = |mount: &&String| {
+        directory.strip_prefix(&clean_path(mount)).is_some_and(|rest| rest.starts_with('/'))
+    };
+    mounts.iter().find(is_above)
 }
 
 /// Adds what would weaken or stop the next upgrade.
-pub(super) fn note(condition: &mut Condition, site: &Site, kubernetes: &KubernetesView) {
+pub(crate) fn note(
+    condition: &mut Condition,
+    site: &Site,
+    members: &Roster<'_>,
+    kubernetes: &KubernetesView,
+) {
     if condition.reason != PoolsReason::Converged {
         return;
     }
-    let mut images = site.pools.iter().flat_map(|pool| pool.withheld_image.iter().chain([&pool.image]));
+    let mut images = images(site).flat_map(|(image, withheld)| withheld.into_iter().chain([image]));
     if let Some(image) = images.find(|image| Version::of_image(image).is_none()) {
         let _ = write!(
             condition.message,
@@ -213,7 +226,9 @@ pub(super) fn note(condition: &mut Condition, site: &Site, kubernetes: &Kubernet
              version tag, with a digest to pin it"
         );
     }
-    let is_lost = |directory: &&str| site.pools.iter().any(|pool| mount_of(pool, directory).is_none());
+    let is_lost = |directory: &&str| {
+        members.all.values().any(|it| !it.mounts.is_empty() && mount_of(&it.mounts, directory).is_none())
+    };
     if let Some(directory) = directory_in_spec(kubernetes).filter(is_lost) {
         let _ = write!(
             condition.message,

@@ -1,13 +1,13 @@
 //! Sets Garage's worker variables from `spec.workers` after every process start (N16). Garage stores them on disk, and
 //! the process may have started on a different disk.
 
-use super::membership::Members;
+use super::member::Roster;
 use super::model::Site;
 use super::{Input, PoolStep};
 use crate::act::Action;
 
 /// Sets what was not set since the process started.
-pub fn plan(site: &Site, members: &Members<'_>, input: &Input<'_>, step: &mut PoolStep) {
+pub(crate) fn plan(site: &Site, members: &Roster<'_>, input: &Input<'_>, step: &mut PoolStep) {
     let Ok(core) = &input.observation.garage.core else { return };
     for member in members.all.values() {
         if member.record.is_some_and(super::record::Record::is_suspended) {

@@ -6,7 +6,8 @@ use jiff::Timestamp;
 
 use super::Error;
 use crate::disruption::{self, Step};
-use crate::observe::Observation;
+use crate::observe::{KubernetesView, Observation};
+use crate::site::eviction;
 use crate::status::Parts;
 use crate::{proof, site};
 
@@ -36,6 +37,17 @@ pub(super) fn judge(
     };
     let previous = kubernetes.cluster.status.as_ref().and_then(|status| status.disruption.as_ref());
     Some(disruption::step(&input, previous))
+}
+
+/// What the disruption budgets follow.
+pub(super) fn eviction_state(view: &KubernetesView, step: Option<&Step>) -> eviction::State {
+    if disruption::needs_every_node(view).is_some() {
+        eviction::State::NoSpare
+    } else if step.is_some_and(Step::is_allowed) {
+        eviction::State::Whole
+    } else {
+        eviction::State::Behind
+    }
 }
 
 /// Puts it into the pass's one status write.

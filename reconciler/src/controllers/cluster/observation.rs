@@ -6,7 +6,6 @@ use holdfast_crds::ids::LayoutVersion;
 use holdfast_crds::status::{ServicePhase, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
-use kube::ResourceExt as _;
 
 use super::Shared;
 use super::memory::Memory;
@@ -72,10 +71,15 @@ pub(super) async fn observe(
 }
 
 /// What a hold or a refill looks at closely, where one stands.
-pub(super) async fn pairs(shared: &Shared, cluster: &GarageCluster) -> Option<Pairs> {
-    let pair = maintenance::looked_at(cluster)?;
-    let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
-    Some(maintenance::live::fetch(&shared.context.client, &namespace, &name, &pair).await)
+pub(super) async fn pairs(shared: &Shared, view: &KubernetesView) -> Option<Pairs> {
+    let pair = maintenance::looked_at(&view.cluster)?;
+    // StatefulSets can be read only where the operator runs them.
+    let is_readable = shared.settings.pools.manage || pair.garage_node().is_none();
+    if is_readable {
+        Some(maintenance::live::fetch_member(&shared.context.client, view, &pair).await)
+    } else {
+        None
+    }
 }
 
 /// Without a process that could be asked.

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use holdfast_crds::conditions::{Condition, ConditionType};
-use holdfast_crds::status::{Phase, Redundancy, Time};
+use holdfast_crds::status::{NodeLocalService, Phase, Redundancy, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -21,7 +21,7 @@ use crate::node_names::Places;
 use crate::observe::{KubernetesView, Observation};
 use crate::requeue::{ACTIVE, AFTER_ACTION};
 use crate::status::Parts;
-use crate::{cluster_facts, disruption, load, maintenance, proof, rollout, site};
+use crate::{cluster_facts, disruption, load, maintenance, operate, proof, rollout, site};
 
 /// When the next pass is due.
 pub(super) enum Next {
@@ -109,7 +109,7 @@ async fn decide(
     memory: &mut Memory,
     now: Timestamp,
 ) -> Result<Decided, Error> {
-    let pairs = pairs(shared, &live.cluster).await;
+    let pairs = pairs(shared, &observation.kubernetes).await;
     let named = rollout_pass::look(shared, &observation.kubernetes, now).await;
     let entropy: [u8; 32] = rand::random();
     let held = maintenance::held(&observation.kubernetes);
@@ -120,7 +120,7 @@ async fn decide(
         settings: &shared.settings.pools,
         entropy: &entropy,
     };
-    let pools = site::step(&input, now);
+    let mut pools = operate::step(&input, now);
 
     let previous = live.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
     let mut site = cluster_facts::for_proof(&observation.kubernetes, &memory.pool);
@@ -160,6 +160,13 @@ async fn decide(
         timings: &settings.timings,
     };
     let rollout = rollout_pass::judge(observation, &input, now);
+
+    if let Some(guard) = &pools.eviction {
+        let is_busy = next_service.is_some_and(NodeLocalService::is_under_way)
+            || rollout.as_ref().is_some_and(|step| step.record.member.is_some());
+        let state = disruption_pass::eviction_state(&observation.kubernetes, disruption.as_ref());
+        pools.actions.extend(guard.plan(&observation.kubernetes, state, is_busy));
+    }
 
     let mut parts = Parts::default();
     parts.pools(&pools);

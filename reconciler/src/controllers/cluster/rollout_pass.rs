@@ -190,7 +190,7 @@ pub(super) fn add_to_status(live: &Live, step: Option<&Step>, parts: &mut Parts)
     if let Some(next) = next
         && parts.conditions.get(allowed.as_str()).is_some_and(Condition::is_true)
     {
-        let message = format!("the rollout restarts {}/{} next", next.pool, next.kubernetes_node);
+        let message = format!("the rollout restarts {} next", next.member());
         parts.set(allowed, Condition::no(DisruptionReason::PreconditionsNotMet, message));
     }
     Ok(())

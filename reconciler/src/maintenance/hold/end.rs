@@ -28,6 +28,16 @@ pub(super) fn doubt(next: &mut NodeLocalService) {
     next.pod_uid = None;
 }
 
+/// H26: records the Node of a member that can move. When it has moved, the boot ID of the earlier Node must not be compared with
+/// that of the new one, and only the process on the new one can have the member's volumes mounted.
+pub(super) fn follow_machine(facts: &Facts, next: &mut NodeLocalService) {
+    let name = facts.node.as_ref().ok().and_then(|node| node.name.as_ref()).filter(|_| facts.pods.is_ok());
+    if let Some(name) = name.filter(|name| **name != next.kubernetes_node) {
+        next.kubernetes_node.clone_from(name);
+        forget(next);
+    }
+}
+
 /// Remembers of the exact process where it runs, and that it was seen to end: its kubelet said so, or its machine has started
 /// anew since or is said to be off.
 pub(super) fn watch(facts: &Facts, next: &mut NodeLocalService) {
@@ -57,6 +67,15 @@ pub(super) fn unconfirmed(facts: &Facts, node: &NodeFacts, next: &mut NodeLocalS
         return None;
     }
     let said = |what: String| Some(Condition::no(Reason::TerminationUnconfirmed, what));
+    if node.is_deleted {
+        next.termination_unconfirmed_since.get_or_insert(facts.now);
+        return said(format!(
+            "do not wipe the old volumes of {}: its Node {} was deleted, so the operator cannot confirm that the process has \
+             exited. If that machine is permanently gone, give the member new claims with `kubectl holdfast replace-claims`, \
+             which keeps the old volumes",
+            facts.pair, next.kubernetes_node
+        ));
+    }
     if next.unverified == Some(true) {
         next.termination_unconfirmed_since.get_or_insert(facts.now);
         if next.boot_id.is_none() {

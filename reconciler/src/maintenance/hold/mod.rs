@@ -11,7 +11,8 @@ use holdfast_crds::ids::{KubernetesNodeName, NodeId, Pair};
 use holdfast_crds::names::annotation::cluster::REPLACE_IDENTITY;
 use holdfast_crds::status::{NodeLocalService, ServiceOperation, ServicePhase as Phase, Time};
 
-use crate::act::{Action, Kind, PatchBuilder, Target};
+use crate::act::{Action, Kind, Target};
+use crate::backend::{Switch, words};
 
 mod cordon;
 mod end;
@@ -36,14 +37,20 @@ const CLIENTS_LEAVE: i64 = 30;
 /// Why something does not hold, in words that do not change from pass to pass.
 pub type Judged = Result<(), String>;
 
-/// The Node of the pair as the API server has it now.
+/// The member's switch and its machine, as the API server has them now. For a pool member both are its Node. For a member on
+/// claims, the switch is its StatefulSet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct NodeFacts {
-    /// Its UID; empty where there is no such Node.
+    /// The name of the Node, for a member that can move between Nodes.
+    pub name: Option<String>,
+    /// That Node no longer exists.
+    pub is_deleted: bool,
+    /// The UID of the switch; empty if it does not exist.
     pub uid: String,
     /// The version that was read.
     pub resource_version: String,
-    /// The value of the activation label.
+    /// The value of the activation label, or the number of replicas; `None` while the member is stopped.
     pub label: Option<String>,
     /// Whether it has labels at all.
     pub has_labels: bool,
@@ -66,7 +73,7 @@ pub struct PairPod {
     pub name: String,
     /// Its UID.
     pub uid: String,
-    /// It waits for its scheduling gate and no Node has it: it never ran, and nobody else would remove it.
+    /// No Node has it, so it never ran. Nobody else would remove one that waits for its scheduling gate.
     pub gated: bool,
     /// It is on its way out.
     pub deleting: bool,
@@ -125,7 +132,7 @@ pub struct Facts {
     pub others: Others,
     /// Key of the activation label.
     pub label_key: String,
-    /// The current token of the member's DaemonSet, or why there is none for it.
+    /// The state of its switch while it runs, such as the token of its DaemonSet, or why there is none.
     pub token: Result<String, String>,
     /// Whether the pools are run here: then they put the label back.
     pub pools_managed: bool,
@@ -151,6 +158,20 @@ pub struct Facts {
     pub other_serves: bool,
     /// Clients are sent to it, and can be sent to others.
     pub has_clients: bool,
+}
+
+impl Facts {
+    fn switch<'a>(&'a self, node: &'a NodeFacts) -> Switch<'a> {
+        Switch {
+            member: &self.pair,
+            namespace: &self.namespace,
+            label_key: &self.label_key,
+            uid: &node.uid,
+            resource_version: &node.resource_version,
+            state: node.label.as_deref(),
+            has_labels: node.has_labels,
+        }
+    }
 }
 
 /// What the annotation says about the pair of [`Facts`].
@@ -214,6 +235,7 @@ pub fn step(facts: &Facts, previous: &NodeLocalService) -> HoldStep {
     let mut next = previous.clone();
     // Once its Pod is gone nobody tells that identity any more, and its process may still run.
     next.returned_as = facts.other_identity.or(next.returned_as);
+    end::follow_machine(facts, &mut next);
     if served_since_its_proof(facts, previous) {
         next.proven = None;
     }
@@ -315,9 +337,11 @@ fn gate(facts: &Facts, next: &mut NodeLocalService) -> Option<Condition> {
         _ if is_unverified => unverified::judge(facts),
         // It may be off by a hold whose record was lost, and its disk in somebody's hands (H10).
         _ if node.is_some() && next.activation_seen.is_none() => {
-            let why = "its activation label was already missing when the hold was requested, and is not restored \
-                 while the annotation is set: remove the annotation to bring the member back";
-            Err((Reason::WaitingForMembers, why.to_owned()))
+            let stopped = words(&facts.pair).already_stopped;
+            let why = format!(
+                "{stopped} while the annotation is set: remove the annotation to bring the member back"
+            );
+            Err((Reason::WaitingForMembers, why))
         }
         Err(_) if on_wrong_disk => Ok(()),
         judged => judged,
@@ -371,27 +395,27 @@ fn deactivating(facts: &Facts) -> Condition {
     Condition::no(
         Reason::Deactivating,
         format!(
-            "do not touch the disk of {} yet: the operator is removing the activation label from its Node",
-            facts.pair
+            "do not touch the disk of {} yet: the operator is {}",
+            facts.pair,
+            words(&facts.pair).stopping
         ),
     )
 }
 
-/// H2: exactly the activation label goes, on a gate that was judged anew. The member's DaemonSet selects Nodes by that label, so
-/// Kubernetes then ends the Pod.
+/// H2: stops the member, after checking the preconditions again. Kubernetes then ends its Pod.
 fn deactivate(facts: &Facts, next: &mut NodeLocalService, actions: &mut Vec<Action>) -> Option<Condition> {
     let node = match &facts.node {
         Ok(node) => node,
         Err(why) => return Some(unknown(facts, why)),
     };
-    let Some(label) = &node.label else {
+    if node.label.is_none() {
         // Ours or another's hand: it is off, and what runs now ends.
         if facts.request == Request::Gone {
             return Some(release(facts, next));
         }
         enter(next, Phase::Terminating, facts.now);
         return Some(terminating(facts));
-    };
+    }
     let returns = next.activation_returns;
     if facts.request != Request::Stands && returns.is_none() {
         // The label stands: nothing was done yet that would have to be undone.
@@ -423,14 +447,15 @@ fn deactivate(facts: &Facts, next: &mut NodeLocalService, actions: &mut Vec<Acti
             }
             Some(0) => {
                 enter(next, Phase::Restoring, facts.now);
-                restoring(facts, &stays(&why))
+                restoring(facts, &stays(facts, &why))
             }
             Some(_) => Condition::no(
                 Reason::ActivationContested,
                 format!(
-                    "do not touch the disk of {}: another client restored its activation label, and the \
-                     operator leaves the label in place because {why}",
-                    facts.pair
+                    "do not touch the disk of {}: another client {}, and the operator {} because {why}",
+                    facts.pair,
+                    words(&facts.pair).started_by_another,
+                    words(&facts.pair).leaves
                 ),
             ),
         });
@@ -440,17 +465,7 @@ fn deactivate(facts: &Facts, next: &mut NodeLocalService, actions: &mut Vec<Acti
     if facts.has_clients && since < CLIENTS_LEAVE {
         return Some(deactivating(facts));
     }
-    let key = facts.label_key.as_str();
-    actions.push(Action::Patch {
-        target: Target::node(facts.pair.node.as_str()),
-        status: false,
-        patch: PatchBuilder::new()
-            .test(["metadata", "uid"], node.uid.clone())
-            .test(["metadata", "labels", key], label.clone())
-            .remove(["metadata", "labels", key])
-            .build(),
-        dry_run: false,
-    });
+    actions.push(facts.switch(node).stop());
     let returns = returns.unwrap_or(0);
     Some(if returns >= CONTESTED { contested(facts, returns) } else { deactivating(facts) })
 }
@@ -494,17 +509,18 @@ fn may_stop_idle_member(facts: &Facts) -> Result<(), (Reason, String)> {
     may_remove_returned_label(facts)
 }
 
-fn stays(why: &str) -> String {
-    format!("a new hold is requested, but the activation label stays in place because {why}")
+fn stays(facts: &Facts, why: &str) -> String {
+    format!("a new hold is requested, but {} because {why}", words(&facts.pair).stays)
 }
 
 fn contested(facts: &Facts, returns: i32) -> Condition {
     Condition::no(
         Reason::ActivationContested,
         format!(
-            "do not touch the disk of {}: another client restored its activation label {returns} times. \
-             The operator is removing it again. Find and stop that client",
-            facts.pair
+            "do not touch the disk of {}: another client {} {returns} times. The operator is {}. Find and stop that client",
+            facts.pair,
+            words(&facts.pair).started_by_another,
+            words(&facts.pair).stopping_again
         ),
     )
 }

@@ -9,6 +9,7 @@ use super::{
     CONTESTED, Condition, Facts, Request, contested, deactivating, enter, others, terminating, unknown,
     unverified,
 };
+use crate::backend::words;
 
 /// What contradicts that the member is out of service; `Err` where it cannot be told.
 enum Alive {
@@ -109,9 +110,10 @@ fn safe(facts: &Facts) -> Condition {
     Condition::yes(
         Reason::SafeToService,
         format!(
-            "you may wipe or replace the disk of {}: its Pod is gone, its activation label is removed and \
-             no node hears from it. Remove the annotation to bring the member back",
-            facts.pair
+            "you may wipe or replace the disk of {}: its Pod is gone, {} and no node hears from it. Remove the \
+             annotation to bring the member back",
+            facts.pair,
+            words(&facts.pair).stopped
         ),
     )
 }

@@ -9,7 +9,8 @@ use super::end::forget;
 use super::{
     Condition, Facts, Request, deactivating, enter, is_away, may_stop_idle_member, stays, unverified,
 };
-use crate::act::{Action, PatchBuilder, Target};
+use crate::act::Action;
+use crate::backend::words;
 
 /// So many seconds the returned identity must be up in every view.
 const BACK_FOR: i64 = 30;
@@ -23,7 +24,7 @@ pub(super) fn release(facts: &Facts, next: &mut NodeLocalService) -> Condition {
     next.termination_unconfirmed_since = None;
     next.returned_at = None;
     enter(next, Phase::Restoring, facts.now);
-    restoring(facts, "the operator is restoring the activation label on its Node")
+    starting(facts)
 }
 
 /// What is said of a pair whose Node object is gone.
@@ -34,6 +35,10 @@ pub fn no_node(pair: &Pair) -> String {
          runbook",
         pair.node
     )
+}
+
+fn starting(facts: &Facts) -> Condition {
+    restoring(facts, &format!("the operator is {}", words(&facts.pair).starting))
 }
 
 pub(super) fn restoring(facts: &Facts, what: &str) -> Condition {
@@ -60,7 +65,7 @@ pub(super) fn restore(facts: &Facts, next: &mut NodeLocalService, actions: &mut 
     };
     if let Err(why) = stopped {
         let mut condition = bring_back(facts, next, actions);
-        condition.message = format!("{}; {}", condition.message, stays(&why));
+        condition.message = format!("{}; {}", condition.message, stays(facts, &why));
         return condition;
     }
     next.unverified = acknowledged.then_some(true);
@@ -86,24 +91,15 @@ fn bring_back(facts: &Facts, next: &mut NodeLocalService, actions: &mut Vec<Acti
     };
     let node = match &facts.node {
         Ok(node) if !node.uid.is_empty() => node,
+        Ok(_) if pair.garage_node().is_some() => return starting(facts),
         Ok(_) => return restoring(facts, &no_node(pair)),
         Err(why) => return restoring(facts, why),
     };
     if node.label.as_ref() != Some(token) {
         if !facts.pools_managed {
-            let key = facts.label_key.as_str();
-            actions.push(Action::Patch {
-                target: Target::node(pair.node.as_str()),
-                status: false,
-                patch: PatchBuilder::new()
-                    .unchanged(&node.uid, &node.resource_version)
-                    .ensure_map("labels", node.has_labels)
-                    .set_entry("labels", key, node.label.as_deref(), token.clone())
-                    .build(),
-                dry_run: false,
-            });
+            actions.extend(facts.switch(node).start(token));
         }
-        return restoring(facts, "the operator is restoring the activation label on its Node");
+        return starting(facts);
     }
     if let (Some(other), Some(recorded)) = (facts.other_identity, facts.identity.or(next.garage_node_id)) {
         next.returned_at = None;

@@ -45,6 +45,8 @@ fn whole() -> Facts {
         token: Ok("token".to_owned()),
         pools_managed: true,
         node: Ok(NodeFacts {
+            name: None,
+            is_deleted: false,
             uid: "node-uid".to_owned(),
             resource_version: "7".to_owned(),
             label: Some("token".to_owned()),

@@ -4,17 +4,23 @@ pub mod live;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::Pair;
+use jiff::Timestamp;
 use kube::core::Selector;
 use serde_json::Value;
 
+use crate::backend::node_local::membership::Members;
 use crate::maintenance::hold;
 use crate::observe::Observation;
+use crate::operate::Declared;
 use crate::site::condition::Problem;
-use crate::site::membership::Members;
+use crate::site::member::Roster;
 use crate::site::model::Site;
-use crate::site::{record, spec};
+use crate::site::record::Record;
+use crate::site::spec;
 use crate::{proof, site};
 
 pub use live::Pairs;
@@ -42,23 +48,78 @@ pub fn with_members<T>(
     input: &Input<'_>,
     use_them: impl FnOnce(&Site, &Members<'_>, &[Problem]) -> T,
 ) -> Result<T, String> {
+    // Only the explanations in the roster depend on the time.
+    with_site(input, Timestamp::UNIX_EPOCH, |seen| use_them(seen.site, seen.pools, seen.problems))
+}
+
+/// A site and its members, as this reconcile sees them.
+pub(crate) struct Seen<'a> {
+    pub(crate) site: &'a Site,
+    /// The pool members, as their backend knows them.
+    pub(crate) pools: &'a Members<'a>,
+    /// The members of both kinds.
+    pub(crate) members: &'a Roster<'a>,
+    pub(crate) records: &'a BTreeMap<Pair, Record>,
+    pub(crate) problems: &'a [Problem],
+}
+
+/// Reads the site and hands it over; `Err`: why its members are not known.
+pub(crate) fn with_site<T>(
+    input: &Input<'_>,
+    now: Timestamp,
+    use_it: impl FnOnce(&Seen<'_>) -> T,
+) -> Result<T, String> {
     let kubernetes = &input.observation.kubernetes;
-    let view = spec::ClusterView::new(&kubernetes.cluster);
-    let mut site = spec::read(&view, input.settings).map_err(|(_, why)| why)?;
-    let records =
-        record::read_all(kubernetes).ok_or_else(|| "the GarageNodes could not be read".to_owned())?;
-    site::keep(&mut site, kubernetes, &records, &mut Vec::new());
-    let entropy = [0; 32];
-    let pools = site::Input {
+    let site =
+        spec::read(&spec::ClusterView::new(&kubernetes.cluster), input.settings).map_err(|(_, why)| why)?;
+    let seen = site::Input {
         observation: input.observation,
         memory: input.memory,
         held: None,
         settings: input.settings,
-        entropy: &entropy,
+        entropy: &[0; 32],
     };
+    let declared = Declared::read(site, &seen, &mut Vec::new())?;
     let mut problems = Vec::new();
-    let members = Members::read(&site, &pools, &records, &mut problems);
-    Ok(use_them(&site, &members, &problems))
+    let (pools, members) = declared.members(&seen, now, &mut problems);
+    Ok(use_it(&Seen {
+        site: &declared.site,
+        pools: &pools,
+        members: &members,
+        records: &declared.records,
+        problems: &problems,
+    }))
+}
+
+impl Seen<'_> {
+    /// Why the operator does not run this member, with the next step; `None` if it does.
+    pub(crate) fn absent(&self, input: &Input<'_>, pair: &Pair) -> Option<String> {
+        if pair.garage_node().is_none() {
+            return absent(input, self.site, self.pools, self.problems, pair);
+        }
+        match self.members.all.get(pair) {
+            Some(member) => {
+                (!member.has_workload).then(|| format!("{pair} has no StatefulSet; see NodeLocalPoolsReady"))
+            }
+            None if input.settings.manage => {
+                Some(format!("{pair} is not a member that the operator runs; see NodeLocalPoolsReady"))
+            }
+            None => Some(format!(
+                "another operator runs {pair} and would start it again: members on claims can be held and replaced only with \
+                 pools.manage=true"
+            )),
+        }
+    }
+
+    /// Why the operator does not start this member; `None` if nothing blocks that.
+    pub(crate) fn left_alone(&self, pair: &Pair) -> Option<String> {
+        if pair.garage_node().is_none() {
+            return left_alone(self.site, self.pools, self.problems, pair);
+        }
+        self.members.all.get(pair).filter(|member| member.inactive.is_some() && self.members.stopped)?;
+        let collision = self.problems.iter().find(|problem| problem.reason == PoolsReason::IdentityCollision);
+        collision.map(|problem| problem.message.clone())
+    }
 }
 
 /// Why a pair is no member, in words with the way out; `None` where it is one.

@@ -1,21 +1,18 @@
 //! Derives the inputs of a replacement from an observation.
 
 use holdfast_crds::ids::{NodeId, Pair};
-use holdfast_crds::names::{HostPathClaim, annotation, tag};
+use holdfast_crds::names::tag;
 use holdfast_crds::requests::ReplaceRequest;
 use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
-use jiff::Timestamp;
 use kube::ResourceExt as _;
 
-use super::{Facts, Judged, NewProcess, Pins, Successor, Waits, Write, successor};
-use crate::act::{Kind, PatchBuilder, Target};
+use super::{Facts, Judged, NewProcess, Pins, Successor, Waits, successor};
+use crate::backend::{claims, node_local};
 use crate::cluster_facts;
-use crate::maintenance::member::{self, Input, Pairs};
+use crate::maintenance::member::{self, Input, Pairs, Seen};
 use crate::observe::judge;
-use crate::site::condition::{Problem, hindrance};
-use crate::site::membership::{Member, Members};
-use crate::site::model::Site;
-use crate::site::{gate, identity, record};
+use crate::site::identity;
+use crate::site::member::Member;
 
 /// Reads what a refill of a pair decides from. `allowed` is admission's verdict on what stands.
 pub fn read<'a>(
@@ -48,16 +45,15 @@ pub fn read<'a>(
         pins: Err(unknown()),
         dry_run: input.dry_run.clone(),
     };
-    let read = member::with_members(input, |site, members, problems| {
-        facts.factor = site.factor;
-        let records = record::read_all(kubernetes).unwrap_or_default();
-        let old = records.get(pair);
+    let read = member::with_site(input, now.timestamp(), |seen| {
+        facts.factor = seen.site.factor;
+        let old = seen.records.get(pair);
         facts.old_disk =
             old.and_then(|record| record.value["status"]["dataPartition"]["total"].as_str()?.parse().ok());
-        facts.successor = successor(input, site, members, problems, previous, &facts);
+        facts.successor = successor(input, seen, previous, &facts);
         if facts.successor.is_some() {
             let node = kubernetes.nodes.get(pair.node.as_str()).map(AsRef::as_ref);
-            facts.left = successor::left(site, pair, node, old);
+            facts.left = node_local::pins::left(seen.site, pair, node, old);
         }
         let who = match &facts.successor {
             None => pair.clone(),
@@ -67,11 +63,11 @@ pub fn read<'a>(
                 return;
             }
         };
-        match member::absent(input, site, members, problems, &who) {
+        match seen.absent(input, &who) {
             Some(why) => (facts.process, facts.pins) = (Err(why.clone()), Err(why)),
-            None => of_pair(input, site, members, &who, previous, &mut facts),
+            None => of_pair(input, seen, &who, previous, &mut facts),
         }
-        if let Some(why) = member::left_alone(site, members, problems, &who) {
+        if let Some(why) = seen.left_alone(&who) {
             facts.process = Err(why);
         }
     });
@@ -85,12 +81,11 @@ pub fn read<'a>(
 /// the old machine comes back.
 fn successor(
     input: &Input<'_>,
-    site: &Site,
-    members: &Members<'_>,
-    problems: &[Problem],
+    seen: &Seen<'_>,
     previous: Option<&NodeLocalService>,
     facts: &Facts<'_>,
 ) -> Option<Result<Successor, Waits>> {
+    let Seen { site, pools: members, problems, .. } = seen;
     let under_way = previous.filter(|service| service.moves_identity());
     let found = match under_way {
         Some(service) => Ok(service.successor()?),
@@ -110,27 +105,24 @@ fn successor(
 
 fn of_pair(
     input: &Input<'_>,
-    site: &Site,
-    members: &Members<'_>,
+    seen: &Seen<'_>,
     who: &Pair,
     previous: Option<&NodeLocalService>,
     facts: &mut Facts<'_>,
 ) {
-    let Some(member) = members.all.get(who) else { return };
+    let Some(member) = seen.members.all.get(who) else { return };
     let live = input.live.filter(|live| live.pair == *who);
     let kubernetes = &input.observation.kubernetes;
     let replaced = kubernetes.cluster.replaced_identities();
     facts.process = if live.is_none() && facts.successor.is_some() {
         Err(format!("{who} will replace it, and the operator checks that member next"))
     } else {
-        proven(site, member, live, facts.now.timestamp())
-            .and_then(|process| has_no_past(member, process, &replaced))
+        proven(seen, member, live).and_then(|process| has_no_past(member, process, &replaced))
     };
     facts.pod_uid = member.process.as_ref().map(|process| process.incarnation.pod_uid.clone());
-    facts.rpc_tag =
-        identity::public_address(site, member).map(|address| format!("{}{address}", tag::RPC_ADDRESS));
+    facts.rpc_tag = member.public_address.as_ref().map(|address| format!("{}{address}", tag::RPC_ADDRESS));
     if let Ok(core) = &facts.garage.core {
-        let others = members.all.values().filter(|other| other.pair != *who);
+        let others = seen.members.all.values().filter(|other| other.pair != *who);
         facts.introduce_at = others
             .filter_map(|other| other.process.as_ref())
             .find(|process| process.id.is_some_and(|id| judge::is_up(core, id)))
@@ -142,7 +134,7 @@ fn of_pair(
     let new = recorded.or(facts.process.as_ref().ok().map(|process| process.id));
     facts.used_by = new.and_then(|new| used_by(input, member, new));
     facts.pins = match new {
-        Some(new) => pins(site, member, live, new),
+        Some(new) => pins(seen, member, live, new),
         None => Err("the new identity is not known".to_owned()),
     };
 }
@@ -155,27 +147,18 @@ fn has_no_past(member: &Member<'_>, process: NewProcess, replaced: &[NodeId]) ->
     Ok(process)
 }
 
-/// R8: the exact current Pod of the current DaemonSet on that Node, running, whose own Admin API answered.
-fn proven(
-    site: &Site,
-    member: &Member<'_>,
-    live: Option<&Pairs>,
-    now: Timestamp,
-) -> Result<NewProcess, String> {
+/// R8: the member's exact Pod, of the current template and running, whose own Admin API answered.
+fn proven(seen: &Seen<'_>, member: &Member<'_>, live: Option<&Pairs>) -> Result<NewProcess, String> {
     let pair = &member.pair;
-    if !member.is_active(site) {
-        return Err(format!("the Node of {pair} does not have the current activation label"));
+    if let Some(why) = &member.inactive {
+        return Err(why.clone());
     }
     let Some(pod) = member.pod else { return Err(format!("{pair} has no Pod")) };
     let name = pod.name_any();
-    if !gate::is_from_template(member, pod) {
+    if !member.is_current {
         return Err(format!("Pod {name} of {pair} uses an older template; delete it"));
     }
-    let claims = |claim: &HostPathClaim| {
-        let paths = member.pool.host_paths();
-        paths.iter().all(|path| claim.host_paths().contains(&holdfast_crds::names::clean_path(path)))
-    };
-    if !member.claim.as_ref().is_some_and(claims) {
+    if seen.pools.all.get(pair).is_some_and(|member| !node_local::pins::covers_directories(member)) {
         return Err(format!("the HostPath claim of {pair} does not cover the pool's directories"));
     }
     let live =
@@ -187,7 +170,7 @@ fn proven(
         return Err(format!("the Pod of {pair} is being changed"));
     }
     let Some(process) = &member.process else {
-        let why = hindrance(site, member, now);
+        let why = member.hindrance().map(|problem| problem.message);
         return Err(why.unwrap_or_else(|| format!("Pod {name} of {pair} is not running")));
     };
     match process.id {
@@ -209,54 +192,14 @@ fn used_by(input: &Input<'_>, member: &Member<'_>, new: NodeId) -> Option<String
         .map(|(name, _)| name.clone())
 }
 
-/// The pair's records, and the writes that move them to an identity.
-fn pins(site: &Site, member: &Member<'_>, live: Option<&Pairs>, new: NodeId) -> Result<Pins, String> {
+/// The member's records, and the writes that move them to an identity.
+fn pins(seen: &Seen<'_>, member: &Member<'_>, live: Option<&Pairs>, new: NodeId) -> Result<Pins, String> {
     let pair = &member.pair;
     let record = member.record.ok_or_else(|| format!("{pair} has no GarageNode"))?;
+    let Some(of_pool) = seen.pools.all.get(pair) else {
+        return Ok(claims::switch::pins(&seen.site.id.namespace, record, new));
+    };
     let node = live.ok_or_else(|| "its Node was not read".to_owned())?.node.as_ref().map_err(Clone::clone)?;
     let node = node.as_ref().ok_or_else(|| format!("Node {} does not exist", pair.node))?;
-    let claim_key = site.id.host_path_claim_annotation(&pair.pool);
-    let identity_key = site.id.identity_annotation(&pair.pool);
-    let annotations = node.annotations();
-    let mut claim = match annotations.get(&claim_key).map(|text| HostPathClaim::parse(text)) {
-        Some(Ok(claim)) => claim,
-        Some(Err(error)) => return Err(format!("the HostPath claim of {pair} cannot be read: {error}")),
-        // The Node object was made anew: it is claimed again with the identity that it has now.
-        None => HostPathClaim::new(&site.id, &pair.pool, member.pool.host_paths()),
-    };
-    let current = |key: &str| annotations.get(key).map(String::as_str);
-    let named = [claim.garage_node_id, current(&identity_key).and_then(|id| id.parse().ok())];
-    claim.garage_node_id = Some(new);
-    let move_node = PatchBuilder::new()
-        .unchanged(&node.uid().unwrap_or_default(), &node.resource_version().unwrap_or_default())
-        .ensure_map("annotations", node.metadata.annotations.is_some())
-        .set_entry("annotations", &claim_key, current(&claim_key), claim.to_annotation())
-        .set_entry("annotations", &identity_key, current(&identity_key), new.to_string());
-    let target = Target::namespaced(Kind::GarageNode, &site.id.namespace, &record.name);
-    let on_record = || PatchBuilder::new().unchanged(record.uid(), record.resource_version());
-    let has_annotations = record.value["metadata"]["annotations"].is_object();
-    let move_pin = on_record().ensure_map("annotations", has_annotations).set_entry(
-        "annotations",
-        annotation::node::RECOVERY_PIN,
-        record.annotation(annotation::node::RECOVERY_PIN),
-        new.to_string(),
-    );
-    let move_status = if record.value["status"].is_object() {
-        on_record().add(["status", "nodeId"], new.to_string())
-    } else {
-        on_record().add(["status"], serde_json::json!({ "nodeId": new.to_string() }))
-    };
-    let write = |target: &Target, status, patch: PatchBuilder| Write::Patch {
-        target: target.clone(),
-        status,
-        patch: patch.build(),
-    };
-    Ok(Pins {
-        node: named,
-        pin: record.pin(),
-        status: record.node_id(),
-        move_node: write(&Target::node(pair.node.as_str()), false, move_node),
-        move_pin: write(&target, false, move_pin),
-        move_status: write(&target, true, move_status),
-    })
+    node_local::pins::pins(seen.site, of_pool, record, node, new)
 }

@@ -19,7 +19,8 @@ use holdfast_crds::names::annotation::cluster::VERIFY_REDUNDANCY;
 use holdfast_crds::requests::ReplaceRequest;
 use holdfast_crds::status::{NodeLocalService, Replacement, ServiceOperation, ServicePhase as Phase, Time};
 
-use crate::act::{Action, Peer, Target};
+use crate::act::{Action, Peer};
+pub use crate::backend::{Pins, Write};
 use crate::observe::{GarageView, Role};
 use crate::requeue::{ACTIVE, AT_ONCE};
 
@@ -32,61 +33,14 @@ const INTRODUCED_WITHIN: i64 = 3;
 /// Why something does not hold, in words that do not change from pass to pass.
 pub type Judged = Result<(), String>;
 
-/// The process that is to take the pair's role, proven: the exact current Pod of the current DaemonSet on that
-/// Node, running, whose own Admin API answered with the identity.
+/// The process that is to take the pair's role, proven: the member's exact current Pod,
+/// running, whose own Admin API answered with the identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NewProcess {
     /// Its identity.
     pub id: NodeId,
     /// Where its peers reach it.
     pub rpc: std::net::SocketAddr,
-}
-
-/// A record of the pair's identity and the write that moves it.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Pins {
-    /// Node claim and identity annotation, HostPath claim first.
-    pub node: [Option<NodeId>; 2],
-    /// Recovery pin of the GarageNode.
-    pub pin: Option<NodeId>,
-    /// `status.nodeId` of the GarageNode.
-    pub status: Option<NodeId>,
-    /// Moves both of the Node in one patch to an identity: they are never seen to differ.
-    pub move_node: Write,
-    /// Moves the recovery pin.
-    pub move_pin: Write,
-    /// Moves `status.nodeId`.
-    pub move_status: Write,
-}
-
-/// A write that is ready to go, or to be asked about in a dry run.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Write {
-    /// Of an object that stays.
-    Patch {
-        /// Which object.
-        target: Target,
-        /// Whether it goes to the `status` subresource.
-        status: bool,
-        /// What is done; it tests what was read.
-        patch: json_patch::Patch,
-    },
-    /// Of one that goes.
-    Delete {
-        /// Which object.
-        target: Target,
-        /// Its UID.
-        uid: String,
-    },
-}
-
-impl Write {
-    fn action(&self, dry_run: bool) -> Action {
-        match self.clone() {
-            Self::Patch { target, status, patch } => Action::Patch { target, status, patch, dry_run },
-            Self::Delete { target, uid } => Action::Delete { target, uid, dry_run },
-        }
-    }
 }
 
 /// The member that takes the role of one whose Node is gone (R12).
@@ -334,7 +288,7 @@ fn intent(
 }
 
 fn is_about(service: &NodeLocalService, pair: &Pair) -> bool {
-    service.pool == pair.pool.as_str() && service.kubernetes_node == pair.node.as_str()
+    service.pair().as_ref() == Some(pair)
 }
 
 fn begin(pair: &Pair, now: Time) -> NodeLocalService {

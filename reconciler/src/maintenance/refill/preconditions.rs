@@ -156,8 +156,12 @@ pub(super) const fn swapped(old: NodeId, new: NodeId, layout_version: Option<Lay
     }
 }
 
-/// Whether a role has the tags of a pair.
+/// Whether a role has the tags of a member. No tag names a hand-written member on claims, so for those only a pool's tags rule it
+/// out.
 pub(super) fn is_of_pair(pair: &Pair, role: &Role) -> bool {
+    if pair.garage_node().is_some() {
+        return !role.tags.iter().any(|have| have.starts_with(tag::NODE_LOCAL_POOL));
+    }
     let pool = format!("{}{}", tag::NODE_LOCAL_POOL, pair.pool);
     let node = format!("{}{}", tag::KUBERNETES_NODE, pair.node);
     role.tags.contains(&pool) && role.tags.contains(&node)

@@ -1,21 +1,16 @@
-//! Finds the successor of a machine that is permanently gone and replaced under another name, and removes the old
-//! member's records (R12).
+//! Finds the successor of a machine that is permanently gone and replaced under another name (R12).
 
 use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::{NodeId, Pair};
 use holdfast_crds::names::annotation::cluster::REPLACE_IDENTITY;
-use k8s_openapi::api::core::v1::Node;
-use kube::ResourceExt as _;
 
 use super::preconditions::is_of_pair;
-use super::{Successor, Waits, Write};
-use crate::act::{Kind, PatchBuilder, Target};
+use super::{Successor, Waits};
+use crate::backend::node_local::membership::{Member, Members};
+use crate::backend::node_local::records;
 use crate::observe::Core;
 use crate::site::condition::Problem;
-use crate::site::layout;
-use crate::site::membership::{Member, Members};
 use crate::site::model::Site;
-use crate::site::record::Record;
 
 /// The one member of the pool that has no role and is no other pair's. One whose process did not answer yet counts: it may be the
 /// one that is meant. `noted` is whom the last pass found.
@@ -88,7 +83,7 @@ pub(super) fn with_role(site: &Site, members: &Members<'_>, pair: Pair) -> Resul
         );
         return Err((Reason::NoSuccessor, why));
     };
-    let role = layout::desired(site, member).ok_or_else(|| {
+    let role = records::desired(site, member).ok_or_else(|| {
         let label = site.zone_from.as_deref().unwrap_or_default();
         (
             Reason::WaitingForNewProcess,
@@ -96,32 +91,4 @@ pub(super) fn with_role(site: &Site, members: &Members<'_>, pair: Pair) -> Resul
         )
     })?;
     Ok(Successor { pair, role })
-}
-
-/// What is left of a member whose role went to another Node's: what the pools wrote on its own Node, where that is still there and
-/// only selected no longer, and its GarageNode.
-pub(super) fn left(site: &Site, pair: &Pair, node: Option<&Node>, record: Option<&Record>) -> Vec<Write> {
-    let written = [
-        ("labels", site.id.activation_label(&pair.pool)),
-        ("annotations", site.id.host_path_claim_annotation(&pair.pool)),
-        ("annotations", site.id.identity_annotation(&pair.pool)),
-    ];
-    let of_node = node.filter(|node| node.metadata.deletion_timestamp.is_none()).and_then(|node| {
-        let of = |map: &str| if map == "labels" { node.labels() } else { node.annotations() };
-        let there: Vec<_> = written.iter().filter(|(map, key)| of(map).contains_key(key)).collect();
-        let unchanged = PatchBuilder::new()
-            .unchanged(&node.uid().unwrap_or_default(), &node.resource_version().unwrap_or_default());
-        let patch =
-            there.iter().fold(unchanged, |patch, (map, key)| patch.remove(["metadata", *map, key.as_str()]));
-        (!there.is_empty()).then(|| Write::Patch {
-            target: Target::node(pair.node.as_str()),
-            status: false,
-            patch: patch.build(),
-        })
-    });
-    let of_record = record.filter(|record| !record.is_deleted()).map(|record| Write::Delete {
-        target: Target::namespaced(Kind::GarageNode, &site.id.namespace, &record.name),
-        uid: record.uid().to_owned(),
-    });
-    of_node.into_iter().chain(of_record).collect()
 }

@@ -2,6 +2,7 @@
 //! pools, the patches that are written, and an administrator's changes to the annotations.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod claims;
 mod cordon;
 mod factor;
 mod hands;

@@ -189,7 +189,7 @@ fn an_identity_in_a_condition_has_its_node() {
 fn is_refused_beside(world: &mut World, key: &str, condition: ConditionType) {
     let before = world.service();
     assert!(before.is_some());
-    world.annotate(key, Some("fast"));
+    world.annotate(key, Some("fast/kn-3/x/y"));
     world.turn();
     let (reason, message) = world.said(condition);
     assert_eq!(reason, "Refused", "{message}");

@@ -6,17 +6,22 @@ use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::crd;
 use holdfast_crds::databases::{DatabaseRecord, DatabaseState, LossSign, SuspectedLoss};
 use holdfast_crds::status::ServicePhase;
+use rstest::rstest;
 use serde_json::Value;
 
-use super::world::{STAYS, World};
+use super::world::{Backend, STAYS, World};
 use crate::act::Kind;
 use crate::testing::fixtures::faults::{Fault, sampled};
 
 /// A story without trouble, as it stands after each pass.
 pub fn passes() -> &'static [World] {
-    static PASSES: OnceLock<Vec<World>> = OnceLock::new();
-    PASSES.get_or_init(|| {
-        let mut world = World::new();
+    passes_on(Backend::Pool)
+}
+
+pub fn passes_on(backend: Backend) -> &'static [World] {
+    static PASSES: [OnceLock<Vec<World>>; 2] = [OnceLock::new(), OnceLock::new()];
+    PASSES[backend as usize].get_or_init(|| {
+        let mut world = World::on(backend);
         let mut passes = vec![world.clone()];
         while !world.is_at_its_end() {
             assert!(passes.len() < 100, "no end");
@@ -27,9 +32,11 @@ pub fn passes() -> &'static [World] {
     })
 }
 
-#[test]
-fn a_disk_is_swapped_in_one_version_and_nothing_is_left_to_do() {
-    let mut world = passes().last().unwrap().clone();
+#[rstest]
+fn a_disk_is_swapped_in_one_version_and_nothing_is_left_to_do(
+    #[values(Backend::Pool, Backend::Claims)] backend: Backend,
+) {
+    let mut world = passes_on(backend).last().unwrap().clone();
     world.finish(&"calm");
     assert_eq!(world.garage.made.len(), 1, "one version");
     let names = &world.garage.faults.names;
@@ -38,9 +45,11 @@ fn a_disk_is_swapped_in_one_version_and_nothing_is_left_to_do() {
     }
 }
 
-#[test]
-fn whichever_write_or_call_fails_and_however_the_whole_story_ends_well() {
-    let passes = passes();
+#[rstest]
+fn whichever_write_or_call_fails_and_however_the_whole_story_ends_well(
+    #[values(Backend::Pool, Backend::Claims)] backend: Backend,
+) {
+    let passes = passes_on(backend);
     let names = &passes.last().unwrap().garage.faults.names;
     let cases = names.iter().enumerate().flat_map(|(at, name)| {
         // A server answers late or does nothing; a Garage that hangs may do it late.
@@ -62,9 +71,11 @@ fn whichever_write_or_call_fails_and_however_the_whole_story_ends_well() {
 }
 
 /// One of the two that stay is powered off after each pass of the story, and comes back.
-#[test]
-fn a_second_machine_that_fails_after_any_pass_loses_nothing_and_the_story_goes_on_when_it_is_back() {
-    for (at, before) in sampled(passes().iter().enumerate(), 2) {
+#[rstest]
+fn a_second_machine_that_fails_after_any_pass_loses_nothing_and_the_story_goes_on_when_it_is_back(
+    #[values(Backend::Pool, Backend::Claims)] backend: Backend,
+) {
+    for (at, before) in sampled(passes_on(backend).iter().enumerate(), 2) {
         let mut world = before.clone();
         (world.second_failure, world.hands_off) = (true, true);
         world.off = Some(STAYS[1].to_owned());
@@ -79,10 +90,12 @@ fn a_second_machine_that_fails_after_any_pass_loses_nothing_and_the_story_goes_o
     }
 }
 
-#[test]
-fn a_disk_that_was_safe_is_not_while_another_member_lacks_a_block_that_is_needed() {
+#[rstest]
+fn a_disk_that_was_safe_is_not_while_another_member_lacks_a_block_that_is_needed(
+    #[values(Backend::Pool, Backend::Claims)] backend: Backend,
+) {
     let safe = |world: &World| world.said(ConditionType::NodeLocalOutOfService).0 == "SafeToService";
-    let mut world = passes().iter().find(|world| safe(world)).unwrap().clone();
+    let mut world = passes_on(backend).iter().find(|world| safe(world)).unwrap().clone();
     world.hands_off = true;
     let other = crate::site::tests::world::id(0x11);
     // What was deleted waits for the member that is off, and is no loss.
@@ -119,9 +132,11 @@ fn fields_that_are_deprecated_as_never_populated_never_are() {
     }
 }
 
-#[test]
-fn a_held_disk_is_not_safe_while_another_member_may_have_lost_its_metadata() {
-    let mut world = World::new();
+#[rstest]
+fn a_held_disk_is_not_safe_while_another_member_may_have_lost_its_metadata(
+    #[values(Backend::Pool, Backend::Claims)] backend: Backend,
+) {
+    let mut world = World::on(backend);
     world.turn_to(ServicePhase::OutOfService);
     world.hands_off = true;
     assert_eq!(world.said(ConditionType::NodeLocalOutOfService).0, "SafeToService");

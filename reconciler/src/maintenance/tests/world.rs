@@ -28,6 +28,16 @@ pub const STAYS: [&str; 2] = ["kn-1", "kn-2"];
 /// The identity that a new disk gets.
 pub const NEW: u8 = 0xc3;
 
+/// The member on that machine, on a site with a default group.
+const ON_CLAIMS: &str = "site-a-storage-2";
+
+/// What runs the members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Backend {
+    Pool,
+    Claims,
+}
+
 pub fn old() -> NodeId {
     id(0x33)
 }
@@ -47,6 +57,7 @@ pub enum Wish {
 
 #[derive(Clone)]
 pub struct World {
+    pub backend: Backend,
     pub kube: Kube,
     pub garage: Garage,
     pub now: i64,
@@ -72,9 +83,14 @@ fn time(now: i64) -> jiff::Timestamp {
 impl World {
     /// A settled, proven site on which nothing is asked for.
     pub fn new() -> Self {
-        static SETTLED: OnceLock<Kube> = OnceLock::new();
-        let kube = SETTLED.get_or_init(|| {
-            let mut kube = Kube::new(&["kn-1", "kn-2", "kn-3"]);
+        Self::on(Backend::Pool)
+    }
+
+    pub fn on(backend: Backend) -> Self {
+        static SETTLED: [OnceLock<Kube>; 2] = [OnceLock::new(), OnceLock::new()];
+        let kube = SETTLED[backend as usize].get_or_init(|| {
+            let make = if backend == Backend::Pool { Kube::new } else { Kube::on_claims };
+            let mut kube = make(&["kn-1", "kn-2", "kn-3"]);
             kube.settle();
             kube
         });
@@ -83,6 +99,7 @@ impl World {
         let garage = Garage::settled(kube.layout.version.0, &kube.layout.roles, &ids);
         let proven = Some(kube.layout.version.0);
         let mut world = Self {
+            backend,
             kube,
             garage,
             now: 0,
@@ -147,7 +164,22 @@ impl World {
         assert!(self.second_failure || self.garage.serves(), "the site lost its quorum");
     }
 
+    /// The name of the member on a machine.
+    pub fn member(&self, node: &str) -> String {
+        match self.backend {
+            Backend::Pool => format!("fast/{node}"),
+            Backend::Claims => {
+                format!("{NAME}-storage-{}", self.kube.disks.keys().position(|it| it == node).unwrap())
+            }
+        }
+    }
+
+    /// The state of the switch of the member on a machine; `None` while it is stopped.
     pub fn label(&self, node: &str) -> Option<String> {
+        if self.backend == Backend::Claims {
+            let replicas = &self.kube.get(Kind::StatefulSet, &self.member(node))?["spec"]["replicas"];
+            return (*replicas != 0).then(|| replicas.to_string());
+        }
         let node = self.kube.get(Kind::Node, node)?;
         let labels = node["metadata"]["labels"].as_object()?;
         let found = labels.iter().find(|(key, _)| key.contains("-node-local-pool-"));
@@ -155,7 +187,9 @@ impl World {
     }
 
     fn has_pod(&self, node: &str) -> bool {
-        self.kube.of(Kind::Pod).iter().any(|pod| pod["metadata"]["name"].as_str().unwrap().ends_with(node))
+        let end =
+            if self.backend == Backend::Pool { node.to_owned() } else { format!("{}-0", self.member(node)) };
+        self.kube.of(Kind::Pod).iter().any(|pod| pod["metadata"]["name"].as_str().unwrap().ends_with(&end))
     }
 
     fn cluster(&self) -> &Value {
@@ -196,9 +230,10 @@ impl World {
 
     /// Puts what the script wants into the two annotations.
     pub fn annotations_of_the_wish(&mut self) {
-        let replace = format!("{PAIR}/{}", old());
+        let member = self.member(SERVICED);
+        let replace = format!("{member}/{}", old());
         let wanted = match self.wish {
-            Wish::Safe => [Some(PAIR), None],
+            Wish::Safe => [Some(member.as_str()), None],
             Wish::Named | Wish::Done => [None, None],
             Wish::Replaced => [None, Some(replace.as_str())],
         };
@@ -223,11 +258,14 @@ impl World {
         match self.wish {
             Wish::Safe if hold == "SafeToService" => {
                 self.kube.disks.get_mut(SERVICED).unwrap().id = id(NEW);
+                for volume in ["metadata", "data"] {
+                    self.kube.remove(Kind::PersistentVolumeClaim, &format!("{volume}-{ON_CLAIMS}-0"));
+                }
                 self.wish = Wish::Named;
             }
             Wish::Safe if hold == "WaitingForProof" => self.proven = Some(self.garage.newest().version),
             Wish::Named if hold == "DifferentIdentity" => self.wish = Wish::Replaced,
-            Wish::Named if pools == "WaitingForReplacement" && wanted.contains(PAIR) => {
+            Wish::Named if pools == "WaitingForReplacement" && wanted.contains(&self.member(SERVICED)) => {
                 self.wish = Wish::Replaced;
             }
             Wish::Replaced
@@ -262,6 +300,19 @@ impl World {
     }
 
     fn live(&self, pair: &Pair) -> Pairs {
+        if let Some(name) = pair.garage_node() {
+            let view = self.kube.kubernetes();
+            let pods = view.pods.iter().filter(|pod| site::pods::garage_node(pod) == Some(name));
+            let pods: Vec<Pod> = pods.map(|pod| Pod::clone(pod)).collect();
+            let machine = live::machine(&view, pair, &pods);
+            let node = machine
+                .as_ref()
+                .and_then(|name| view.nodes.get(name))
+                .map(|node| Box::new(Node::clone(node)));
+            let stateful_set = Ok(view.stateful_sets.get(name).map(|set| Box::new((**set).clone())));
+            let on_claims = Some(live::OnClaims { stateful_set, machine });
+            return Pairs { pair: pair.clone(), node: Ok(node), pods: Ok(pods), on_claims };
+        }
         let node = self.kube.map::<Node>(Kind::Node).remove(pair.node.as_str());
         let pods = self.kube.map::<Pod>(Kind::Pod).into_iter();
         let pods = pods.filter(|(name, _)| name.ends_with(pair.node.as_str()));
@@ -269,6 +320,7 @@ impl World {
             pair: pair.clone(),
             node: Ok(node.map(|node| Box::new(Node::clone(&node)))),
             pods: Ok(pods.map(|(_, pod)| Pod::clone(&pod)).collect()),
+            on_claims: None,
         }
     }
 
@@ -293,6 +345,13 @@ impl World {
             Action::Patch { target, .. }
             | Action::MergeStatus { target, .. }
             | Action::Delete { target, .. } => self.write(target.kind.as_str(), action),
+            // The hold wrote to it earlier in this reconcile, so the API server reports a conflict.
+            Action::Update(object)
+                if self.kube.objects[&object.target()]["metadata"]["resourceVersion"]
+                    != object.value["metadata"]["resourceVersion"] =>
+            {
+                false
+            }
             Action::Create(object) | Action::Update(object) => self.write(object.kind.as_str(), action),
             other => self.garage.perform(other).executed(),
         }
@@ -336,7 +395,7 @@ impl World {
             settings: &settings,
             entropy: &entropy,
         };
-        let pools = site::step(&input, time(self.now));
+        let pools = crate::operate::step(&input, time(self.now));
         let proof = self.proof();
         let live = looked_at(&cluster).map(|pair| self.live(&pair));
         let now = Time::new(time(self.now));
@@ -382,11 +441,10 @@ impl World {
             }
         }
         for action in &pools.actions {
-            let targets_label = matches!(action, Action::Patch { target, .. } if target.kind == Kind::Node);
             let before = self.label(SERVICED);
             self.act(action);
             let after = self.label(SERVICED);
-            assert!(!targets_label || before.is_none() || after.is_some(), "the pools took the label");
+            assert!(before.is_none() || after.is_some(), "the pools took the label");
             self.check();
         }
         decided
@@ -402,7 +460,7 @@ impl World {
             assert!(!self.has_pod(node), "safe with its Pod");
             assert!(!self.garage.up.contains(&self.kube.disks[node].id), "safe and up");
             let hold = &self.cluster()["metadata"]["annotations"][OUT_OF_SERVICE];
-            assert_eq!(*hold, format!("fast/{node}"), "safe, and nobody asks for it");
+            assert_eq!(*hold, self.member(node), "safe, and nobody asks for it");
         }
     }
 
@@ -411,12 +469,16 @@ impl World {
         let Action::Patch { target, patch, .. } = action else { return };
         let text = serde_json::to_string(patch).unwrap();
         let has_successor = self.service().is_some_and(|service| service.successor_node.is_some());
-        if target.kind != Kind::Node || !text.contains("\"remove\"") || has_successor {
-            return;
-        }
-        let asked = format!("fast/{}", target.name);
+        let stopped = match target.kind {
+            Kind::Node if text.contains("\"remove\"") && !has_successor => target.name.clone(),
+            Kind::StatefulSet => {
+                self.kube.disks.keys().find(|node| self.member(node) == target.name).unwrap().clone()
+            }
+            _ => return,
+        };
+        let asked = self.member(&stopped);
         assert_eq!(raw["metadata"]["annotations"][OUT_OF_SERVICE], asked, "nobody asked for it");
-        let mut others = self.kube.disks.iter().filter(|(node, _)| **node != target.name);
+        let mut others = self.kube.disks.iter().filter(|(node, _)| **node != stopped);
         assert!(others.all(|(_, disk)| self.garage.up.contains(&disk.id)), "another member is down");
         let again = self.service().is_some_and(|service| service.activation_returns.is_some());
         let acknowledged = raw["metadata"]["annotations"][ACKNOWLEDGE_UNVERIFIED] == old().to_string();
@@ -488,7 +550,7 @@ impl World {
         assert!(matches!(self.phase(), None | Some(Phase::Completed)), "{}", state());
         let known = self.garage.newest();
         assert!(known.roles.contains_key(&id(NEW)) && known.trackers.is_none(), "{}", state());
-        for member in ["kn-1", "kn-2", "kn-3"] {
+        for member in ["kn-1", "kn-2", "kn-3"].into_iter().filter(|_| self.backend == Backend::Pool) {
             let node = self.kube.get(Kind::Node, member).unwrap().to_string();
             let wanted = self.kube.disks[member].id.to_string();
             assert!(
@@ -498,11 +560,12 @@ impl World {
             );
         }
         let wanted = id(NEW).to_string();
-        let record =
-            self.kube.of(Kind::GarageNode).into_iter().find(|r| r["spec"]["kubernetesNodeName"] == SERVICED);
-        let record = record.unwrap();
+        let is_serviced =
+            |it: &&Value| it["spec"]["kubernetesNodeName"] == SERVICED || it["metadata"]["name"] == ON_CLAIMS;
+        let record = self.kube.of(Kind::GarageNode).into_iter().find(is_serviced).unwrap();
         assert_eq!(record["status"]["nodeId"], wanted, "{}", state());
-        assert!(record["metadata"]["annotations"].to_string().contains(&wanted), "{}", state());
+        let is_pinned = record["metadata"]["annotations"].to_string().contains(&wanted);
+        assert_eq!(is_pinned, self.backend == Backend::Pool, "{}", state());
         assert_eq!(self.said(ConditionType::NodeLocalPoolsReady).0, "Converged", "{}", state());
     }
 }

@@ -41,6 +41,27 @@ pub fn shared(id: &ClusterId, text: &str, token_key: Option<&[u8; 32]>) -> Objec
     object(id, &name, &labels::cluster(id), &base, None, text, token_key.is_some())
 }
 
+/// The configuration of a member on claims: its own if `own` gives the name and UID of its GarageNode, else the shared one.
+pub(crate) fn of_claims(
+    id: &ClusterId,
+    own: Option<(&str, &str)>,
+    text: &str,
+    token_key: Option<&[u8; 32]>,
+) -> PoolConfig {
+    let mut hash = hash(text, token_key);
+    let object = match own {
+        None => shared(id, text, token_key),
+        Some((name, uid)) => {
+            let base = format!("{}-nodecfg-{name}-{}", id.name, &names::sha256_hex(uid)[..8]);
+            let name = format!("{base}-{}", &hash[..12]);
+            object(id, &name, &labels::cluster(id), &base, None, text, token_key.is_some())
+        }
+    };
+    // The Pods of a StatefulSet carry the short form.
+    hash.truncate(16);
+    PoolConfig { name: object.target().name, hash, sensitive: token_key.is_some(), object }
+}
+
 fn hash(text: &str, token_key: Option<&[u8; 32]>) -> String {
     match token_key {
         Some(key) => names::config_hash_with_token(text, key),

@@ -6,25 +6,37 @@ use crate::site::model::{Pool, TomlInput};
 /// Renders the file of one pool, or with `None` the file that no pool uses. `consul_token` is the token's
 /// value where the site uses one.
 pub fn render(input: &TomlInput, factor: usize, pool: Option<&Pool>, consul_token: Option<&str>) -> String {
+    let paths = pool.filter(|pool| !pool.single_data).map(|pool| {
+        let capacity = |path: &str| pool.path_capacity.get(path).copied().unwrap_or_default();
+        let paths = pool.disks.data_paths().iter();
+        paths
+            .map(|path| (path.path.as_str(), (!path.read_only).then(|| capacity(&path.path))))
+            .collect::<Vec<_>>()
+    });
+    with_paths(input, factor, paths.as_deref(), consul_token)
+}
+
+/// The same with these data directories, each with its capacity unless it is read-only; `None` is the single default one.
+pub(crate) fn with_paths(
+    input: &TomlInput,
+    factor: usize,
+    paths: Option<&[(&str, Option<u64>)]>,
+    consul_token: Option<&str>,
+) -> String {
     let mut toml = Document::new();
     toml.string("metadata_dir", Some("/data/metadata"));
-    match pool {
-        Some(pool) if !pool.single_data => {
-            toml.raw("data_dir = [");
-            for path in pool.disks.data_paths() {
-                let name = quoted(&path.path);
-                if path.read_only {
-                    toml.raw(&format!("    {{ path = {name}, read_only = true }},"));
-                } else {
-                    let capacity = pool.path_capacity.get(&path.path).copied().unwrap_or_default();
-                    toml.raw(&format!("    {{ path = {name}, capacity = \"{capacity}\" }},"));
-                }
-            }
-            toml.raw("]");
+    if let Some(paths) = paths {
+        toml.raw("data_dir = [");
+        for (path, capacity) in paths {
+            let name = quoted(path);
+            toml.raw(&match capacity {
+                None => format!("    {{ path = {name}, read_only = true }},"),
+                Some(capacity) => format!("    {{ path = {name}, capacity = \"{capacity}\" }},"),
+            });
         }
-        _ => {
-            toml.string("data_dir", Some("/data/data"));
-        }
+        toml.raw("]");
+    } else {
+        toml.string("data_dir", Some("/data/data"));
     }
     toml.blank().string("db_engine", Some(&input.db_engine));
     lines(&mut toml, &input.after_db_engine);

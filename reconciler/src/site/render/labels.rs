@@ -51,6 +51,7 @@ pub fn is_reserved(key: &str) -> bool {
         label::KUBERNETES_NODE,
         label::API_SERVING,
         label::NODE,
+        label::CAUGHT_UP,
         label::SCALE_TARGET,
     ]
     .contains(&key)

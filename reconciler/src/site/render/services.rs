@@ -1,6 +1,6 @@
 //! Services and the disruption budget of a site.
 
-use holdfast_crds::names::label;
+use holdfast_crds::names::{ClusterId, label};
 use serde_json::{Map, Value, json};
 
 use super::labels;
@@ -72,13 +72,17 @@ pub fn headless(site: &Site) -> Object {
 /// (N18). Of a DaemonSet's Pods Kubernetes computes no percentage and no `maxUnavailable`, so it always is a whole
 /// `minAvailable`; what the spec does not say is all but one.
 pub fn disruption_budget(site: &Site, members: usize) -> Option<Result<Object, String>> {
+    Some(fewest_available(site, members)?.map(|fewest| budget(&site.id, &site.id.name, fewest)))
+}
+
+/// How many of so many members `storage.podDisruptionBudget` keeps available; `None` if it is off.
+pub(crate) fn fewest_available(site: &Site, members: usize) -> Option<Result<usize, String>> {
     let (min_available, max_unavailable) = site.disruption_budget.as_ref()?;
-    let fewest = match (min_available, max_unavailable) {
+    Some(match (min_available, max_unavailable) {
         (Some(min), _) => share("minAvailable", min, members),
         (None, Some(max)) => share("maxUnavailable", max, members).map(|away| members.saturating_sub(away)),
         (None, None) => Ok(members.saturating_sub(1)),
-    };
-    Some(fewest.map(|fewest| budget(site, fewest)))
+    })
 }
 
 /// A number, or a percentage of the members rounded up, as Kubernetes rounds both fields.
@@ -93,15 +97,16 @@ fn share(field: &str, value: &Value, members: usize) -> Result<usize, String> {
     })
 }
 
-fn budget(site: &Site, fewest: usize) -> Object {
+/// A budget that keeps so many of the site's storage Pods available.
+pub(crate) fn budget(id: &ClusterId, name: &str, fewest: usize) -> Object {
     Object::new(
         Kind::PodDisruptionBudget,
         json!({
             "metadata": {
-                "name": site.id.name,
-                "namespace": site.id.namespace,
-                "labels": labels::cluster(&site.id),
-                "ownerReferences": labels::owner(&site.id),
+                "name": name,
+                "namespace": id.namespace,
+                "labels": labels::cluster(id),
+                "ownerReferences": labels::owner(id),
             },
             "spec": {
                 "minAvailable": fewest,
@@ -109,7 +114,7 @@ fn budget(site: &Site, fewest: usize) -> Object {
                 "maxUnavailable": null,
                 "selector": { "matchLabels": {
                     label::APP_NAME: label::APP_NAME_GARAGE,
-                    label::APP_INSTANCE: site.id.name,
+                    label::APP_INSTANCE: id.name,
                     label::TIER: label::TIER_STORAGE,
                 }},
             },

@@ -388,14 +388,13 @@ fn a_node_that_is_no_longer_selected_is_left_alone() {
 }
 
 #[test]
-fn a_default_storage_group_is_named_and_the_pools_go_on() {
+fn a_gateway_tier_is_named_and_the_pools_go_on() {
     let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
     world.edit(Kind::GarageCluster, "site-a", |c| {
-        c["spec"]["storage"].as_object_mut().unwrap().remove("replicas");
         c["spec"]["gateway"] = json!({"replicas": 2});
     });
     world.settle();
-    shows(&world, PoolsReason::NotManaged, &["spec.storage.replicas", "spec.gateway"]);
+    shows(&world, PoolsReason::NotManaged, &["spec.gateway"]);
     assert_eq!(world.versions.len(), 1);
 }
 
@@ -609,7 +608,7 @@ fn what_the_api_server_refuses_is_told_in_the_next_pass() {
         settings: &world.settings,
         entropy: &[0; 32],
     };
-    let condition = crate::site::step(&input, crate::testing::sim::pools::now()).condition.unwrap();
+    let condition = crate::operate::step(&input, crate::testing::sim::pools::now()).condition.unwrap();
     assert_eq!(condition.reason, PoolsReason::ConfigurationInvalid);
     assert!(condition.message.contains("refuses DaemonSet objects/x: a label is invalid"));
 }

@@ -226,6 +226,8 @@ impl Hold {
             token: Ok("token".to_owned()),
             pools_managed: true,
             node: Ok(NodeFacts {
+                name: None,
+                is_deleted: false,
                 uid: "node".to_owned(),
                 resource_version: "7".to_owned(),
                 label: world.label.then(|| "token".to_owned()),

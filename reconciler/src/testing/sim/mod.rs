@@ -5,6 +5,7 @@
 //! knows which items and blocks exist where, so an invariant can compare the proof's claims with the truth. The
 //! behaviour of real Garage is in `docs/src/rules/garage.md`.
 
+pub mod claims;
 pub mod garage;
 pub mod invariants;
 pub mod mutation;

@@ -17,7 +17,8 @@ use crate::observe::{
     LayoutParameters, NodeState, NotObserved, Observation, Partition, PeerView, Requests, Role, StagedChange,
     Worker, WorkerState, ZoneRedundancy,
 };
-use crate::site::{Input, Memory, PoolStep, Settings, identity, speed, step};
+use crate::operate::step;
+use crate::site::{Input, Memory, PoolStep, Settings, identity, speed};
 use crate::status::{Parts, plan as plan_status};
 
 pub const NAMESPACE: &str = "objects";
@@ -220,6 +221,8 @@ impl World {
             pods: self.map(Kind::Pod).into_values().collect(),
             nodes: Arc::new(self.map(Kind::Node)),
             daemon_sets: Arc::new(self.map(Kind::DaemonSet)),
+            stateful_sets: Arc::new(self.map(Kind::StatefulSet)),
+            claims: Arc::new(self.map(Kind::PersistentVolumeClaim)),
             refused_pods: BTreeMap::new(),
             config_maps: Arc::new(self.map(Kind::ConfigMap)),
             services: Arc::new(self.map(Kind::Service)),
@@ -505,7 +508,7 @@ impl World {
 
     /// What Kubernetes' own controllers, the scheduler and the kubelets do next; whether they did anything.
     pub fn controllers(&mut self) -> bool {
-        let mut did = false;
+        let mut did = self.stateful_set_controllers();
         for set in self.of(Kind::DaemonSet).into_iter().cloned().collect::<Vec<_>>() {
             let set_name = set["metadata"]["name"].as_str().unwrap().to_owned();
             let template = &set["spec"]["template"];
@@ -544,7 +547,8 @@ impl World {
         for pod in self.of(Kind::Pod).into_iter().cloned().collect::<Vec<_>>() {
             let name = pod["metadata"]["name"].as_str().unwrap().to_owned();
             let gated = pod["spec"]["schedulingGates"].as_array().is_some_and(|gates| !gates.is_empty());
-            if !gated && pod["spec"]["nodeName"].is_null() {
+            let of_pool = pod["metadata"]["ownerReferences"][0]["kind"] != "StatefulSet";
+            if of_pool && !gated && pod["spec"]["nodeName"].is_null() {
                 let node =
                     pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
                         ["nodeSelectorTerms"][0]["matchFields"][0]["values"][0]

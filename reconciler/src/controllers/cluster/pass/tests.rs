@@ -154,6 +154,8 @@ async fn shared(server: &Server, manage: bool) -> Arc<Shared> {
             ended: Ended::default(),
             nodes: Index::default(),
             daemon_sets: Index::default(),
+            stateful_sets: Index::default(),
+            claims: Index::default(),
             config_maps: Index::default(),
             services: Index::default(),
             disruption_budgets: Index::default(),

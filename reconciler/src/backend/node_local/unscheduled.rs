@@ -1,8 +1,10 @@
 //! Explains why a member has no Pod (N41): its Node has a taint, or the API server rejects the DaemonSet's Pods.
 
 use k8s_openapi::api::apps::v1::DaemonSet;
-use k8s_openapi::api::core::v1::{Node, Taint, Toleration};
+use k8s_openapi::api::core::v1::{Node, Taint};
 use kube::ResourceExt as _;
+
+use crate::site::scheduling::bears;
 
 /// Taints that Kubernetes lets every Pod of a DaemonSet bear.
 const BORNE: [&str; 6] = [
@@ -55,15 +57,6 @@ pub fn why(set: &DaemonSet, node: &Node, refused: Option<&str>) -> Option<String
 /// Whether the Pod of a DaemonSet needs a toleration from the user for this taint.
 pub(super) fn repels(taint: &Taint) -> bool {
     matches!(taint.effect.as_str(), "NoSchedule" | "NoExecute") && !BORNE.contains(&taint.key.as_str())
-}
-
-/// As Kubernetes matches them.
-pub(super) fn bears(toleration: &Toleration, taint: &Taint) -> bool {
-    let named = |of: &Option<String>| of.clone().filter(|text| !text.is_empty());
-    let exists = toleration.operator.as_deref() == Some("Exists");
-    named(&toleration.effect).is_none_or(|effect| effect == taint.effect)
-        && named(&toleration.key).map_or(exists, |key| key == taint.key)
-        && (exists || named(&toleration.value) == named(&taint.value))
 }
 
 #[cfg(test)]

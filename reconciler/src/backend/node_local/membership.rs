@@ -2,24 +2,26 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{KubernetesNodeName, NodeId, Pair};
-use holdfast_crds::names::{self, HostPathClaim, PREFIX, annotation, fence, label};
+use holdfast_crds::names::{self, HostPathClaim, PREFIX, annotation, fence};
 use holdfast_crds::status::ServicePhase;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt;
 use kube::core::{Selector, SelectorExt};
 
-use super::condition::Problem;
-use super::model::{Pool, Site};
-use super::record::Record;
-use super::{Incarnation, Input, PoolStep, gate, identity, unscheduled};
+use super::{gate, records, unscheduled};
 use crate::act::{Action, PatchBuilder, Target};
-use crate::observe::kubernetes::container_port;
+use crate::site::condition::Problem;
+pub use crate::site::member::Process;
+use crate::site::member::{self, Recorded, list};
+use crate::site::model::{Pool, Site};
+pub use crate::site::pods::is_pool_pod;
+use crate::site::record::Record;
+use crate::site::{Input, PoolStep, identity};
 
 /// Most Nodes that the pools of a cluster may select.
 pub const MEMBER_LIMIT: usize = 255;
@@ -75,19 +77,6 @@ pub struct Member<'a> {
     pub replacing: bool,
 }
 
-/// A running process.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Process {
-    /// Which run.
-    pub incarnation: Incarnation,
-    /// Its own answer, once it was read.
-    pub id: Option<NodeId>,
-    /// Where its peers reach it.
-    pub rpc: SocketAddr,
-    /// Its Admin API.
-    pub admin: SocketAddr,
-}
-
 impl Member<'_> {
     /// The value of the activation label on the Node.
     pub fn label(&self, site: &Site) -> Option<&str> {
@@ -97,11 +86,6 @@ impl Member<'_> {
     /// Whether the Node carries the current token.
     pub fn is_active(&self, site: &Site) -> bool {
         self.token.is_some() && self.label(site) == self.token.as_deref()
-    }
-
-    /// Whether its Node is cordoned, which is how reboot tools announce a reboot.
-    pub(crate) fn is_cordoned(&self) -> bool {
-        self.node.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true)
     }
 
     /// The identity that its process answers with, where it contradicts no record.
@@ -250,7 +234,9 @@ impl<'a> Members<'a> {
                 problems.push(Problem::new(PoolsReason::RemovalNotManaged, message));
             }
         }
-        let stays = |(pair, record): &(&Pair, &Record)| !self.all.contains_key(pair) && !record.is_deleted();
+        let stays = |(pair, record): &(&Pair, &Record)| {
+            pair.fixed_node().is_some() && !self.all.contains_key(pair) && !record.is_deleted()
+        };
         let mut gone: BTreeSet<Pair> = records.iter().filter(stays).map(|(pair, _)| pair.clone()).collect();
         for pool in &site.pools {
             let activation = site.id.activation_label(&pool.name);
@@ -325,51 +311,27 @@ impl<'a> Members<'a> {
 
     /// Records that differ stop all work of the cluster (N9).
     fn collisions(&mut self, site: &Site, input: &Input<'_>, problems: &mut Vec<Problem>) {
-        let replacing = identity::replacement(input);
         let mut owner: BTreeMap<NodeId, Pair> = BTreeMap::new();
         for member in self.all.values_mut() {
-            let known = identity::known(site, member, input);
-            let ids: BTreeSet<NodeId> = known.iter().map(|(_, id)| *id).collect();
-            if let Some((pair, from, to)) = &replacing
-                && *pair == member.pair
-                && ids.iter().all(|id| id == from || Some(id) == to.as_ref())
-            {
-                // A refill is moving the pins: they may differ until it is done, and it alone moves them.
-                member.replacing = !member.skipped;
-                member.skipped = true;
-                member.recorded = to.or(Some(*from));
-                continue;
-            }
-            if ids.len() > 1 {
-                self.stopped = true;
-                let told: Vec<String> =
-                    known.iter().map(|(what, id)| format!("{what} ({})", id.short())).collect();
-                problems.push(Problem::new(
-                    PoolsReason::IdentityCollision,
-                    format!(
-                        "the records of {} name different identities: {}. The operator takes no action \
-                         until you correct them",
-                        member.pair,
-                        told.join(", "),
-                    ),
-                ));
-                continue;
-            }
-            member.recorded = ids.first().copied();
-            let claimed = member.recorded.or(member.process.as_ref().and_then(|process| process.id));
-            if let Some(id) = claimed
-                && let Some(other) = owner.insert(id, member.pair.clone())
-            {
-                self.stopped = true;
-                problems.push(Problem::new(
-                    PoolsReason::IdentityCollision,
-                    format!(
-                        "{other} and {} have the same identity ({}). The operator takes no action until \
-                         you correct this (was a disk copied?)",
-                        member.pair,
-                        id.short(),
-                    ),
-                ));
+            match member::recorded(&member.pair, &records::known(site, member, input), input) {
+                Recorded::Moving(id) => {
+                    member.replacing = !member.skipped;
+                    member.skipped = true;
+                    member.recorded = Some(id);
+                }
+                Recorded::Differing(problem) => {
+                    self.stopped = true;
+                    problems.push(problem);
+                }
+                Recorded::Agreed(recorded) => {
+                    member.recorded = recorded;
+                    if let Some(id) = recorded.or(member.process.as_ref().and_then(|process| process.id))
+                        && let Some(other) = owner.insert(id, member.pair.clone())
+                    {
+                        self.stopped = true;
+                        problems.push(member::same_identity(&other, &member.pair, id));
+                    }
+                }
             }
         }
     }
@@ -397,17 +359,11 @@ impl<'a> Members<'a> {
             }
             // A refill moves the pins itself, but a GarageNode that was deleted meanwhile is made again here.
             if !member.replacing || member.record.is_none() {
-                step.actions.extend(identity::plan_record(site, member));
+                step.actions.extend(records::plan_record(site, member));
             }
         }
         gate::plan(site, self, input, step, problems);
     }
-}
-
-/// `a is`, `a and b are`.
-pub(super) fn list(items: &BTreeSet<Pair>, one: &str, many: &str) -> String {
-    let names: Vec<String> = items.iter().map(ToString::to_string).collect();
-    format!("{} {}", names.join(", "), if names.len() == 1 { one } else { many })
 }
 
 impl<'a> Member<'a> {
@@ -529,7 +485,7 @@ impl<'a> Member<'a> {
         let recorded =
             self.claim.as_ref().and_then(|claim| claim.garage_node_id).or(self.identity_annotation);
         let id = recorded.or_else(|| {
-            if self.replacing { identity::of_role(input) } else { identity::to_record(self, input) }
+            if self.replacing { identity::of_role(input) } else { records::to_record(self, input) }
         });
         if self.claim.as_ref().is_some_and(|claim| claim.retiring) {
             return None;
@@ -592,20 +548,4 @@ pub fn token_of(daemon_set: &DaemonSet) -> String {
         selector.find(|(key, _)| key.starts_with(&format!("{PREFIX}gc-"))).map(|(_, token)| token)
     };
     annotated.or_else(selected).cloned().unwrap_or_else(|| fence::OLD_TOKEN.to_owned())
-}
-
-impl Process {
-    fn read(site: &Site, pod: &Pod, input: &Input<'_>) -> Option<Self> {
-        let incarnation = identity::incarnation(pod)?;
-        let id = input.memory.identities.get(&incarnation).copied();
-        let rpc = SocketAddr::new(incarnation.address, container_port(pod, "rpc").unwrap_or(site.ports.rpc));
-        let admin =
-            SocketAddr::new(incarnation.address, container_port(pod, "admin").unwrap_or(site.ports.admin));
-        Some(Self { incarnation, id, rpc, admin })
-    }
-}
-
-/// Whether a Pod is one of a pool of this cluster.
-pub fn is_pool_pod(pod: &Pod) -> bool {
-    pod.labels().get(label::STORAGE_GROUP).map(String::as_str) == Some(label::STORAGE_GROUP_NODE_LOCAL)
 }

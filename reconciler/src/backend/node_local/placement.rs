@@ -9,18 +9,16 @@ use std::collections::BTreeMap;
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::Pair;
 use holdfast_crds::names::{self, label};
-use k8s_openapi::api::core::v1::{
-    Affinity, Node, NodeSelectorRequirement, NodeSelectorTerm, Taint, Toleration,
-};
+use k8s_openapi::api::core::v1::{Affinity, Node, Taint, Toleration};
 use kube::ResourceExt as _;
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::condition::Problem;
-use super::model::{Pool, Site};
-use super::record::Record;
 use super::unscheduled;
 use crate::observe::KubernetesView;
+use crate::site::condition::Problem;
+use crate::site::model::{Pool, Site};
+use crate::site::record::Record;
+use crate::site::scheduling::{self, typed};
 
 /// The parts of a Pod template that decide which Nodes get a Pod.
 struct Rules {
@@ -29,7 +27,7 @@ struct Rules {
 }
 
 /// Keeps the applied affinity and tolerations of each pool whose spec would exclude a member, and reports it.
-pub(super) fn keep(
+pub(crate) fn keep(
     site: &mut Site,
     view: &KubernetesView,
     records: &BTreeMap<Pair, Record>,
@@ -59,11 +57,6 @@ pub(super) fn keep(
         pool.template.affinity = applied.affinity.map(|affinity| json!(affinity));
         pool.template.tolerations = (!applied.tolerations.is_empty()).then(|| json!(applied.tolerations));
     }
-}
-
-/// The template holds values that were serialized from these types.
-fn typed<T: DeserializeOwned>(value: Option<&Value>) -> Option<T> {
-    T::deserialize(value?).ok()
 }
 
 /// The rules of the DaemonSet. If it was deleted with `--cascade=orphan`, those of its Pods, which the next one adopts. Their
@@ -100,40 +93,12 @@ fn excludes(applied: &Rules, requested: &Rules, node: &Node) -> Option<String> {
 
 impl Rules {
     fn selects(&self, node: &Node) -> bool {
-        let of_nodes = self.affinity.as_ref().and_then(|affinity| affinity.node_affinity.as_ref());
-        let required =
-            of_nodes.and_then(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
-        required.is_none_or(|required| required.node_selector_terms.iter().any(|term| matches(term, node)))
+        scheduling::allows(self.affinity.as_ref(), node)
     }
 
     /// Kubernetes evicts a Pod after the `tolerationSeconds` of the first toleration that matches a `NoExecute` taint.
     fn tolerates(&self, taint: &Taint) -> bool {
-        let first = self.tolerations.iter().find(|toleration| unscheduled::bears(toleration, taint));
+        let first = self.tolerations.iter().find(|toleration| scheduling::bears(toleration, taint));
         !unscheduled::repels(taint) || first.is_some_and(|toleration| toleration.toleration_seconds.is_none())
-    }
-}
-
-/// As Kubernetes evaluates a term: an empty one matches no Node.
-fn matches(term: &NodeSelectorTerm, node: &Node) -> bool {
-    let labels = term.match_expressions.iter().flatten().map(|it| holds(it, node.labels().get(&it.key)));
-    let name = |key: &str| node.metadata.name.as_ref().filter(|_| key == "metadata.name");
-    let fields = term.match_fields.iter().flatten().map(|it| holds(it, name(&it.key)));
-    labels.chain(fields).reduce(|one, other| one && other).unwrap_or(false)
-}
-
-fn holds(requirement: &NodeSelectorRequirement, value: Option<&String>) -> bool {
-    let values = requirement.values.as_deref().unwrap_or_default();
-    let numbers = || match values {
-        [limit] => Some((value?.parse::<i64>().ok()?, limit.parse::<i64>().ok()?)),
-        _ => None,
-    };
-    match requirement.operator.as_str() {
-        "In" => value.is_some_and(|value| values.contains(value)),
-        "NotIn" => !values.is_empty() && value.is_none_or(|value| !values.contains(value)),
-        "Exists" => values.is_empty() && value.is_some(),
-        "DoesNotExist" => values.is_empty() && value.is_none(),
-        "Gt" => numbers().is_some_and(|(value, limit)| value > limit),
-        "Lt" => numbers().is_some_and(|(value, limit)| value < limit),
-        _ => false,
     }
 }

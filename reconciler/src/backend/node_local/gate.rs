@@ -8,11 +8,13 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use serde_json::json;
 
-use super::condition::Problem;
-use super::membership::{Member, Members, is_pool_pod};
-use super::model::Site;
-use super::{Input, PoolStep, image, running, upgrade};
-use crate::act::{Action, Kind, PatchBuilder, Target};
+use super::membership::{Member, Members};
+use crate::act::{Action, PatchBuilder};
+use crate::site::condition::Problem;
+use crate::site::model::Site;
+pub use crate::site::pods::{is_gated, target_node};
+use crate::site::pods::{is_pool_pod, pod_patch};
+use crate::site::{Input, PoolStep, image, pods, running, upgrade};
 
 /// Whether the Pod's controller is exactly this DaemonSet.
 pub fn is_owned_by(pod: &Pod, daemon_set: &DaemonSet) -> bool {
@@ -20,44 +22,6 @@ pub fn is_owned_by(pod: &Pod, daemon_set: &DaemonSet) -> bool {
         && pod.owner_references().iter().any(|owner| {
             owner.controller == Some(true) && Some(&owner.uid) == daemon_set.metadata.uid.as_ref()
         })
-}
-
-/// The one Node that a Pod is for: where it runs, else the only one that the DaemonSet's node affinity names.
-pub fn target_node(pod: &Pod) -> Option<&str> {
-    let spec = pod.spec.as_ref()?;
-    if let Some(node) = spec.node_name.as_deref().filter(|name| !name.is_empty()) {
-        return Some(node);
-    }
-    let terms = &spec
-        .affinity
-        .as_ref()?
-        .node_affinity
-        .as_ref()?
-        .required_during_scheduling_ignored_during_execution
-        .as_ref()?
-        .node_selector_terms;
-    let mut target = None;
-    for term in terms {
-        let mut named = None;
-        for field in term.match_fields.iter().flatten() {
-            if field.key == "metadata.name" && field.operator == "In" {
-                let [name] = field.values.as_deref()? else { return None };
-                named = Some(name.as_str());
-            }
-        }
-        // A term without a name would let the Pod go anywhere.
-        let named = named?;
-        if target.is_some_and(|other| other != named) {
-            return None;
-        }
-        target = Some(named);
-    }
-    target
-}
-
-/// Whether the gate is still on.
-pub fn is_gated(pod: &Pod) -> bool {
-    pod.spec.as_ref().and_then(|spec| spec.scheduling_gates.as_ref()).is_some_and(|gates| !gates.is_empty())
 }
 
 fn is_over(pod: &Pod) -> bool {
@@ -107,17 +71,9 @@ pub fn plan(
                 ));
             } else if !is_from_template(member, pod) || starts_older(member, pod) {
                 // It never ran, and with `OnDelete` nobody else would renew it.
-                step.actions.push(Action::Delete {
-                    target: Target::namespaced(
-                        Kind::Pod,
-                        &pod.namespace().unwrap_or_default(),
-                        &pod.name_any(),
-                    ),
-                    uid: pod.metadata.uid.clone().unwrap_or_default(),
-                    dry_run: false,
-                });
+                step.actions.push(pods::delete(pod));
             } else if may_run(site, member, pod)
-                && !upgrade::is_unwanted(member.pool, pod)
+                && !upgrade::is_unwanted(&member.pool.image, member.pool.newest.as_ref(), pod)
                 && running::fits(site, pod, kubernetes)
             {
                 step.actions.push(release(pod));
@@ -130,19 +86,7 @@ pub fn plan(
 
 /// Whether the Pod was made from the DaemonSet's template as it is now.
 pub fn is_from_template(member: &Member<'_>, pod: &Pod) -> bool {
-    let template =
-        member.daemon_set.and_then(|set| set.spec.as_ref()).and_then(|spec| spec.template.metadata.as_ref());
-    let from_template =
-        |key: &str| template.and_then(|meta| meta.annotations.as_ref()).and_then(|map| map.get(key));
-    [
-        annotation::workload::ACTIVATION_VALUE,
-        annotation::workload::CONFIG_HASH,
-        annotation::workload::POD_SPEC_HASH,
-    ]
-    .iter()
-    .all(|key| pod.annotations().get(*key) == from_template(key))
-        && from_template(annotation::workload::POD_METADATA_HASH)
-            .is_none_or(|hash| pod.annotations().get(annotation::workload::POD_METADATA_HASH) == Some(hash))
+    pods::is_from(member.daemon_set.and_then(|set| Some(&set.spec.as_ref()?.template)), pod)
 }
 
 /// Whether it has an older Garage than the one that wrote the disk: its template was changed by another hand, or is being
@@ -196,13 +140,4 @@ fn name_node(member: &Member<'_>, pod: &Pod) -> Option<Action> {
         .add(["metadata", "labels", label::KUBERNETES_NODE], value)
         .add(["metadata", "annotations", annotation::node::KUBERNETES_NODE], node.as_str());
     Some(pod_patch(pod, patch))
-}
-
-pub(super) fn pod_patch(pod: &Pod, patch: PatchBuilder) -> Action {
-    Action::Patch {
-        target: Target::namespaced(Kind::Pod, &pod.namespace().unwrap_or_default(), &pod.name_any()),
-        status: false,
-        patch: patch.build(),
-        dry_run: false,
-    }
 }

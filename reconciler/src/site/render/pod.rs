@@ -1,12 +1,12 @@
-//! A pool's DaemonSet.
+//! The Pod of a member. A backend supplies its disks and its placement.
 
-use holdfast_crds::names::{self, ClusterId, SCHEDULING_GATE, annotation, h16};
+use holdfast_crds::claims::METADATA_MOUNT;
+use holdfast_crds::names::{annotation, h16};
 use serde_json::{Map, Value, json};
 
 use super::config::{KEY, PoolConfig};
 use super::labels;
-use crate::act::{Kind, Object};
-use crate::site::model::{Pool, Site};
+use crate::site::model::{Launch, PodTemplate, Site};
 use crate::site::secrets::Mounted;
 
 /// Environment variables that a user cannot set; their `_FILE` forms neither.
@@ -27,62 +27,42 @@ pub const POSTPONE_LIFECYCLE: &str = "postpone-lifecycle";
 /// What root needs to replace a file in a directory of another owner, and to give it that owner.
 const FILE_CAPABILITIES: [&str; 2] = ["CHOWN", "DAC_OVERRIDE"];
 
-/// Where the marker of volume `V` is mounted: `<this>/V`.
-pub const MARKERS: &str = "/var/run/garage-volume-markers";
-
-/// Renders a pool's DaemonSet with this activation token.
-pub fn daemon_set(site: &Site, pool: &Pool, config: &PoolConfig, secrets: &Mounted, token: &str) -> Object {
-    let id = &site.id;
-    let activation_label = id.activation_label(&pool.name);
-    let labels = labels::pool(id, &pool.name);
-    Object::new(
-        Kind::DaemonSet,
-        json!({
-            "metadata": {
-                "name": names::daemon_set_name(&id.name, &pool.name),
-                "namespace": id.namespace,
-                "labels": labels,
-                "annotations": {
-                    annotation::workload::ACTIVATION_LABEL: activation_label,
-                    annotation::workload::ACTIVATION_VALUE: token,
-                    annotation::workload::DISK_LAYOUT: pool.disks.to_annotation(),
-                },
-                "ownerReferences": labels::owner(id),
-            },
-            "spec": {
-                "selector": { "matchLabels": labels::pool_selector(id, &pool.name) },
-                "updateStrategy": { "type": "OnDelete" },
-                "template": template(site, pool, config, secrets, &activation_label, token),
-            },
-        }),
-    )
+/// What a backend decides about a Pod.
+pub(crate) struct Parts<'a> {
+    /// The image of the `garage` container.
+    pub(crate) image: &'a str,
+    /// How that container is started.
+    pub(crate) launch: &'a Launch,
+    /// The user's Pod fields.
+    pub(crate) template: &'a PodTemplate,
+    /// Its garage.toml.
+    pub(crate) config: &'a PoolConfig,
+    /// Its Secrets.
+    pub(crate) secrets: &'a Mounted,
+    /// Its volumes, starting with [`Volumes::with_config`].
+    pub(crate) volumes: Volumes,
+    /// The fields of the Pod spec that choose its Node.
+    pub(crate) placement: Map<String, Value>,
+    /// The operator's labels.
+    pub(crate) labels: Map<String, Value>,
 }
 
-fn template(
-    site: &Site,
-    pool: &Pool,
-    config: &PoolConfig,
-    secrets: &Mounted,
-    activation_label: &str,
-    token: &str,
-) -> Value {
-    let id: &ClusterId = &site.id;
-    let spec = pod_spec(site, pool, config, secrets, activation_label, token);
+/// Renders the Pod template.
+pub(crate) fn template(site: &Site, parts: &Parts<'_>) -> Value {
+    let user = parts.template;
+    let spec = pod_spec(site, parts);
     let mut annotations: Map<String, Value> =
-        pool.template.annotations.iter().map(|(k, v)| (k.clone(), json!(v))).collect();
-    annotations.insert(annotation::workload::CONFIG_HASH.into(), config.hash.clone().into());
+        user.annotations.iter().map(|(k, v)| (k.clone(), json!(v))).collect();
+    annotations.insert(annotation::workload::CONFIG_HASH.into(), parts.config.hash.clone().into());
     annotations.insert(annotation::workload::POD_SPEC_HASH.into(), hash(&spec).into());
-    let extras =
-        [&pool.template.init_containers, &pool.template.extra_containers, &pool.template.extra_volumes];
+    let extras = [&user.init_containers, &user.extra_containers, &user.extra_volumes];
     if extras.iter().any(|list| !list.is_empty()) {
         annotations
             .insert(annotation::workload::POD_EXTRAS_HASH.into(), h16(&json!(extras).to_string()).into());
     }
-    annotations.insert(annotation::workload::ACTIVATION_LABEL.into(), activation_label.into());
-    annotations.insert(annotation::workload::ACTIVATION_VALUE.into(), token.into());
     json!({
         "metadata": {
-            "labels": labels::with_user(&pool.template.labels, labels::pool(id, &pool.name)),
+            "labels": labels::with_user(&user.labels, parts.labels.clone()),
             "annotations": annotations,
         },
         "spec": spec,
@@ -102,110 +82,58 @@ fn hash(spec: &Value) -> String {
     h16(&spec.to_string())
 }
 
-fn pod_spec(
-    site: &Site,
-    pool: &Pool,
-    config: &PoolConfig,
-    secrets: &Mounted,
-    activation_label: &str,
-    token: &str,
-) -> Value {
-    let mut volumes = Volumes::default();
-    if config.sensitive {
-        volumes.add(
-            "config",
-            "/etc/garage",
-            true,
-            json!({ "secret": { "secretName": config.name, "items": [{ "key": KEY, "path": KEY }] } }),
-        );
-    } else {
-        volumes.add(
-            "config",
-            "/etc/garage",
-            true,
-            json!({ "configMap": { "name": config.name, "items": [{ "key": KEY, "path": KEY }] } }),
-        );
-    }
-    for volume in pool.volumes() {
-        volumes.add(
-            &volume.name,
-            &volume.mount,
-            false,
-            json!({ "hostPath": { "path": volume.host_path, "type": volume.host_path_type } }),
-        );
-    }
-    for file in &secrets.files {
-        volumes.add(
-            file.volume,
-            file.mount,
-            true,
-            json!({ "secret": { "secretName": file.secret, "items": [{ "key": file.key, "path": file.path, "mode": file.mode }] } }),
-        );
-    }
-    // A disk that is not mounted leaves no marker, and the Pod does not start (N7).
-    for volume in pool.volumes().iter().filter(|volume| volume.has_marker()) {
-        volumes.add(
-            &format!("verify-{}", volume.name),
-            &format!("{MARKERS}/{}", volume.name),
-            true,
-            json!({ "hostPath": { "path": volume.marker(), "type": "File" } }),
-        );
-    }
-
-    let ports = site.ports;
+fn pod_spec(site: &Site, parts: &Parts<'_>) -> Value {
+    let Parts { template, launch, volumes, .. } = parts;
+    let numbers = site.ports;
     let mut container_ports = vec![
-        json!({ "name": "rpc", "containerPort": ports.rpc, "protocol": "TCP" }),
-        json!({ "name": "s3", "containerPort": ports.s3, "protocol": "TCP" }),
-        json!({ "name": "admin", "containerPort": ports.admin, "protocol": "TCP" }),
+        json!({ "name": "rpc", "containerPort": numbers.rpc, "protocol": "TCP" }),
+        json!({ "name": "s3", "containerPort": numbers.s3, "protocol": "TCP" }),
+        json!({ "name": "admin", "containerPort": numbers.admin, "protocol": "TCP" }),
     ];
     container_ports
-        .extend(ports.k2v.map(|port| json!({ "name": "k2v", "containerPort": port, "protocol": "TCP" })));
+        .extend(numbers.k2v.map(|port| json!({ "name": "k2v", "containerPort": port, "protocol": "TCP" })));
     container_ports
-        .extend(ports.web.map(|port| json!({ "name": "web", "containerPort": port, "protocol": "TCP" })));
+        .extend(numbers.web.map(|port| json!({ "name": "web", "containerPort": port, "protocol": "TCP" })));
 
     let mut container = Map::new();
     container.insert("name".into(), "garage".into());
-    container.insert("image".into(), pool.image.clone().into());
-    put(&mut container, "imagePullPolicy", site.image_pull_policy.clone());
+    container.insert("image".into(), parts.image.into());
+    put(&mut container, "imagePullPolicy", launch.image_pull_policy.clone());
     container.insert("command".into(), json!(["/garage", "server"]));
     container.insert("ports".into(), container_ports.into());
-    container.insert("env".into(), env(site, pool, secrets).into());
-    put(&mut container, "envFrom", pool.template.env_from.clone());
-    put(&mut container, "resources", pool.template.resources.clone());
-    put(&mut container, "securityContext", pool.template.container_security_context.clone());
-    container.insert("volumeMounts".into(), volumes.mounts.into());
+    container.insert("env".into(), env(launch, template, parts.secrets).into());
+    put(&mut container, "envFrom", template.env_from.clone());
+    put(&mut container, "resources", template.resources.clone());
+    put(&mut container, "securityContext", template.container_security_context.clone());
+    container.insert("volumeMounts".into(), volumes.mounts.clone().into());
 
-    let template = &pool.template;
-    let mut spec = Map::new();
-    spec.insert("nodeSelector".into(), json!({ activation_label: token }));
-    spec.insert("schedulingGates".into(), json!([{ "name": SCHEDULING_GATE }]));
+    let mut spec = parts.placement.clone();
     put(&mut spec, "tolerations", template.tolerations.clone());
     put(&mut spec, "affinity", template.affinity.clone());
     put(&mut spec, "topologySpreadConstraints", template.topology_spread_constraints.clone());
     put(&mut spec, "priorityClassName", template.priority_class_name.clone());
     put(&mut spec, "securityContext", template.security_context.clone());
-    put(&mut spec, "serviceAccountName", site.service_account_name.clone());
-    put(&mut spec, "imagePullSecrets", site.image_pull_secrets.clone());
+    put(&mut spec, "serviceAccountName", launch.service_account_name.clone());
+    put(&mut spec, "imagePullSecrets", launch.image_pull_secrets.clone());
     // Ours runs last: what a user's own do may be to mount the disk that it looks at.
-    let ours = site.own_image.iter().map(|image| postpone_lifecycle(site, pool, image));
+    let ours = site.own_image.iter().map(|image| postpone_lifecycle(site, template, image));
     let inits: Vec<Value> = template.init_containers.iter().cloned().chain(ours).collect();
     put(&mut spec, "initContainers", Some(inits).filter(|inits| !inits.is_empty()));
     let containers = std::iter::once(container.into()).chain(template.extra_containers.iter().cloned());
     spec.insert("containers".into(), containers.collect());
-    let own_volumes = volumes.volumes.into_iter().chain(template.extra_volumes.iter().cloned());
+    let own_volumes = volumes.volumes.iter().cloned().chain(template.extra_volumes.iter().cloned());
     spec.insert("volumes".into(), own_volumes.collect());
     Value::Object(spec)
 }
 
 /// What runs before each start of the Pod, so that a member that was away undoes nothing (N23).
-fn postpone_lifecycle(site: &Site, pool: &Pool, image: &str) -> Value {
-    let metadata = pool.metadata();
-    let mut args = vec![POSTPONE_LIFECYCLE, metadata.mount.as_str()];
+fn postpone_lifecycle(site: &Site, template: &PodTemplate, image: &str) -> Value {
+    let mut args = vec![POSTPONE_LIFECYCLE, METADATA_MOUNT];
     if site.local_days {
         args.push("--local-days");
     }
     // The same amounts as Garage's: with others the Pod would need more than before, or a quota could refuse it.
-    let mut resources = pool.template.resources.clone().unwrap_or_default();
+    let mut resources = template.resources.clone().unwrap_or_default();
     if let Some(resources) = resources.as_object_mut() {
         resources.retain(|key, _| key == "requests" || key == "limits");
     }
@@ -215,15 +143,15 @@ fn postpone_lifecycle(site: &Site, pool: &Pool, image: &str) -> Value {
     container.insert("imagePullPolicy".into(), "IfNotPresent".into());
     container.insert("args".into(), json!(args));
     put(&mut container, "resources", Some(resources).filter(Value::is_object));
-    container.insert("securityContext".into(), as_garage(pool));
-    container.insert("volumeMounts".into(), json!([{ "name": metadata.name, "mountPath": metadata.mount }]));
+    container.insert("securityContext".into(), as_garage(template));
+    container.insert("volumeMounts".into(), json!([{ "name": "metadata", "mountPath": METADATA_MOUNT }]));
     container.into()
 }
 
 /// Garage's user, with no right that Garage does not have.
-fn as_garage(pool: &Pool) -> Value {
-    let of_container = pool.template.container_security_context.as_ref();
-    let of_pod = pool.template.security_context.as_ref();
+fn as_garage(template: &PodTemplate) -> Value {
+    let of_container = template.container_security_context.as_ref();
+    let of_pod = template.security_context.as_ref();
     let said =
         |key: &str| of_container.and_then(|it| it.get(key)).or_else(|| of_pod.and_then(|it| it.get(key)));
     let mut context = Map::new();
@@ -261,21 +189,21 @@ fn has_capability(context: Option<&Value>, name: &str) -> bool {
 }
 
 /// The environment in the full operator's order (N2).
-fn env(site: &Site, pool: &Pool, secrets: &Mounted) -> Vec<Value> {
+fn env(launch: &Launch, template: &PodTemplate, secrets: &Mounted) -> Vec<Value> {
     let mut env = vec![json!({
         "name": "GARAGE_NODE_HOST",
         "valueFrom": { "fieldRef": { "fieldPath": "status.podIP" } },
     })];
-    if let Some(level) = &site.logging.level {
+    if let Some(level) = &launch.logging.level {
         env.push(json!({ "name": "RUST_LOG", "value": level }));
     }
-    if site.logging.syslog {
+    if launch.logging.syslog {
         env.push(json!({ "name": "GARAGE_LOG_TO_SYSLOG", "value": "1" }));
     }
-    if site.logging.journald {
+    if launch.logging.journald {
         env.push(json!({ "name": "GARAGE_LOG_TO_JOURNALD", "value": "1" }));
     }
-    env.extend(pool.template.env.iter().filter(|entry| !is_reserved_env(entry["name"].as_str())).cloned());
+    env.extend(template.env.iter().filter(|entry| !is_reserved_env(entry["name"].as_str())).cloned());
     for file in &secrets.files {
         if let Some(name) = file.env {
             env.push(json!({
@@ -298,20 +226,40 @@ fn put(map: &mut Map<String, Value>, key: &str, value: Option<impl Into<Value>>)
     }
 }
 
+/// The volumes of a Pod, each with its mount in the `garage` container.
 #[derive(Default)]
-struct Volumes {
+pub(crate) struct Volumes {
     volumes: Vec<Value>,
     mounts: Vec<Value>,
 }
 
 impl Volumes {
-    fn add(&mut self, name: &str, mount: &str, read_only: bool, source: Value) {
+    /// Only the volume with garage.toml.
+    pub(crate) fn with_config(config: &PoolConfig) -> Self {
+        let items = json!([{ "key": KEY, "path": KEY }]);
+        let source = if config.sensitive {
+            json!({ "secret": { "secretName": config.name, "items": items } })
+        } else {
+            json!({ "configMap": { "name": config.name, "items": items } })
+        };
+        let mut volumes = Self::default();
+        volumes.add("config", "/etc/garage", true, source);
+        volumes
+    }
+
+    /// Adds a volume and mounts it.
+    pub(crate) fn add(&mut self, name: &str, mount: &str, read_only: bool, source: Value) {
         let mut volume = Map::new();
         volume.insert("name".into(), name.into());
         if let Value::Object(source) = source {
             volume.extend(source);
         }
         self.volumes.push(volume.into());
+        self.mount(name, mount, read_only);
+    }
+
+    /// Mounts a volume that the workload adds to the Pod.
+    pub(crate) fn mount(&mut self, name: &str, mount: &str, read_only: bool) {
         let mut entry = Map::new();
         entry.insert("name".into(), name.into());
         entry.insert("mountPath".into(), mount.into());

@@ -9,10 +9,10 @@ use holdfast_crds::ids::Pair;
 use holdfast_crds::names::{self, DiskLayout, annotation::workload};
 use kube::ResourceExt as _;
 
-use super::condition::Problem;
-use super::model::Site;
-use super::record::Record;
 use crate::observe::KubernetesView;
+use crate::site::condition::Problem;
+use crate::site::model::Site;
+use crate::site::record::Record;
 
 /// Leaves each pool whose spec would move its members to other disks as it runs, and says what the spec would do.
 pub fn keep(

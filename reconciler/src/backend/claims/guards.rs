@@ -1,0 +1,152 @@
+//! Keeps out of a StatefulSet what would start its member on another disk or leave it without a Node (N64, N65).
+//!
+//! Admission refuses most of these changes. They are checked again here because the webhook may have been down, and because an
+//! eviction can create a Pod from the template at any time.
+
+use std::collections::BTreeMap;
+
+use holdfast_crds::claims::Volumes;
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::ids::Pair;
+use k8s_openapi::api::core::v1::{Affinity, Node, PodSpec, Taint, Toleration};
+use kube::ResourceExt as _;
+use serde_json::json;
+
+use super::{switch, volumes};
+use crate::observe::KubernetesView;
+use crate::site::condition::Problem;
+use crate::site::model::{OnClaims, Site};
+use crate::site::record::Record;
+use crate::site::scheduling::{self, typed};
+
+/// Applies all guards to the members of a site.
+pub(crate) fn keep(
+    site: &mut Site,
+    view: &KubernetesView,
+    records: &BTreeMap<Pair, Record>,
+    held: Option<&Pair>,
+    problems: &mut Vec<Problem>,
+) {
+    let by_hand = site.by_hand;
+    for member in &mut site.claims {
+        let Some(record) = records.get(&member.pair).filter(|record| record.has_data()) else { continue };
+        // A held member has no Pod, and may be given other disks on another Node.
+        let is_held = switch::is_stopped(view, member.name()) && held == Some(&member.pair);
+        keep_volumes(member, view, is_held, problems);
+        if !is_held && !by_hand {
+            keep_placement(member, view, record, problems);
+        }
+    }
+    keep_claims_apart(&mut site.claims, view, problems);
+}
+
+fn keep_volumes(member: &mut OnClaims, view: &KubernetesView, is_held: bool, problems: &mut Vec<Problem>) {
+    let running = view
+        .stateful_sets
+        .get(member.name())
+        .and_then(|set| volumes::of_stateful_set(set, member.volumes.as_ref()?));
+    let Some((running, wanted)) = running.zip(member.volumes.as_ref()) else { return };
+    let forbidden = running.forbidden_changes(wanted, is_held);
+    if !forbidden.is_empty() {
+        let message =
+            format!("{} keeps its StatefulSet as it is, because {}", member.pair, forbidden.join("; "));
+        problems.push(Problem::new(PoolsReason::UnsafeChange, message));
+        member.volumes = None;
+    }
+}
+
+/// Two processes on one disk destroy it. The member that mounts the claim already keeps it.
+fn keep_claims_apart(members: &mut [OnClaims], view: &KubernetesView, problems: &mut Vec<Problem>) {
+    let wanted = |member: &OnClaims| -> Vec<String> {
+        member.volumes.iter().flat_map(Volumes::all).map(|volume| volume.claim_name(member.name())).collect()
+    };
+    let mut mounted: BTreeMap<String, &str> = BTreeMap::new();
+    for (name, set) in view.stateful_sets.iter() {
+        mounted.extend(volumes::mounted_claims(set).map(|claim| (claim, name.as_str())));
+    }
+    let mut askers: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for member in members.iter() {
+        for claim in wanted(member) {
+            askers.entry(claim).or_default().push(member.name().to_owned());
+        }
+    }
+    for member in members {
+        let taken = wanted(member).into_iter().find_map(|claim| {
+            let other = match mounted.get(&claim) {
+                Some(user) => Some(*user).filter(|user| *user != member.name()),
+                None => askers.get(&claim)?.iter().map(String::as_str).find(|other| *other != member.name()),
+            };
+            Some((other?, claim))
+        });
+        if let Some((other, claim)) = taken {
+            let message = format!(
+                "the operator does not apply GarageNode {}: claim {claim} is also a volume of {other}, and two members must never \
+                 share a disk. Give each member its own claims",
+                member.pair
+            );
+            problems.push(Problem::new(PoolsReason::ConfigurationInvalid, message));
+            member.volumes = None;
+        }
+    }
+}
+
+/// The parts of a Pod template that decide which Nodes can run it.
+struct Rules {
+    selector: BTreeMap<String, String>,
+    affinity: Option<Affinity>,
+    tolerations: Vec<Toleration>,
+}
+
+impl Rules {
+    fn of(pod: &PodSpec) -> Self {
+        Self {
+            selector: pod.node_selector.clone().unwrap_or_default(),
+            affinity: pod.affinity.clone(),
+            tolerations: pod.tolerations.clone().unwrap_or_default(),
+        }
+    }
+
+    /// Taints that Kubernetes sets for a Node's current state do not count.
+    fn allow(&self, node: &Node) -> bool {
+        let repels = |taint: &&Taint| {
+            taint.effect != "PreferNoSchedule" && !taint.key.starts_with("node.kubernetes.io/")
+        };
+        let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).filter(repels);
+        self.selector.iter().all(|(key, value)| node.labels().get(key) == Some(value))
+            && scheduling::allows(self.affinity.as_ref(), node)
+            && taints.all(|taint| self.tolerations.iter().any(|it| scheduling::bears(it, taint)))
+    }
+}
+
+/// Local volumes tie a member to its Node, and the operator cannot tell which volumes are local.
+fn keep_placement(
+    member: &mut OnClaims,
+    view: &KubernetesView,
+    record: &Record,
+    problems: &mut Vec<Problem>,
+) {
+    let template =
+        view.stateful_sets.get(member.name()).and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
+    let node = record.last_node().and_then(|name| view.nodes.get(name));
+    let Some((applied, node)) = template.map(Rules::of).zip(node) else { return };
+    let requested = Rules {
+        selector: member.node_selector.clone(),
+        affinity: typed(member.template.affinity.as_ref()),
+        tolerations: typed(member.template.tolerations.as_ref()).unwrap_or_default(),
+    };
+    if !applied.allow(node) || requested.allow(node) {
+        return;
+    }
+    problems.push(Problem::new(
+        PoolsReason::UnsafeChange,
+        format!(
+            "{} keeps its nodeSelector, affinity and tolerations, because the new ones exclude its Node {}, and local volumes \
+             cannot move. Correct them. To move the member on purpose, hold it first or set spec.updateStrategy.type to OnDelete",
+            member.pair,
+            node.name_any()
+        ),
+    ));
+    member.node_selector = applied.selector;
+    member.template.affinity = applied.affinity.map(|affinity| json!(affinity));
+    member.template.tolerations = (!applied.tolerations.is_empty()).then(|| json!(applied.tolerations));
+}

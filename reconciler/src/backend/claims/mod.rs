@@ -1,0 +1,16 @@
+//! Runs members on PersistentVolumeClaims. Each member is a GarageNode with one StatefulSet of a single replica, under the names
+//! that garage-operator uses. The rules are in `docs/src/rules/claims.md`.
+//!
+//! The default group only writes GarageNodes ([`group`]). Everything else follows from a GarageNode, whoever wrote it.
+
+pub(crate) mod group;
+pub(crate) mod guards;
+pub(crate) mod opt_in;
+mod render;
+pub(crate) mod roster;
+pub(crate) mod spec;
+pub(crate) mod switch;
+#[cfg(test)]
+mod tests;
+pub(crate) mod volumes;
+pub(crate) mod workloads;

@@ -1,0 +1,54 @@
+//! Decides whether a site runs its members on claims at all (N62).
+//!
+//! `spec.storage.replicas` defaults to 3, and earlier releases ignored it. A site that they ran with only its pools must not gain
+//! members when the operator is upgraded.
+
+use holdfast_crds::claims::group_size;
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::names::annotation::cluster::RUN_CLAIM_MEMBERS;
+
+use crate::observe::KubernetesView;
+use crate::site::condition::Problem;
+
+/// The number of GarageNodes that describe members on claims.
+fn written(view: &KubernetesView) -> usize {
+    let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    nodes.filter(|node| node.member().is_some_and(|member| member.garage_node().is_some())).count()
+}
+
+/// Whether the spec or a GarageNode asks for a member on claims.
+pub(crate) fn is_asked(view: &KubernetesView) -> bool {
+    view.cluster.spec.storage.is_some() && (group_size(&view.cluster.spec) > 0 || written(view) > 0)
+}
+
+/// Whether the operator may run such members. Once this is true, `status.runsClaimMembers` keeps it so.
+pub(crate) fn is_allowed(view: &KubernetesView) -> bool {
+    let cluster = &view.cluster;
+    let mut nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    let ran_pools = !view.daemon_sets.is_empty() || nodes.any(|node| node.pair().is_some());
+    !ran_pools
+        || !is_asked(view)
+        || cluster.status.as_ref().is_some_and(|status| status.runs_claim_members == Some(true))
+        || cluster.annotation(RUN_CLAIM_MEMBERS) == Some("true")
+        || !view.stateful_sets.is_empty() && written(view) > 0
+}
+
+/// What a site that has not opted in is told.
+pub(crate) fn withheld(view: &KubernetesView) -> Problem {
+    let (what, otherwise) = match group_size(&view.cluster.spec) {
+        0 => (format!("its {} hand-written GarageNodes", written(view)), "delete them"),
+        size => (
+            format!(
+                "the default storage group of {size} members (spec.storage.replicas, which defaults to 3)"
+            ),
+            "set spec.storage.replicas to 0",
+        ),
+    };
+    Problem::new(
+        PoolsReason::NotManaged,
+        format!(
+            "this site has run only its node-local pools so far, so the operator does not start {what}. To add these members to \
+             the layout, set the annotation {RUN_CLAIM_MEMBERS}=true. Otherwise, {otherwise}"
+        ),
+    )
+}

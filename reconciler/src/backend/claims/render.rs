@@ -1,0 +1,152 @@
+//! The StatefulSet, the claims and the configuration of a member on claims.
+
+use holdfast_crds::claims::{ClaimSpec, Volume, Volumes};
+use holdfast_crds::names::{annotation, label};
+use serde_json::{Map, Value, json};
+
+use crate::act::{Kind, Object};
+use crate::site::model::{OnClaims, Site};
+use crate::site::render::config::{self, PoolConfig};
+use crate::site::render::toml::quoted;
+use crate::site::render::{garage_toml, labels, pod};
+use crate::site::secrets::{Mounted, Ready};
+
+/// The member's garage.toml.
+pub(super) fn configuration(site: &Site, member: &OnClaims, volumes: &Volumes, ready: &Ready) -> PoolConfig {
+    let mut input = site.toml.clone();
+    for (key, value) in &member.own_settings {
+        match input.after_consistency_mode.iter_mut().find(|(have, _)| have == key) {
+            Some((_, have)) => have.clone_from(value),
+            None => input.after_consistency_mode.push((key, value.clone())),
+        }
+    }
+    if let Some(address) = &member.public_address {
+        input.after_rpc_secret_file.insert(0, ("rpc_public_addr", quoted(address)));
+    }
+    let paths: Vec<(&str, Option<u64>)> =
+        volumes.data.iter().map(|it| (it.mount.as_str(), it.capacity.filter(|_| !it.read_only))).collect();
+    let paths = volumes.has_paths().then_some(paths.as_slice());
+    let text = garage_toml::with_paths(&input, site.factor, paths, ready.consul_token.as_deref());
+    let own = member.has_own_config.then(|| (member.name(), member.uid.as_str()));
+    config::of_claims(&site.id, own, &text, ready.token_key.as_ref())
+}
+
+/// The labels of the StatefulSet, its Pod and its claims.
+fn member_labels(site: &Site, member: &OnClaims) -> Map<String, Value> {
+    let mut all = labels::cluster(&site.id);
+    all.insert(label::APP_COMPONENT.into(), label::COMPONENT_NODE.into());
+    all.insert(label::NODE.into(), member.name().into());
+    all.insert(label::TIER.into(), label::TIER_STORAGE.into());
+    all.insert(label::STORAGE_GROUP.into(), label::STORAGE_GROUP_DEFAULT.into());
+    all
+}
+
+/// What a StatefulSet is rendered from.
+pub(super) struct Workload<'a> {
+    pub(super) site: &'a Site,
+    pub(super) member: &'a OnClaims,
+    pub(super) volumes: &'a Volumes,
+    pub(super) config: &'a PoolConfig,
+    pub(super) secrets: &'a Mounted,
+}
+
+impl Workload<'_> {
+    /// The StatefulSet. Volumes that are not `templated` name their claim in the Pod template.
+    pub(super) fn stateful_set(&self, replicas: i32, templated: impl Fn(&Volume) -> bool) -> Object {
+        let Self { site, member, volumes, .. } = self;
+        let of_claims = volumes
+            .all()
+            .filter(|volume| templated(volume))
+            .filter_map(|volume| Some(claim_body(site, member, &volume.name, volume.managed()?)));
+        let of_claims: Vec<Value> = of_claims.collect();
+        let value = json!({
+            "metadata": {
+                "name": member.name(),
+                "namespace": site.id.namespace,
+                "labels": member_labels(site, member),
+                "ownerReferences": [{
+                    "apiVersion": Kind::GarageNode.api_version(),
+                    "kind": Kind::GarageNode.as_str(),
+                    "name": member.name(),
+                    "uid": member.uid,
+                    "controller": true,
+                    "blockOwnerDeletion": true,
+                }],
+            },
+            "spec": {
+                "replicas": replicas,
+                "serviceName": site.id.headless_service(),
+                "podManagementPolicy": "Parallel",
+                "updateStrategy": { "type": "OnDelete" },
+                "selector": { "matchLabels": { label::APP_MANAGED_BY: label::MANAGED_BY_WORKLOAD, label::NODE: member.name() } },
+                // N66: a hold scales it to 0, which must never delete a claim.
+                "persistentVolumeClaimRetentionPolicy": {
+                    "whenDeleted": if member.deletes_claims { "Delete" } else { "Retain" },
+                    "whenScaled": "Retain",
+                },
+                "template": self.template(templated),
+                "volumeClaimTemplates": of_claims,
+            },
+        });
+        Object::new(Kind::StatefulSet, value)
+    }
+
+    fn template(&self, templated: impl Fn(&Volume) -> bool) -> Value {
+        let Self { site, member, config, secrets, .. } = self;
+        let mut volumes = pod::Volumes::with_config(config);
+        for volume in self.volumes.all() {
+            if templated(volume) {
+                volumes.mount(&volume.name, &volume.mount, false);
+            } else {
+                let source =
+                    json!({ "persistentVolumeClaim": { "claimName": volume.claim_name(member.name()) } });
+                volumes.add(&volume.name, &volume.mount, false, source);
+            }
+        }
+        for file in &secrets.files {
+            let items = json!([{ "key": file.key, "path": file.path }]);
+            let source =
+                json!({ "secret": { "secretName": file.secret, "defaultMode": file.mode, "items": items } });
+            volumes.add(file.volume, file.mount, true, source);
+        }
+        let mut placement = Map::new();
+        if !member.node_selector.is_empty() {
+            placement.insert("nodeSelector".into(), json!(member.node_selector));
+        }
+        let parts = pod::Parts {
+            image: &member.image,
+            launch: &member.launch,
+            template: &member.template,
+            config,
+            secrets,
+            volumes,
+            placement,
+            labels: member_labels(site, member),
+        };
+        pod::template(site, &parts)
+    }
+}
+
+/// A claim of the member.
+pub(super) fn claim(site: &Site, member: &OnClaims, name: &str, wanted: &ClaimSpec) -> Object {
+    let mut value = claim_body(site, member, name, wanted);
+    value["metadata"]["namespace"] = site.id.namespace.clone().into();
+    Object::new(Kind::PersistentVolumeClaim, value)
+}
+
+fn claim_body(site: &Site, member: &OnClaims, name: &str, wanted: &ClaimSpec) -> Value {
+    let mut annotations = wanted.annotations.clone();
+    annotations.insert(annotation::workload::GARAGE_NODE_UID.into(), member.uid.clone());
+    let mut spec = json!({
+        "accessModes": wanted.access_modes,
+        "resources": { "requests": { "storage": wanted.size } },
+    });
+    if let Some(class) = &wanted.storage_class_name {
+        spec["storageClassName"] = json!(class);
+    }
+    if let Some(selector) = &wanted.selector {
+        spec["selector"] = json!(selector);
+    }
+    let labels = labels::with_user(&wanted.labels, member_labels(site, member));
+    json!({ "metadata": { "name": name, "labels": labels, "annotations": annotations }, "spec": spec })
+}

@@ -1,0 +1,274 @@
+//! Describes the members on claims in the form that every backend shares, and explains why one has no process.
+
+use std::collections::BTreeMap;
+
+use holdfast_crds::claims::Volumes;
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::names::tag;
+use holdfast_crds::status::ServicePhase;
+use jiff::Timestamp;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use kube::ResourceExt as _;
+
+use super::{switch, volumes, workloads};
+use crate::observe::{KubernetesView, Role};
+use crate::site::condition::Problem;
+use crate::site::member::{self, Member, Process, Recorded, Roster};
+use crate::site::model::{OnClaims, Site};
+use crate::site::record::Record;
+use crate::site::start::{self, NotRunning, waits};
+use crate::site::{Input, identity, pods};
+
+/// The key in [`KubernetesView::refused_pods`] for a StatefulSet.
+pub(crate) fn refusal_key(name: &str) -> String {
+    format!("StatefulSet/{name}")
+}
+
+/// Adds the members on claims to those of the pools.
+pub(crate) fn add<'a>(
+    roster: &mut Roster<'a>,
+    site: &'a Site,
+    input: &Input<'a>,
+    records: &'a BTreeMap<Pair, Record>,
+    now: Timestamp,
+    problems: &mut Vec<Problem>,
+) {
+    let view = &input.observation.kubernetes;
+    let live = view.pods.iter().map(AsRef::as_ref).filter(|pod| pod.metadata.deletion_timestamp.is_none());
+    let own_pod = |pod: &'a Pod| pods::garage_node(pod).filter(|name| pod.name_any() == format!("{name}-0"));
+    let by_member: BTreeMap<&str, &Pod> = live.filter_map(|pod| Some((own_pod(pod)?, pod))).collect();
+    for spec in &site.claims {
+        let Some(record) = records.get(&spec.pair).filter(|record| !record.is_deleted()) else { continue };
+        let mut member = describe(site, spec, input, record, by_member.get(spec.name()).copied());
+        match member::recorded(&spec.pair, &known(site, spec, &member, input), input) {
+            Recorded::Agreed(recorded) => member.recorded = recorded,
+            Recorded::Moving(id) => {
+                (member.replacing, member.skipped, member.recorded) = (!member.skipped, true, Some(id));
+            }
+            Recorded::Differing(problem) => {
+                roster.stopped = true;
+                problems.push(problem);
+            }
+        }
+        lacks(&mut member, spec, view, now);
+        roster.add(member, problems);
+    }
+    problems.extend(without_garage_node(site, roster, input, records));
+}
+
+fn describe<'a>(
+    site: &Site,
+    spec: &'a OnClaims,
+    input: &Input<'a>,
+    record: &'a Record,
+    pod: Option<&'a Pod>,
+) -> Member<'a> {
+    let view = &input.observation.kubernetes;
+    let set = stateful_set(view, spec);
+    let node = pod.and_then(pods::node_name).or_else(|| record.last_node());
+    let node = node.and_then(|name| view.nodes.get(name)).map(AsRef::as_ref);
+    let template = set.and_then(|set| Some(&set.spec.as_ref()?.template));
+    Member {
+        pair: spec.pair.clone(),
+        record: Some(record),
+        node,
+        pod,
+        is_current: pod.is_some_and(|pod| template.is_some() && pods::is_from(template, pod)),
+        process: pod.and_then(|pod| Process::read(site, pod, input)),
+        recorded: None,
+        has_workload: set.is_some(),
+        inactive: set
+            .is_none_or(|set| switch::replicas(set) == 0)
+            .then(|| format!("the StatefulSet of {} is missing or scaled to 0", spec.pair)),
+        lacks: None,
+        wake_after: None,
+        role: role(site, spec, node),
+        capacity: spec.capacity.unwrap_or(0),
+        public_address: spec.public_address.clone(),
+        image: &spec.image,
+        withheld_image: spec.withheld_image.as_deref(),
+        mounts: spec.mounts(),
+        skipped: record.is_suspended() || record.other_hand().is_some(),
+        held: input.held == Some(&spec.pair),
+        replacing: false,
+    }
+}
+
+fn stateful_set<'a>(view: &'a KubernetesView, spec: &OnClaims) -> Option<&'a StatefulSet> {
+    let set = view.stateful_sets.get(spec.name())?;
+    (set.metadata.deletion_timestamp.is_none() && !workloads::is_anothers(set, spec)).then_some(set)
+}
+
+fn role(site: &Site, spec: &OnClaims, node: Option<&Node>) -> Result<Role, String> {
+    let capacity = spec.capacity.filter(|bytes| *bytes >= 1024).ok_or_else(|| {
+        format!(
+            "GarageNode {} has no capacity of at least 1Ki, which Garage requires: set spec.capacity",
+            spec.pair
+        )
+    })?;
+    let zone = identity::zone_of(&spec.zone, spec.zone_from.as_deref(), node).ok_or_else(|| match node {
+        Some(node) => identity::lacks_zone(&node.name_any(), spec.zone_from.as_deref()),
+        None => format!("{} has no Node to take its zone from", spec.pair),
+    })?;
+    let tags = site.id.claim_role_tags(&spec.tags, spec.public_address.as_deref());
+    Ok(Role { zone, capacity: Some(capacity), tags })
+}
+
+/// Everything that says which identity the member has (N69). The role of a generated member has the name of its Pod as a tag.
+fn known(
+    site: &Site,
+    spec: &OnClaims,
+    member: &Member<'_>,
+    input: &Input<'_>,
+) -> Vec<(&'static str, NodeId)> {
+    let declared = member.record.and_then(Record::declared_id);
+    let observed = member.record.filter(|record| record.in_layout()).and_then(Record::node_id);
+    let records = [("spec.nodeId", declared), ("status.nodeId", observed)];
+    let mut all: Vec<_> = records.into_iter().filter_map(|(what, id)| Some((what, id?))).collect();
+    if all.is_empty() {
+        let zone = member.role.as_ref().ok().map(|role| role.zone.as_str());
+        all.extend(
+            identity::by_tags(site, input, zone, &[format!("{}-0", spec.name())])
+                .map(|id| ("layout role", id)),
+        );
+    }
+    all
+}
+
+/// Roles of this site on claims that no GarageNode stands for, such as that of a hand-written one that was deleted.
+fn without_garage_node(
+    site: &Site,
+    roster: &Roster<'_>,
+    input: &Input<'_>,
+    records: &BTreeMap<Pair, Record>,
+) -> Vec<Problem> {
+    let Ok(core) = &input.observation.garage.core else { return Vec::new() };
+    let mut nodes = input.observation.kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    let is_unknown =
+        |member: &Member<'_>| member.replacing || member.recorded.is_none() && member.identity().is_none();
+    if site.claims.is_empty()
+        || roster.all.values().any(is_unknown)
+        || nodes.any(|node| node.member().is_none())
+    {
+        return Vec::new();
+    }
+    let is_claimed = |id: NodeId| {
+        roster.all.values().any(|member| member.recorded.or(member.identity()) == Some(id))
+            || records.values().any(|record| record.is_deleted() && record.node_id() == Some(id))
+    };
+    let is_on_claims = |role: &Role| {
+        role.is_storage()
+            && role.tags.contains(&site.id.cluster_uid_tag())
+            && !role.tags.iter().any(|have| have.starts_with(tag::NODE_LOCAL_POOL))
+    };
+    let orphans = core.layout.roles.iter().filter(|(id, role)| is_on_claims(role) && !is_claimed(**id));
+    let report = |(id, _): (&NodeId, _)| {
+        let message = format!(
+            "storage node {} has a role but no GarageNode. Create its GarageNode again with spec.nodeId {id}, so that it starts on \
+             its old claims",
+            id.short()
+        );
+        Problem::new(PoolsReason::RemovalNotManaged, message)
+    };
+    orphans.map(report).collect()
+}
+
+/// Records what the member lacks until its process runs and has reported its identity.
+fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: Timestamp) {
+    let pair = &spec.pair;
+    let mut after_grace = |since: Option<Timestamp>, before: Problem, after: Problem| {
+        member.wake_after = start::grace_left(since, now);
+        if member.wake_after.is_some() { before } else { after }
+    };
+    let unavailable =
+        |why: String| Problem::new(PoolsReason::VolumeUnavailable, format!("{pair} cannot start: {why}"));
+    member.lacks = match (member.pod, &member.process) {
+        _ if member.held => {
+            let ended =
+                view.cluster.service().is_some_and(|service| service.phase == ServicePhase::OutOfService);
+            Some(start::held(pair, ended))
+        }
+        (Some(pod), Some(process)) => start::unidentified(pair, pod, process),
+        (None, _) => {
+            Some(match (view.refused_pods.get(&refusal_key(spec.name())), unusable_claim(spec, view)) {
+                (Some(why), _) => {
+                    let next = if why.contains("exceeded quota") {
+                        "; raise the quota, or lower the resources"
+                    } else {
+                        ""
+                    };
+                    Problem::new(
+                        PoolsReason::PodRefused,
+                        format!("{pair} has no Pod: the API server rejects it: {why}{next}"),
+                    )
+                }
+                (None, Some(why)) => unavailable(why),
+                (None, None) if member.has_workload => waits(format!("{pair} has no Pod yet")),
+                (None, None) => waits(format!("{pair} waits for its StatefulSet")),
+            })
+        }
+        (Some(pod), None) => Some(match pods::node_name(pod) {
+            None => {
+                let says = start::scheduler_says(pod);
+                let unscheduled = waits(format!("Pod {} of {pair} is not scheduled{says}", pod.name_any()));
+                match unusable_claim(spec, view).or_else(|| pending_claim(spec, view, &says)) {
+                    Some(why) => {
+                        after_grace(pod.creation_timestamp().map(|at| at.0), unscheduled, unavailable(why))
+                    }
+                    None => unscheduled,
+                }
+            }
+            Some(node) => match start::not_running(pair, node, pod) {
+                NotRunning::Known(problem) => problem,
+                NotRunning::Mounting { problem, since } => {
+                    let hint = format!(
+                        "{}; if that lasts, its events show which volume is not mounted",
+                        problem.message
+                    );
+                    after_grace(since, problem, waits(hint))
+                }
+            },
+        }),
+    };
+}
+
+fn claims<'a>(
+    spec: &'a OnClaims,
+    view: &'a KubernetesView,
+) -> impl Iterator<Item = &'a k8s_openapi::api::core::v1::PersistentVolumeClaim> {
+    let names = spec.volumes.iter().flat_map(Volumes::all).map(|volume| volume.claim_name(spec.name()));
+    names.filter_map(|name| view.claims.get(&name)).map(AsRef::as_ref)
+}
+
+/// A claim that no Pod can use, whatever happens next.
+fn unusable_claim(spec: &OnClaims, view: &KubernetesView) -> Option<String> {
+    claims(spec, view).find_map(|claim| {
+        let name = claim.name_any();
+        if claim.metadata.deletion_timestamp.is_some() {
+            let finalizers = claim.finalizers().join(", ");
+            return Some(format!(
+                "claim {name} is being deleted, and waits for its finalizers ({finalizers})"
+            ));
+        }
+        let is_lost = claim.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Lost"));
+        is_lost.then(|| {
+            format!("the volume of claim {name} no longer exists. Hold the member and replace its claims")
+        })
+    })
+}
+
+/// A claim without a volume. `scheduler_says` often has the cause.
+fn pending_claim(spec: &OnClaims, view: &KubernetesView, scheduler_says: &str) -> Option<String> {
+    let claim = claims(spec, view).find(|claim| !volumes::is_bound(claim))?;
+    let class = claim.spec.as_ref().and_then(|spec| spec.storage_class_name.as_deref());
+    let class =
+        class.map_or_else(|| "it has no StorageClass".to_owned(), |class| format!("StorageClass {class}"));
+    Some(format!(
+        "claim {name} has no volume ({class}), and its Pod is not scheduled{scheduler_says}. Run `kubectl describe pvc -n {} {name}`, \
+         then add a volume or correct storageClassName",
+        claim.namespace().unwrap_or_default(),
+        name = claim.name_any(),
+    ))
+}

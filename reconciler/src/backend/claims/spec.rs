@@ -1,0 +1,157 @@
+//! Completes each GarageNode with the settings of its cluster.
+
+use holdfast_crds::claims::Volumes;
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::extras;
+use holdfast_crds::ids::Pair;
+use holdfast_crds::node::{GarageNode, GarageNodeSpec};
+use holdfast_crds::spec::{PodFields, PvcRetention};
+use holdfast_crds::v1beta2::StorageTier;
+use kube::ResourceExt as _;
+use serde_json::Value;
+
+use crate::observe::KubernetesView;
+use crate::site::condition::Problem;
+use crate::site::model::{Launch, OnClaims, PodTemplate, Settings, Site};
+use crate::site::render::toml::quoted;
+use crate::site::{identity, spec};
+
+/// Keys of a GarageNode's `storage` that override a line of garage.toml.
+const SETTINGS: [(&str, &str); 4] = [
+    ("metadataFsync", "metadata_fsync"),
+    ("dataFsync", "data_fsync"),
+    ("metadataSnapshotsDir", "metadata_snapshots_dir"),
+    ("metadataAutoSnapshotInterval", "metadata_auto_snapshot_interval"),
+];
+
+/// The members on claims. One whose GarageNode cannot be rendered is reported, and its StatefulSet stays as it is.
+pub(crate) fn read(
+    site: &Site,
+    view: &KubernetesView,
+    settings: &Settings,
+    problems: &mut Vec<Problem>,
+) -> Vec<OnClaims> {
+    let Some(tier) = &view.cluster.spec.storage else { return Vec::new() };
+    let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    let members =
+        nodes.filter_map(|node| Some((node.member().filter(|it| it.garage_node().is_some())?, node)));
+    members.map(|(pair, node)| member(site, tier, settings, pair, node, problems)).collect()
+}
+
+fn member(
+    site: &Site,
+    tier: &StorageTier,
+    settings: &Settings,
+    pair: Pair,
+    node: &GarageNode,
+    problems: &mut Vec<Problem>,
+) -> OnClaims {
+    let own = &node.spec;
+    let pod = pod_fields(&tier.pod, &own.pod);
+    let volumes =
+        extras::check(&pod).and_then(|()| Volumes::of_node(own.storage.as_ref())).inspect_err(|why| {
+            let message = format!("the operator does not apply GarageNode {pair}: {why}");
+            problems.push(Problem::new(PoolsReason::ConfigurationInvalid, message));
+        });
+    let volumes = volumes.ok();
+    let address = own.network.as_ref().and_then(|network| network.rpc_public_addr.clone());
+    let public_address = address.filter(|it| !it.is_empty()).map(|it| identity::with_port(site, it));
+    let own_settings = own_settings(own.storage.as_ref());
+    let has_image = [&own.image, &own.image_repository].into_iter().flatten().any(|text| !text.is_empty());
+    let asked_image = if has_image {
+        spec::asked_image(own.image.as_ref(), own.image_repository.as_ref(), settings)
+    } else {
+        site.image.clone()
+    };
+    let retention = tier.pvc_retention_policy.as_ref().and_then(|policy| policy.when_deleted);
+    OnClaims {
+        pair,
+        uid: node.uid().unwrap_or_default(),
+        generation: node.metadata.generation.unwrap_or_default(),
+        is_generated: node
+            .owner_references()
+            .iter()
+            .any(|it| it.uid == site.id.uid && it.controller == Some(true)),
+        has_own_config: own.network.is_some()
+            || own.public_endpoint.is_some()
+            || own.logging.is_some()
+            || !own_settings.is_empty()
+            || volumes.as_ref().is_some_and(Volumes::has_paths),
+        volumes,
+        deletes_claims: retention == Some(PvcRetention::Delete),
+        capacity: own.capacity.as_ref().and_then(|capacity| capacity.bytes().ok()),
+        zone: own.zone.clone(),
+        zone_from: own.zone_from.as_ref().map(|from| from.node_label.clone()),
+        tags: own.tags.clone(),
+        public_address,
+        own_settings,
+        template: template(tier, own, &pod),
+        node_selector: pod.node_selector,
+        launch: launch(site, own),
+        image: asked_image.as_str().to_owned(),
+        asked_image,
+        withheld_image: None,
+        newest: None,
+    }
+}
+
+fn own_settings(storage: Option<&Value>) -> Vec<(&'static str, String)> {
+    let line = |(field, key): (&str, &'static str)| match storage?.get(field)? {
+        Value::Bool(value) => Some((key, value.to_string())),
+        Value::String(value) if !value.is_empty() => Some((key, quoted(value))),
+        _ => None,
+    };
+    SETTINGS.into_iter().filter_map(line).collect()
+}
+
+/// Each field of the GarageNode replaces that of the tier whole. Labels and annotations are merged.
+fn pod_fields(tier: &PodFields, own: &PodFields) -> PodFields {
+    fn either<T: Clone + Default + PartialEq>(own: &T, tier: &T) -> T {
+        if *own == T::default() { tier.clone() } else { own.clone() }
+    }
+    PodFields {
+        resources: either(&own.resources, &tier.resources),
+        node_selector: either(&own.node_selector, &tier.node_selector),
+        tolerations: either(&own.tolerations, &tier.tolerations),
+        affinity: either(&own.affinity, &tier.affinity),
+        topology_spread_constraints: either(
+            &own.topology_spread_constraints,
+            &tier.topology_spread_constraints,
+        ),
+        pod_annotations: tier
+            .pod_annotations
+            .clone()
+            .into_iter()
+            .chain(own.pod_annotations.clone())
+            .collect(),
+        pod_labels: tier.pod_labels.clone().into_iter().chain(own.pod_labels.clone()).collect(),
+        priority_class_name: either(&own.priority_class_name, &tier.priority_class_name),
+        security_context: either(&own.security_context, &tier.security_context),
+        container_security_context: either(&own.container_security_context, &tier.container_security_context),
+        init_containers: either(&own.init_containers, &tier.init_containers),
+        extra_containers: either(&own.extra_containers, &tier.extra_containers),
+        extra_volumes: either(&own.extra_volumes, &tier.extra_volumes),
+    }
+}
+
+/// Variables are merged by name, and the GarageNode's win.
+fn template(tier: &StorageTier, own: &GarageNodeSpec, pod: &PodFields) -> PodTemplate {
+    let inherited = tier.env.iter().filter(|variable| own.env.iter().all(|it| it.name != variable.name));
+    let env: Vec<_> = inherited.chain(&own.env).cloned().collect();
+    spec::template(pod, &env, if own.env_from.is_empty() { &tier.env_from } else { &own.env_from })
+}
+
+fn launch(site: &Site, own: &GarageNodeSpec) -> Launch {
+    let given = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
+    let mut launch = site.launch();
+    launch.image_pull_policy = given(&own.image_pull_policy).or(launch.image_pull_policy);
+    launch.image_pull_secrets = spec::list(&own.image_pull_secrets).or(launch.image_pull_secrets);
+    launch.service_account_name = given(&own.service_account_name).or(launch.service_account_name);
+    if let Some(logging) = &own.logging {
+        launch.logging.level = given(&logging.level).or(launch.logging.level);
+        launch.logging.syslog = logging.syslog.unwrap_or(launch.logging.syslog);
+        // Garage exits without the journal's socket, so a GarageNode can only turn this off.
+        launch.logging.journald &= logging.journald != Some(false);
+    }
+    launch
+}

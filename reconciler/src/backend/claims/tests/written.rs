@@ -1,0 +1,129 @@
+//! Hand-written GarageNodes.
+
+use holdfast_crds::ids::Pair;
+use serde_json::json;
+
+use super::*;
+use crate::act::{Action, Object};
+use crate::testing::sim::claims::CLASS;
+use crate::testing::sim::pools::{NAMESPACE, id};
+
+fn sized() -> Value {
+    json!({ "size": "1Gi", "storageClassName": CLASS })
+}
+
+fn add_claim(world: &mut World, name: &str) {
+    let claim = json!({ "metadata": { "name": name, "namespace": NAMESPACE }, "spec": { "storageClassName": CLASS } });
+    world.perform(&Action::Create(Object::new(Kind::PersistentVolumeClaim, claim)));
+}
+
+fn add_node(world: &mut World, name: &str, storage: &Value) {
+    let spec = json!({ "clusterRef": { "name": NAME }, "zone": name, "capacity": "1Gi", "storage": storage });
+    let node = json!({ "metadata": { "name": name, "namespace": NAMESPACE, "generation": 1 }, "spec": spec });
+    world.perform(&Action::Create(Object::new(Kind::GarageNode, node)));
+}
+
+fn edit_node(world: &mut World, name: &str, change: impl FnOnce(&mut Value)) {
+    world.edit(Kind::GarageNode, name, |node| {
+        change(&mut node["spec"]);
+        node["metadata"]["generation"] = json!(node["metadata"]["generation"].as_i64().unwrap() + 1);
+    });
+    world.settle();
+}
+
+/// One member of each form.
+fn manual() -> World {
+    let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3", "kn-4"]);
+    edit(&mut world, |spec| spec["storage"]["layoutPolicy"] = json!("Manual"));
+    add_claim(&mut world, "nas");
+    add_node(&mut world, "n-0", &json!({ "metadata": sized(), "data": sized() }));
+    add_node(&mut world, "n-1", &json!({ "metadata": sized(), "data": { "existingClaim": "nas" } }));
+    add_node(&mut world, "n-2", &json!({ "metadata": sized(), "dataPaths": [sized()], "dataFsync": true }));
+    world.settle();
+    world
+}
+
+fn configuration(world: &World, member: &str) -> String {
+    let volume = &world.get(Kind::StatefulSet, member).unwrap()["spec"]["template"]["spec"]["volumes"][0];
+    let map = world.get(Kind::ConfigMap, volume["configMap"]["name"].as_str().unwrap()).unwrap();
+    map["data"]["garage.toml"].as_str().unwrap().to_owned()
+}
+
+#[test]
+fn hand_written_nodes_get_workloads_and_roles_and_no_group_is_generated() {
+    let world = manual();
+    assert_eq!((said(&world).0, names(&world, Kind::StatefulSet)), ("Converged", vec!["n-0", "n-1", "n-2"]));
+    assert_eq!(world.layout.roles[&id(0x22)].zone, "n-1");
+    assert!(!names(&world, Kind::PersistentVolumeClaim).contains(&"data-n-1-0"));
+    let own = configuration(&world, "n-2");
+    assert!(
+        own.contains("{ path = \"/data/data-0\", capacity = \"1073741824\" }")
+            && own.contains("data_fsync = true"),
+        "{own}"
+    );
+    assert!(!configuration(&world, "n-0").contains("data_fsync"));
+}
+
+#[test]
+fn a_data_path_can_be_added_although_claim_templates_cannot() {
+    let mut world = manual();
+    let before = world.plan().rolling.unwrap().written_nodes;
+    edit_node(&mut world, "n-2", |spec| spec["storage"]["dataPaths"] = json!([sized(), sized()]));
+    assert_ne!(world.plan().rolling.unwrap().written_nodes, before, "an edit starts a rollout");
+    world.remove(Kind::Pod, "n-2-0");
+    world.settle();
+    assert_eq!(said(&world).0, "Converged");
+    assert!(world.get(Kind::Pod, "n-2-0").unwrap()["spec"]["volumes"].to_string().contains("data-1-n-2-0"));
+}
+
+#[test]
+fn a_claim_that_another_member_uses_starts_no_second_process() {
+    for claim in ["nas", "data-n-0-0"] {
+        let mut world = manual();
+        add_node(&mut world, "a-3", &json!({ "metadata": sized(), "data": { "existingClaim": claim } }));
+        world.settle();
+        let (reason, message) = said(&world);
+        assert!(reason == "ConfigurationInvalid" && message.contains("GarageNode a-3: claim"), "{message}");
+        assert_eq!((names(&world, Kind::StatefulSet), world.running().len()), (vec!["n-0", "n-1", "n-2"], 3));
+    }
+}
+
+#[test]
+fn another_claim_is_applied_only_to_a_held_member() {
+    for member in ["n-0", "n-1"] {
+        let mut world = manual();
+        add_claim(&mut world, "new");
+        let before = objects(&world, &[Kind::StatefulSet]);
+        edit_node(&mut world, member, |spec| spec["storage"]["data"] = json!({ "existingClaim": "new" }));
+        assert_eq!((said(&world).0, objects(&world, &[Kind::StatefulSet])), ("UnsafeChange", before));
+        let claims = world.of(Kind::PersistentVolumeClaim).len();
+        world.held = Pair::on_claims(member);
+        world.edit(Kind::StatefulSet, member, |set| set["spec"]["replicas"] = json!(0));
+        world.settle();
+        world.held = None;
+        world.settle();
+        assert_eq!((said(&world).0, world.of(Kind::PersistentVolumeClaim).len()), ("Converged", claims));
+        let pod = world.get(Kind::Pod, &format!("{member}-0")).unwrap();
+        assert!(pod["spec"]["volumes"].to_string().contains("\"new\""));
+    }
+}
+
+#[test]
+fn a_deleted_garage_node_is_reported_and_its_role_stays() {
+    let mut world = manual();
+    world.remove(Kind::GarageNode, "n-1");
+    world.remove(Kind::StatefulSet, "n-1");
+    world.settle();
+    let (reason, message) = said(&world);
+    assert!(reason == "RemovalNotManaged" && message.contains(&id(0x22).to_string()), "{reason}: {message}");
+    assert_eq!(world.versions.len(), 1);
+}
+
+#[test]
+fn a_copied_volume_stops_all_work() {
+    let mut world = manual();
+    world.disks.get_mut("kn-4").unwrap().id = id(0x11);
+    add_node(&mut world, "n-3", &json!({ "metadata": sized(), "data": sized() }));
+    world.settle();
+    assert_eq!((said(&world).0, world.versions.len()), ("IdentityCollision", 1));
+}

@@ -1,0 +1,171 @@
+//! The claims of a member: which exist, and which are created or expanded (N67).
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+
+use holdfast_crds::claims::{Claim, ClaimSpec, Volume, Volumes};
+use holdfast_crds::units::{Quantity, amount};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt as _;
+use serde::Deserialize as _;
+use serde_json::json;
+
+use super::render;
+use crate::act::{Action, Kind, PatchBuilder, Target};
+use crate::observe::KubernetesView;
+use crate::site::condition::Condition;
+use crate::site::model::{OnClaims, Site};
+use crate::site::{Expansion, Input, PoolStep};
+
+/// How long after a refused expansion the operator tries again.
+const RETRY: SignedDuration = SignedDuration::from_mins(10);
+
+fn templates(set: &StatefulSet) -> impl Iterator<Item = &PersistentVolumeClaim> {
+    set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten())
+}
+
+/// The volumes of a StatefulSet's Pod that name a claim, as volume and claim.
+fn named_claims(set: &StatefulSet) -> impl Iterator<Item = (&str, &str)> {
+    let pod = set.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
+    let volumes = pod.into_iter().flat_map(|pod| pod.volumes.iter().flatten());
+    let disks = volumes.filter(|volume| is_disk(&volume.name));
+    disks.filter_map(|it| Some((it.name.as_str(), it.persistent_volume_claim.as_ref()?.claim_name.as_str())))
+}
+
+fn is_disk(volume: &str) -> bool {
+    let is_path = volume.strip_prefix("data-").is_some_and(|index| index.parse::<usize>().is_ok());
+    volume == "metadata" || volume == "data" || is_path
+}
+
+/// Whether Kubernetes adds this volume to the StatefulSet's Pod from a claim template.
+pub(super) fn has_template(set: &StatefulSet, volume: &str) -> bool {
+    templates(set).any(|template| template.name_any() == volume)
+}
+
+fn generated_name(set: &StatefulSet, volume: &str) -> String {
+    format!("{volume}-{}-0", set.name_any())
+}
+
+/// The claims that the Pod of a StatefulSet has its disks on.
+pub(super) fn mounted_claims(set: &StatefulSet) -> impl Iterator<Item = String> {
+    let generated = templates(set).map(|template| generated_name(set, &template.name_any()));
+    generated.chain(named_claims(set).map(|(_, claim)| claim.to_owned()))
+}
+
+/// The claims that the operator creates and that the cache lacks. One that was created by hand may not have the cluster's label.
+pub(crate) fn not_cached(view: &KubernetesView) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for node in view.garage_nodes.iter().flat_map(|nodes| nodes.values()) {
+        let Some(pair) = node.member().filter(|pair| pair.garage_node().is_some()) else { continue };
+        let Ok(volumes) = Volumes::of_node(node.spec.storage.as_ref()) else { continue };
+        let managed = volumes.all().filter(|volume| volume.managed().is_some());
+        names.extend(managed.map(|volume| volume.claim_name(pair.node.as_str())));
+    }
+    names.retain(|name| !view.claims.contains_key(name));
+    names
+}
+
+fn requested(claim: &PersistentVolumeClaim) -> Option<&str> {
+    Some(&claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?.0)
+}
+
+/// The volumes that a StatefulSet runs its member with; `None` if it does not show them. A data path that was added later has no
+/// claim template, so its size and class are taken from `wanted`.
+pub(super) fn of_stateful_set(set: &StatefulSet, wanted: &Volumes) -> Option<Volumes> {
+    let pod = set.spec.as_ref()?.template.spec.as_ref()?;
+    let garage = pod.containers.iter().find(|container| container.name == "garage")?;
+    let claim = |name: &str| {
+        if let Some(template) = templates(set).find(|template| template.name_any() == name) {
+            return Some(Claim::Managed(Box::new(ClaimSpec {
+                size: Quantity::deserialize(json!(requested(template)?)).ok()?,
+                storage_class_name: template.spec.as_ref()?.storage_class_name.clone(),
+                access_modes: Vec::new(),
+                selector: None,
+                labels: std::collections::BTreeMap::new(),
+                annotations: std::collections::BTreeMap::new(),
+            })));
+        }
+        let (_, claim) = named_claims(set).find(|(volume, _)| *volume == name)?;
+        let same = wanted.all().find(|it| it.name == name && it.claim_name(&set.name_any()) == claim);
+        Some(same.map_or_else(|| Claim::Existing(claim.to_owned()), |volume| volume.claim.clone()))
+    };
+    let mounts = garage.volume_mounts.iter().flatten().filter(|mount| is_disk(&mount.name));
+    let all = mounts.filter_map(|mount| {
+        let (name, claim) = (mount.name.clone(), claim(&mount.name)?);
+        Some(Volume { name, mount: mount.mount_path.clone(), claim, capacity: None, read_only: false })
+    });
+    let (metadata, data): (Vec<Volume>, Vec<Volume>) = all.partition(|volume| volume.name == "metadata");
+    Some(Volumes { metadata: metadata.into_iter().next()?, data })
+}
+
+/// Whether a volume is bound to the claim, so that it may hold data.
+pub(super) fn is_bound(claim: &PersistentVolumeClaim) -> bool {
+    claim.spec.as_ref().and_then(|spec| spec.volume_name.as_ref()).is_some_and(|name| !name.is_empty())
+}
+
+/// Whether a claim or a claim template asks for something else than the spec does. A claim without a class gets the default one.
+pub(super) fn differs(claim: &PersistentVolumeClaim, wanted: &ClaimSpec) -> bool {
+    let Some(spec) = &claim.spec else { return true };
+    wanted.storage_class_name.as_ref().is_some_and(|class| spec.storage_class_name.as_ref() != Some(class))
+        || spec.access_modes.as_ref() != Some(&wanted.access_modes)
+        || spec.selector != wanted.selector
+        || requested(claim).and_then(amount) != amount(wanted.size.as_str())
+}
+
+/// Whether the claim templates of a StatefulSet, which cannot be changed, contradict the spec. One that has no template for a
+/// volume names its claim directly, and a claim can be larger than its template.
+pub(super) fn templates_contradict(set: &StatefulSet, wanted: &Volumes, has_data: bool) -> bool {
+    templates(set).any(|template| {
+        let volume = wanted.all().find(|volume| volume.name == template.name_any());
+        let class = template.spec.as_ref().and_then(|spec| spec.storage_class_name.as_ref());
+        volume.and_then(Volume::managed).is_none_or(|spec| {
+            !has_data && (differs(template, spec) || class != spec.storage_class_name.as_ref())
+        })
+    })
+}
+
+/// Creates the missing claims of a member that is about to run, and expands those that are smaller than the spec.
+pub(super) fn plan(site: &Site, member: &OnClaims, input: &Input<'_>, now: Timestamp, step: &mut PoolStep) {
+    for volume in member.volumes.iter().flat_map(Volumes::all) {
+        let Some(wanted) = volume.managed() else { continue };
+        let name = volume.claim_name(member.name());
+        let Some(claim) = input.observation.kubernetes.claims.get(&name) else {
+            step.actions.push(Action::Create(render::claim(site, member, &name, wanted)));
+            continue;
+        };
+        let asked = wanted.size.as_str();
+        let Some(has) = requested(claim).filter(|has| amount(has) < amount(asked)) else { continue };
+        let refused = input.memory.unexpanded.get(&name);
+        if !is_bound(claim) || refused.is_some_and(|it| it.size == asked && now.duration_since(it.at) < RETRY)
+        {
+            continue;
+        }
+        let request = ["spec", "resources", "requests", "storage"];
+        let patch = PatchBuilder::new()
+            .test(["metadata", "uid"], claim.uid())
+            .test(request, has)
+            .replace(request, asked);
+        let target = Target::namespaced(Kind::PersistentVolumeClaim, &site.id.namespace, &name);
+        let attempt = Expansion { claim: name, size: asked.to_owned(), at: now, refusal: String::new() };
+        step.expansions.insert(step.actions.len(), attempt);
+        step.actions.push(Action::Patch { target, status: false, patch: patch.build(), dry_run: false });
+    }
+}
+
+/// Names the first claim that stays smaller than the spec. The member runs all the same.
+pub(crate) fn note(condition: &mut Condition, input: &Input<'_>) {
+    let is_small = |it: &&Expansion| {
+        let claim = input.observation.kubernetes.claims.get(&it.claim);
+        claim.and_then(|claim| requested(claim)).is_some_and(|has| amount(has) < amount(&it.size))
+    };
+    if let Some(refused) = input.memory.unexpanded.values().find(is_small) {
+        let _ = write!(
+            condition.message,
+            "; claim {} cannot be expanded to {} ({}): allow expansion in its StorageClass, or hold its member and replace the \
+             claim",
+            refused.claim, refused.size, refused.refusal
+        );
+    }
+}

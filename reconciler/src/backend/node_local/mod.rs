@@ -1,0 +1,13 @@
+//! Runs a node-local pool: one DaemonSet on HostPaths, whose Pods start only on Nodes with the pool's activation label.
+
+pub mod disks;
+pub mod gate;
+pub mod membership;
+pub(crate) mod pins;
+pub(crate) mod placement;
+pub mod records;
+pub mod render;
+pub(crate) mod roster;
+pub(crate) mod switch;
+mod unscheduled;
+pub(crate) mod workloads;

@@ -1,0 +1,155 @@
+//! Describes the pool members in the form that every backend shares, and explains why one has no process.
+
+use holdfast_crds::conditions::PoolsReason;
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+
+use super::membership::{Member, Members};
+use super::{gate, records};
+use crate::site::condition::Problem;
+use crate::site::member::{self, Roster};
+use crate::site::model::Site;
+use crate::site::start::{self, NotRunning, waits};
+use crate::site::{identity, image, pods};
+
+/// The pool members. Their identities have already been compared.
+pub(crate) fn roster<'a>(site: &Site, members: &Members<'a>, now: Timestamp) -> Roster<'a> {
+    Roster {
+        all: members.all.iter().map(|(pair, member)| (pair.clone(), describe(site, member, now))).collect(),
+        stopped: members.stopped,
+        conflict: members.conflict,
+        lost: members.lost,
+    }
+}
+
+/// One pool member.
+pub(crate) fn describe<'a>(site: &Site, member: &Member<'a>, now: Timestamp) -> member::Member<'a> {
+    let pair = &member.pair;
+    let mut wake_after = None;
+    let lacks = lacks(site, member, now, &mut wake_after);
+    member::Member {
+        inactive: (!member.is_active(site))
+            .then(|| format!("the Node of {pair} does not have the current activation label")),
+        lacks,
+        wake_after,
+        role: records::desired(site, member)
+            .ok_or_else(|| identity::lacks_zone(pair.node.as_str(), site.zone_from.as_deref())),
+        public_address: records::public_address(site, member),
+        ..as_it_runs(member)
+    }
+}
+
+/// What is known of a pool member without the rest of its site.
+pub(crate) fn as_it_runs<'a>(member: &Member<'a>) -> member::Member<'a> {
+    let pool = member.pool;
+    member::Member {
+        pair: member.pair.clone(),
+        record: member.record,
+        node: Some(member.node),
+        pod: member.pod,
+        is_current: member.pod.is_some_and(|pod| gate::is_from_template(member, pod)),
+        process: member.process.clone(),
+        recorded: member.recorded,
+        has_workload: member.token.is_some(),
+        inactive: None,
+        lacks: None,
+        wake_after: None,
+        role: Err(String::new()),
+        capacity: pool.capacity,
+        public_address: None,
+        image: &pool.image,
+        withheld_image: pool.withheld_image.as_deref(),
+        mounts: pool.volumes().into_iter().map(|volume| volume.mount).collect(),
+        skipped: member.skipped,
+        held: member.held,
+        replacing: member.replacing,
+    }
+}
+
+/// Members that another operator is draining, by the records on their Nodes.
+pub(crate) fn retiring(members: &Members<'_>) -> Vec<Problem> {
+    let mut hands = Vec::new();
+    for member in members.all.values() {
+        if member.claim.as_ref().is_some_and(|claim| claim.retiring) {
+            hands.push(Problem::new(
+                PoolsReason::RemovalNotManaged,
+                format!(
+                    "the HostPath claim of {} is retiring: another operator is draining that member",
+                    member.pair
+                ),
+            ));
+        }
+    }
+    hands
+}
+
+/// What a member lacks until its process runs and has reported its identity.
+fn lacks(
+    site: &Site,
+    member: &Member<'_>,
+    now: Timestamp,
+    wake: &mut Option<SignedDuration>,
+) -> Option<Problem> {
+    let pair = &member.pair;
+    if member.held {
+        return Some(start::held(pair, member.ended));
+    }
+    if member.token.is_none() {
+        return Some(waits(format!("{pair} waits for its DaemonSet")));
+    }
+    if !member.is_active(site) {
+        return Some(waits(format!("{pair} is not active on Node {}", pair.node)));
+    }
+    let Some(pod) = member.pod else {
+        return Some(match &member.unmade {
+            Some(why) => Problem::new(PoolsReason::PodRefused, format!("{pair} has no Pod: {why}")),
+            None => waits(format!("{pair} has no Pod yet")),
+        });
+    };
+    let name = pod.name_any();
+    if pods::is_gated(pod) {
+        return Some(waits(format!("Pod {name} of {pair} waits for its scheduling gate")));
+    }
+    if pods::node_name(pod).is_none() {
+        let why = start::scheduler_says(pod);
+        return Some(waits(format!("Pod {name} of {pair} is not scheduled on Node {}{why}", pair.node)));
+    }
+    if let Some(process) = &member.process {
+        return start::unidentified(pair, pod, process);
+    }
+    Some(match start::not_running(pair, pair.node.as_str(), pod) {
+        NotRunning::Known(problem) => problem,
+        NotRunning::Mounting { problem, .. } if member.pool.markers().is_empty() => problem,
+        NotRunning::Mounting { problem, since } => {
+            *wake = start::grace_left(since, now);
+            if wake.is_some() { problem } else { marker_missing(member, pod) }
+        }
+    })
+}
+
+/// N7: the kubelet does not start a Pod whose marker file is missing.
+fn marker_missing(member: &Member<'_>, pod: &Pod) -> Problem {
+    let (pair, markers) = (&member.pair, member.pool.markers());
+    let told = image::garage_status(pod)
+        .and_then(|container| container.state.as_ref()?.waiting.as_ref()?.message.clone())
+        .unwrap_or_default();
+    let named: Vec<&str> =
+        markers.iter().map(String::as_str).filter(|marker| told.contains(marker)).collect();
+    let named = if named.is_empty() { markers.iter().map(String::as_str).collect() } else { named };
+    // A kubelet says it in an event only.
+    let which = match named.len() {
+        0 | 1 => String::new(),
+        _ => format!("; the events of Pod {} show which one", pod.name_any()),
+    };
+    Problem::new(
+        PoolsReason::MarkerMissing,
+        format!(
+            "{pair} cannot start on Node {}: a marker file is missing ({}{which}), so the disk counts as \
+             not mounted. Mount the disk. On a new disk, create the file once inside the mounted file \
+             system",
+            pair.node,
+            named.join(", "),
+        ),
+    )
+}

@@ -1,0 +1,150 @@
+//! Finds the DaemonSets that are missing or outdated.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::names::{self, annotation, fence, label};
+use k8s_openapi::api::apps::v1::DaemonSet;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+
+use super::membership::{is_pool_pod, token_of};
+use super::{gate, render};
+use crate::act::{Action, Kind, Object};
+use crate::observe::KubernetesView;
+use crate::site::condition::Problem;
+use crate::site::model::{Pool, Site};
+use crate::site::objects::{create_config, is_ours, merge, stripped};
+use crate::site::render::config::PoolConfig;
+use crate::site::secrets::{Ready, pool_config};
+use crate::site::template;
+
+/// Plans the DaemonSets and their configuration. Adds the names of the configurations in use to `current`, and returns whether
+/// every Pod runs with its own.
+pub(crate) fn plan(
+    site: &Site,
+    ready: &Ready,
+    kubernetes: &KubernetesView,
+    current: &mut BTreeSet<String>,
+    actions: &mut Vec<Action>,
+    problems: &mut Vec<Problem>,
+) -> bool {
+    let mut rolled_out = true;
+    for pool in &site.pools {
+        if pool.stays {
+            rolled_out = false;
+            continue;
+        }
+        let config = pool_config(site, pool, ready);
+        create_config(&config.object, kubernetes, actions);
+        current.insert(config.name.clone());
+        rolled_out &= daemon_set(site, pool, &config, ready, kubernetes, actions, problems);
+    }
+    rolled_out
+}
+
+/// One pool's DaemonSet. Answers whether every Pod of the pool runs the current configuration.
+fn daemon_set(
+    site: &Site,
+    pool: &Pool,
+    config: &PoolConfig,
+    ready: &Ready,
+    kubernetes: &KubernetesView,
+    actions: &mut Vec<Action>,
+    problems: &mut Vec<Problem>,
+) -> bool {
+    let name = names::daemon_set_name(&site.id.name, &pool.name);
+    let pods: Vec<&Pod> = kubernetes
+        .pods
+        .iter()
+        .map(Arc::as_ref)
+        .filter(|pod| {
+            is_pool_pod(pod)
+                && pod.labels().get(label::NODE_LOCAL_POOL).map(String::as_str) == Some(pool.name.as_str())
+        })
+        .collect();
+    let Some(found) = kubernetes.daemon_sets.get(&name) else {
+        // Born fenced: no Node carries this token, so that no Pod runs before the token is known. Where the one before
+        // it left its Pods running, Kubernetes gives them to the new one, which would end them all at once.
+        let running = pods.iter().find_map(|pod| orphan_token(site, pool, pod));
+        let token = running.unwrap_or(fence::ADOPTION_FENCED);
+        actions.push(Action::Create(render::daemon_set(site, pool, config, &ready.mounted, token)));
+        return false;
+    };
+    let Ok(value) = serde_json::to_value(found.as_ref()) else { return false };
+    if !is_ours(&site.id, &value) {
+        problems.push(Problem::new(
+            PoolsReason::ConfigurationInvalid,
+            format!(
+                "DaemonSet {}/{name} exists and does not belong to this GarageCluster; remove or rename it",
+                site.id.namespace
+            ),
+        ));
+        return false;
+    }
+    let mut token = token_of(found);
+    if names::is_fence(&token) {
+        // One that is ending holds up its own Node alone (`gate`): on a dead machine it ends never.
+        let stays = |pod: &&&Pod| pod.metadata.deletion_timestamp.is_none() && !gate::is_owned_by(pod, found);
+        if let Some(older) = pods.iter().find(stays) {
+            problems.push(Problem::new(
+                PoolsReason::WaitingForPreviousNodeLocalPoolPod,
+                format!(
+                    "pool {} waits for Pod {} of an older DaemonSet to terminate",
+                    pool.name,
+                    older.name_any()
+                ),
+            ));
+            return false;
+        }
+        token = names::workload_token(found.metadata.uid.as_deref().unwrap_or_default());
+    }
+    let mut wanted = render::daemon_set(site, pool, config, &ready.mounted, &token);
+    template::mark_edited_metadata(&value, &mut wanted.value);
+    if !same_selector(found, &wanted) {
+        problems.push(Problem::new(
+            PoolsReason::ConfigurationInvalid,
+            format!(
+                "DaemonSet {}/{name} has a different selector, which cannot be changed; delete it with \
+                 --cascade=orphan",
+                site.id.namespace
+            ),
+        ));
+        return false;
+    }
+    if !template::is_current(&value, &wanted.value) {
+        let mut next = value;
+        merge(&mut next, "labels", &wanted.value["metadata"]["labels"]);
+        merge(&mut next, "annotations", &wanted.value["metadata"]["annotations"]);
+        next["spec"]["updateStrategy"] = wanted.value["spec"]["updateStrategy"].clone();
+        next["spec"]["template"] = wanted.value["spec"]["template"].clone();
+        actions.push(Action::Update(stripped(Kind::DaemonSet, next)));
+        return false;
+    }
+    pods.iter().all(|pod| {
+        pod.annotations().get(annotation::workload::CONFIG_HASH).map(String::as_str)
+            == Some(config.hash.as_str())
+    })
+}
+
+/// The activation that a Pod runs by whose DaemonSet was removed from over it (`--cascade=orphan`).
+fn orphan_token<'a>(site: &Site, pool: &Pool, pod: &'a Pod) -> Option<&'a str> {
+    let is_orphan = pod.metadata.deletion_timestamp.is_none()
+        && pod.owner_references().iter().all(|owner| owner.controller != Some(true));
+    let selector = pod.spec.as_ref().filter(|_| is_orphan)?.node_selector.as_ref()?;
+    let token = selector.get(&site.id.activation_label(&pool.name))?;
+    (!names::is_fence(token)).then_some(token)
+}
+
+fn same_selector(found: &DaemonSet, wanted: &Object) -> bool {
+    let labels = found.spec.as_ref().and_then(|spec| spec.selector.match_labels.as_ref());
+    let wanted = wanted.value["spec"]["selector"]["matchLabels"].as_object();
+    match (labels, wanted) {
+        (Some(have), Some(want)) => {
+            have.len() == want.len()
+                && want.iter().all(|(key, value)| have.get(key).map(String::as_str) == value.as_str())
+        }
+        _ => false,
+    }
+}

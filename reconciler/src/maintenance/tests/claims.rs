@@ -1,0 +1,105 @@
+//! What is particular to the hold of a member on claims.
+
+use holdfast_crds::conditions::ConditionType::NodeLocalOutOfService;
+use holdfast_crds::names::annotation::cluster::{ACKNOWLEDGE_UNVERIFIED, OUT_OF_SERVICE};
+use holdfast_crds::status::ServicePhase as Phase;
+use serde_json::json;
+
+use super::world::{Backend, SERVICED, World, old};
+use crate::act::Kind;
+
+const MEMBER: &str = "site-a-storage-2";
+
+fn turns(world: &mut World, count: usize) -> (String, String) {
+    for _ in 0..count {
+        world.turn();
+    }
+    world.said(NodeLocalOutOfService)
+}
+
+fn held() -> World {
+    let mut world = World::on(Backend::Claims);
+    world.turn_to(Phase::OutOfService);
+    world.hands_off = true;
+    assert_eq!(world.said(NodeLocalOutOfService).0, "SafeToService");
+    world
+}
+
+/// Its machine lost power, and the administrator asks for a hold without a proof.
+fn dead() -> World {
+    let mut world = World::on(Backend::Claims);
+    (world.off, world.hands_off) = (Some(SERVICED.to_owned()), true);
+    world.annotate(OUT_OF_SERVICE, Some(MEMBER));
+    world.annotate(ACKNOWLEDGE_UNVERIFIED, Some(&old().to_string()));
+    assert_eq!(turns(&mut world, 8).0, "TerminationUnconfirmed");
+    world.kube.remove(Kind::Pod, "site-a-storage-2-0");
+    assert_eq!(turns(&mut world, 8).0, "TerminationUnconfirmed", "a deleted Pod is no evidence");
+    world
+}
+
+#[test]
+fn a_member_that_is_scaled_up_during_its_hold_is_not_safe_until_it_has_stopped_again() {
+    let mut world = held();
+    world.kube.edit(Kind::StatefulSet, MEMBER, |set| set["spec"]["replicas"] = json!(1));
+    let (reason, message) = turns(&mut world, 1);
+    assert!(reason == "Deactivating" && message.contains("scaling its StatefulSet to 0"), "{message}");
+    world.turn_to(Phase::OutOfService);
+    assert_eq!(world.label(SERVICED), None);
+}
+
+#[test]
+fn a_hold_keeps_the_claims_of_a_stateful_set_that_would_delete_them() {
+    let mut world = World::on(Backend::Claims);
+    world.turn_to(Phase::Deactivating);
+    world.kube.edit(Kind::StatefulSet, MEMBER, |set| {
+        set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] = json!("Delete");
+    });
+    let stop = world.pass().actions;
+    assert!(format!("{stop:?}").contains("whenScaled"), "{stop:?}");
+    world.turn_to(Phase::OutOfService);
+}
+
+#[test]
+fn a_member_on_a_dead_node_is_stopped_when_that_node_is_declared_off() {
+    let mut world = dead();
+    world.kube.edit(Kind::Node, SERVICED, |node| {
+        node["spec"]["taints"] =
+            json!([{ "key": "node.kubernetes.io/out-of-service", "effect": "NoExecute" }]);
+    });
+    assert_eq!(turns(&mut world, 8).0, "Stopped");
+    assert_eq!(world.service().unwrap().kubernetes_node, SERVICED);
+}
+
+#[test]
+fn a_deleted_node_is_no_evidence_and_the_condition_names_the_way_on() {
+    let mut world = dead();
+    world.kube.remove(Kind::Node, SERVICED);
+    let (reason, message) = turns(&mut world, 30);
+    assert!(reason == "TerminationUnconfirmed" && message.contains("replace-claims"), "{reason}: {message}");
+}
+
+#[test]
+fn the_boot_of_another_node_is_not_taken_for_a_restart_of_the_machine() {
+    let mut world = World::on(Backend::Claims);
+    for node in ["kn-1", SERVICED] {
+        world.kube.edit(Kind::Node, node, |it| it["status"]["nodeInfo"] = json!({ "bootID": node }));
+    }
+    world.turn_to(Phase::Deactivating);
+    world.kube.edit(Kind::Pod, "site-a-storage-2-0", |pod| {
+        (pod["metadata"]["uid"], pod["spec"]["nodeName"]) = (json!("moved"), json!("kn-1"));
+        (pod["status"], pod["metadata"]["deletionTimestamp"]) = (json!({}), json!("2030-01-01T00:00:00Z"));
+    });
+    let before = world.service().unwrap();
+    let after = world.pass().service.unwrap();
+    assert_eq!((before.kubernetes_node.as_str(), after.kubernetes_node.as_str()), (SERVICED, "kn-1"));
+    assert_eq!(after.process_ended_at, None);
+}
+
+#[test]
+fn a_member_that_another_operator_runs_is_not_held() {
+    let mut world = World::on(Backend::Claims);
+    world.kube.settings.manage = false;
+    let (_, message) = turns(&mut world, 8);
+    assert!(message.contains("pools.manage=true"), "{message}");
+    assert!(world.label(SERVICED).is_some());
+}

@@ -1,0 +1,249 @@
+//! Runs a site: its workloads, the records of its members and the layout that contains them.
+//!
+//! [`step`] is a pure function from one observation to actions and a status. Each action is independent, so a process
+//! that is killed between two actions resumes from its next observation. An idle site produces no actions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use holdfast_crds::conditions::{OF_THE_FULL_OPERATOR, PoolsReason};
+use holdfast_crds::ids::Pair;
+use holdfast_crds::v1beta2::GarageCluster;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Secret;
+
+use crate::backend::node_local::membership::Members;
+use crate::backend::{claims, node_local};
+use crate::observe::KubernetesView;
+use crate::rollout;
+use crate::site::condition::{self, Problem};
+use crate::site::member::Roster;
+use crate::site::model::Site;
+use crate::site::record::{self, Record};
+use crate::site::secrets::{self, Ready};
+use crate::site::{
+    Input, PoolStep, Settings, clients, connect, eviction, image, layout, lifecycle_guard, node_status,
+    objects, rolling, running, spec, speed, status, upgrade, workers,
+};
+
+/// The names of the Secrets that a reconcile must read for this cluster, given those that it has. None if the operator runs no
+/// members for it.
+pub fn secrets_to_read(
+    cluster: &GarageCluster,
+    settings: &Settings,
+    have: &BTreeMap<String, Arc<Secret>>,
+) -> BTreeSet<String> {
+    let view = spec::ClusterView::new(cluster);
+    if !settings.manage || view.is_handle() || cluster.spec.storage.is_none() {
+        return BTreeSet::new();
+    }
+    let Ok(site) = spec::read(&view, settings) else { return BTreeSet::new() };
+    let kept = running::as_recorded(&site, cluster);
+    kept.iter().chain([&site]).flat_map(|site| secrets::to_read(site, have)).collect()
+}
+
+/// Takes back what the spec asks for where it would cost data, and says so.
+pub fn keep(
+    site: &mut Site,
+    kubernetes: &KubernetesView,
+    records: &BTreeMap<Pair, Record>,
+    problems: &mut Vec<Problem>,
+) {
+    image::keep(site, kubernetes, records, problems);
+    node_local::disks::keep(site, kubernetes, records, problems);
+    running::keep(site, kubernetes, records, problems);
+    running::keep_logging(site, kubernetes, problems);
+    node_local::placement::keep(site, kubernetes, records, problems);
+    upgrade::keep(site, kubernetes, records);
+}
+
+/// A site as it is to be run, and the GarageNodes of its members.
+pub(crate) struct Declared {
+    pub(crate) site: Site,
+    pub(crate) records: BTreeMap<Pair, Record>,
+    /// Whether the members on claims are part of it.
+    runs_claims: bool,
+}
+
+impl Declared {
+    /// Completes the site with its members on claims, and applies the guards. The error says what could not be read.
+    pub(crate) fn read(
+        mut site: Site,
+        input: &Input<'_>,
+        problems: &mut Vec<Problem>,
+    ) -> Result<Self, String> {
+        let (view, settings) = (&input.observation.kubernetes, input.settings);
+        let runs_claims = settings.manage && claims::opt_in::is_allowed(view);
+        let records = if runs_claims { record::read_both_kinds(view) } else { record::read_all(view) };
+        let records = records.ok_or_else(|| "the GarageNodes could not be read".to_owned())?;
+        if runs_claims {
+            site.claims = claims::spec::read(&site, view, settings, problems);
+        }
+        claims::guards::keep(&mut site, view, &records, input.held, problems);
+        keep(&mut site, view, &records, problems);
+        Ok(Self { site, records, runs_claims })
+    }
+
+    /// The pool members as their backend knows them, and the members of both kinds.
+    pub(crate) fn members<'a>(
+        &'a self,
+        input: &Input<'a>,
+        now: Timestamp,
+        problems: &mut Vec<Problem>,
+    ) -> (Members<'a>, Roster<'a>) {
+        let mut pools = Members::read(&self.site, input, &self.records, problems);
+        let mut roster = node_local::roster::roster(&self.site, &pools, now);
+        claims::roster::add(&mut roster, &self.site, input, &self.records, now, problems);
+        pools.stopped = roster.stopped;
+        (pools, roster)
+    }
+}
+
+/// Plans one reconcile of a site's members.
+pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
+    let kubernetes = &input.observation.kubernetes;
+    let cluster = spec::ClusterView::new(&kubernetes.cluster);
+    let has_members = cluster.has_pools() || claims::opt_in::is_asked(kubernetes);
+    if !input.settings.manage || cluster.is_deleted() || cluster.is_handle() || !has_members {
+        return PoolStep::default();
+    }
+    PoolStep { running: running::observe(kubernetes), ..plan(input, &cluster, now) }
+}
+
+fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> PoolStep {
+    let kubernetes = &input.observation.kubernetes;
+    if cluster.is_suspended() {
+        return refused(
+            PoolsReason::Suspended,
+            "maintenance.suspended is set: the operator changes nothing and launches no repair; unset it \
+             to continue",
+        );
+    }
+    let site = match spec::read(cluster, input.settings) {
+        Ok(site) => site,
+        Err((reason, message)) => return refused(reason, &message),
+    };
+    if let Some(why) = &kubernetes.unread {
+        return refused(PoolsReason::NotObserved, why);
+    }
+    let mut step = PoolStep::default();
+    let mut problems: Vec<Problem> = Vec::new();
+    let declared = match Declared::read(site, input, &mut problems) {
+        Ok(declared) => declared,
+        Err(why) => return refused(PoolsReason::NotObserved, &why),
+    };
+    let Declared { site, records, runs_claims } = &declared;
+    if !runs_claims {
+        problems.push(claims::opt_in::withheld(kubernetes));
+    }
+    if !site.not_managed.is_empty() {
+        let what = site.not_managed.join(" and ");
+        let message = format!("this operator does not run {what}; the storage members are unaffected");
+        problems.push(Problem::new(PoolsReason::NotManaged, message));
+    }
+    problems.extend(input.memory.refused.iter().map(|(target, why)| {
+        Problem::new(PoolsReason::ConfigurationInvalid, format!("the API server refuses {target}: {why}"))
+    }));
+
+    let secrets = plan_secrets(site, input, cluster, &mut step, &mut problems);
+    let (pools, members) = declared.members(input, now, &mut problems);
+    let mut hands = condition::other_hands(cluster, records);
+    hands.extend(node_local::roster::retiring(&pools));
+    let may_start = hands.is_empty() && !members.stopped;
+    if *runs_claims {
+        let may_change = may_start && secrets.is_some();
+        claims::group::plan(site, &kubernetes.cluster, records, may_change, &mut step.actions, &mut problems);
+    }
+    if let Some(ready) = &secrets {
+        let on_claims = claims::workloads::Planner { site, ready, members: &members, input, may_start, now };
+        plan_workloads(&on_claims, &mut step, &mut problems);
+    }
+    if !site.claims.is_empty() {
+        step.eviction = Some(eviction::Guard::read(site, &members, kubernetes, &mut problems));
+    } else if secrets.is_some() && !members.stopped {
+        objects::budget(site, members.all.len(), kubernetes, &mut step.actions, &mut problems);
+        step.actions.extend(eviction::leftovers(&site.id, kubernetes));
+    }
+    problems.extend(hands.iter().cloned());
+    pools.plan(site, input, hands.is_empty(), &mut step, &mut problems);
+    if hands.is_empty() {
+        lifecycle_guard::plan(site, &members, input, now, &mut step.actions);
+    }
+    let apart = connect::apart(&members, input);
+    connect::plan(&members, &apart, input, &mut step.actions);
+    workers::plan(site, &members, input, &mut step);
+    let refills = speed::plan(site, &members, input, now, &mut step);
+    layout::plan(site, &members, input, cluster, hands.is_empty(), &mut step.actions, &mut problems);
+    clients::plan(&members, input, now, &mut step, &mut problems);
+    if let Some(time) = condition::waiting(&members, input, &mut problems) {
+        step.wake_within(time);
+    }
+
+    step.rolling = Some(rolling::read(site, &members, input.observation, &step.actions, &problems));
+    let mut condition = condition::from_problems(problems, members.all.len());
+    condition::note_outdated(&mut condition, &members);
+    lifecycle_guard::note(&mut condition, site, &members, input, now);
+    upgrade::note(&mut condition, site, &members, kubernetes);
+    claims::volumes::note(&mut condition, input);
+    condition::note_small(&mut condition, &members, &input.observation.garage);
+    condition::note_apart(&mut condition, &apart);
+    condition::note_ignored(&mut condition, cluster.annotations());
+    if *runs_claims && site.not_managed.is_empty() && hands.is_empty() {
+        step.left_behind = &OF_THE_FULL_OPERATOR;
+    }
+    let mut status = status::fill(site, &members, input, &condition, cluster, now);
+    status.fields.extend(runs_claims.then(|| ("runsClaimMembers".to_owned(), true.into())));
+    step.status = Some(status);
+    step.condition = Some(condition);
+    node_status::plan(site, &members, input, &refills, now, &mut step.actions);
+    step
+}
+
+/// The site's Secrets, once they all exist.
+fn plan_secrets(
+    site: &Site,
+    input: &Input<'_>,
+    cluster: &spec::ClusterView<'_>,
+    step: &mut PoolStep,
+    problems: &mut Vec<Problem>,
+) -> Option<Ready> {
+    let have = &input.observation.kubernetes.secrets;
+    match secrets::plan(site, cluster.annotations(), have, input.entropy, cluster.resource_version()) {
+        secrets::Plan::Ready(ready, actions) => {
+            step.actions.extend(actions);
+            Some(ready)
+        }
+        secrets::Plan::Making(actions) => {
+            step.actions.extend(actions);
+            None
+        }
+        secrets::Plan::Refused(message) => {
+            problems.push(Problem::new(PoolsReason::ConfigurationInvalid, message));
+            None
+        }
+    }
+}
+
+/// The Services, and each backend's workloads with their configuration.
+fn plan_workloads(
+    on_claims: &claims::workloads::Planner<'_>,
+    step: &mut PoolStep,
+    problems: &mut Vec<Problem>,
+) {
+    let (site, ready, view) = (on_claims.site, on_claims.ready, &on_claims.input.observation.kubernetes);
+    let mut current = objects::plan_shared(site, ready, view, &mut step.actions, problems);
+    let pools_current =
+        node_local::workloads::plan(site, ready, view, &mut current, &mut step.actions, problems);
+    if on_claims.plan(&mut current, step, problems) && pools_current {
+        objects::drop_old_configs(site, &current, view, &mut step.actions);
+    }
+}
+
+/// Nothing is done, and why.
+fn refused(reason: PoolsReason, message: &str) -> PoolStep {
+    PoolStep {
+        condition: Some(condition::from_problems(vec![Problem::new(reason, message.to_owned())], 0)),
+        rolling: Some(rollout::Pools::default()),
+        ..PoolStep::default()
+    }
+}
