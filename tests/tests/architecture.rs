@@ -159,7 +159,7 @@ fn the_typed_model_names_no_client_no_clock_and_no_file() {
 
 /// The reconciler's rooms, the lowest floor first: each uses only what stands before it. What a pass read live of a member, what
 /// Garage answered and what was observed stand below whoever decides from it, and the controller knows them all.
-const FLOORS: [&str; 20] = [
+const FLOORS: [&str; 22] = [
     "spans",
     "clock",
     "requeue",
@@ -172,6 +172,8 @@ const FLOORS: [&str; 20] = [
     "observe",
     "rollout",
     "site",
+    "backend",
+    "operate",
     "load",
     "proof",
     "last_check",

@@ -32,12 +32,14 @@ struct Served {
     calls: AtomicU64,
 }
 
-const LISTS: [(Kind, &str, &str); 9] = [
+const LISTS: [(Kind, &str, &str); 11] = [
     (Kind::GarageCluster, "garage.rajsingh.info/v1beta2", "garageclusters"),
     (Kind::GarageNode, "garage.rajsingh.info/v1beta1", "garagenodes"),
     (Kind::Pod, "v1", "pods"),
     (Kind::Node, "v1", "nodes"),
     (Kind::DaemonSet, "apps/v1", "daemonsets"),
+    (Kind::StatefulSet, "apps/v1", "statefulsets"),
+    (Kind::PersistentVolumeClaim, "v1", "persistentvolumeclaims"),
     (Kind::ConfigMap, "v1", "configmaps"),
     (Kind::Service, "v1", "services"),
     (Kind::PodDisruptionBudget, "policy/v1", "poddisruptionbudgets"),
