@@ -109,7 +109,7 @@ pub enum Command {
     Hold {
         /// Name of the GarageCluster
         cluster: String,
-        /// Member as POOL/NODE, or just NODE if that Node has only one member
+        /// Member: its GarageNode, POOL/NODE, or the name of its Node or (on claims) its Pod if that is unambiguous
         member: String,
         /// Hold a broken member without a proof. Asks for confirmation, then sets node-local-out-of-service-acknowledge-unverified
         /// to the member's identity
@@ -144,7 +144,7 @@ pub enum Command {
     Replace {
         /// Name of the GarageCluster
         cluster: String,
-        /// Member as POOL/NODE, or just NODE if that Node has only one member
+        /// Member: its GarageNode, POOL/NODE, or the name of its Node or (on claims) its Pod if that is unambiguous
         member: String,
         /// Do not prompt for confirmation
         #[arg(short = 'y', long)]
@@ -153,7 +153,37 @@ pub enum Command {
         #[arg(long)]
         dry_run: bool,
     },
+    /// Give a held member new PersistentVolumeClaims, and keep its old volumes
+    ///
+    /// Sets the reclaim policy of the old PersistentVolumes to Retain, then deletes their claims. `status` says when the volumes may be
+    /// deleted. If the command is interrupted, run it again.
+    #[command(after_help = "Examples:
+  # New metadata and data claims, which may bind on another Node
+  kubectl holdfast replace-claims -n objects site-a site-a-storage-1 --new all
+
+  # Only a new data claim; the member keeps its identity
+  kubectl holdfast replace-claims -n objects site-a site-a-storage-1 --new data")]
+    ReplaceClaims {
+        /// Name of the GarageCluster
+        cluster: String,
+        /// Member: its GarageNode, or the name of its Node or Pod if that is unambiguous
+        member: String,
+        /// Which claims: all, metadata, data, or data-K for one of several data paths
+        #[arg(long, value_name = "CLAIMS")]
+        new: crate::claims::Selection,
+        /// Image of the Pod that edits the metadata if only data claims are replaced. It must provide the tools of busybox
+        #[arg(long, default_value = "busybox:1.37")]
+        image: String,
+        /// Do not prompt for confirmation
+        #[arg(short = 'y', long)]
+        yes: bool,
+        /// Show the steps without changing anything
+        #[arg(long)]
+        dry_run: bool,
+    },
     /// Print a script that prepares the disks of a held member, to run as root on its Node
+    ///
+    /// For a member on claims, only --job with --new data or --new database applies; see also replace-claims.
     #[command(after_help = "Examples:
   # Print the script for a new data disk
   kubectl holdfast disk -n objects site-a fast/kn-2 --new data
@@ -163,7 +193,7 @@ pub enum Command {
     Disk {
         /// Name of the GarageCluster
         cluster: String,
-        /// Member as POOL/NODE, or just NODE if that Node has only one member
+        /// Member: its GarageNode, POOL/NODE, or the name of its Node or (on claims) its Pod if that is unambiguous
         member: String,
         /// What was replaced
         #[arg(long, value_enum)]

@@ -1,5 +1,7 @@
 //! All of the plugin's calls to the API server.
 
+mod claims;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -9,13 +11,14 @@ use holdfast_crds::node::GarageNode;
 use holdfast_crds::v1beta2::GarageCluster;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod};
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config};
 
+pub use self::claims::Namespaced;
 use crate::cli::Target;
-use crate::machines::{Machines, node_of};
+use crate::machines::{Machines, last_node, node_of};
 use crate::notice::Notice;
 use crate::operator::LeaseName;
 use crate::request::{self, Plan, patch};
@@ -39,12 +42,14 @@ pub struct Site {
     pub nodes: Vec<GarageNode>,
     /// What must be said before its status, the most important first.
     pub notices: Vec<Notice>,
+    /// The kept volumes, perhaps of other sites too, or why they cannot be listed. Only `status` reads them.
+    pub volumes: Result<Vec<PersistentVolume>, String>,
 }
 
 impl Site {
     /// From its objects.
     pub const fn new(cluster: GarageCluster, nodes: Vec<GarageNode>) -> Self {
-        Self { cluster, nodes, notices: Vec::new() }
+        Self { cluster, nodes, notices: Vec::new(), volumes: Ok(Vec::new()) }
     }
 
     /// Its namespace.
@@ -194,7 +199,7 @@ impl Cluster {
         let own = ListParams::default().labels(&format!("{}={name}", label::CLUSTER));
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), site.namespace());
         let pods = self.call("pods", "", pods.list(&own)).await?.items;
-        let of_members = site.members().filter_map(|member| Some(member.pair()?.node.to_string()));
+        let of_members = site.members().filter_map(last_node).map(str::to_owned);
         let names: BTreeSet<String> =
             pods.iter().filter_map(node_of).map(str::to_owned).chain(of_members).collect();
         let api: &Api<Node> = &Api::all(self.client.clone());

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::conditions::{ConditionType, PoolsReason};
 use holdfast_crds::disruption::run_hash;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::Pair;
 use holdfast_crds::names::label;
+use holdfast_crds::node::GarageNode;
 use holdfast_crds::status::NodeLocalService;
 use holdfast_reconciler::observe::kubernetes::ready_condition;
 use holdfast_reconciler::pool::identity::incarnation;
@@ -30,12 +31,12 @@ impl Machines {
     /// The machines that are down, and whether the status is outdated.
     pub fn notices(&self, site: &Site) -> Vec<Notice> {
         let held = site.cluster.service().filter(|service| service.is_off()).and_then(NodeLocalService::pair);
-        let down = stored(site).filter(|(pair, _)| Some(pair) != held.as_ref()).filter_map(|(pair, _)| {
+        let down = stored(site).filter(|(pair, _)| Some(pair) != held.as_ref()).filter_map(|(pair, member)| {
+            let node = self.node(&pair, member)?;
             let message = format!(
-                "Node {} of member {pair} is down: it {}. Do not stop another member. Start the machine; if it or its disk is lost, \
+                "Node {node} of member {pair} is down: it {}. Do not stop another member. Start the machine; if it or its disk is lost, \
                  follow the runbook for replacing a disk",
-                pair.node,
-                self.fault(pair.node.as_str())?
+                self.fault(node)?
             );
             Some(Notice::new(Reason::NodeDown, message))
         });
@@ -65,19 +66,25 @@ impl Machines {
             return Some(format!("the held member {held} has Pod {}", pod.name_any()));
         }
         let runs = status.disruption.as_ref().map(|disruption| &disruption.runs);
-        for (pair, id) in stored(site).filter(|(pair, _)| Some(pair) != serviced.as_ref()) {
-            if let Some(fault) = self.fault(pair.node.as_str()) {
-                return Some(format!("Node {} {fault}", pair.node));
+        for (pair, member) in stored(site).filter(|(pair, _)| Some(pair) != serviced.as_ref()) {
+            if let Some((node, fault)) =
+                self.node(&pair, member).and_then(|node| Some((node, self.fault(node)?)))
+            {
+                return Some(format!("Node {node} {fault}"));
             }
             let now: Vec<String> = self.pods_of(&pair).filter_map(|pod| self.run(pod)).collect();
             if now.is_empty() {
                 return Some(format!("Garage is not running on {pair}"));
             }
-            if runs.zip(id).and_then(|(runs, id)| runs.get(&id)).is_some_and(|then| !now.contains(then)) {
+            if runs
+                .zip(member.node_id())
+                .and_then(|(runs, id)| runs.get(&id))
+                .is_some_and(|then| !now.contains(then))
+            {
                 return Some(format!("Garage was restarted on {pair}"));
             }
         }
-        // Storage nodes outside of the pools are known only by their runs.
+        // Storage nodes without a GarageNode are known only by their runs.
         let is_up = |run: &String| {
             let pod = self.pods.iter().find(|pod| self.run(pod).as_ref() == Some(run));
             pod.and_then(node_of).is_some_and(|node| self.fault(node).is_none())
@@ -93,11 +100,13 @@ impl Machines {
         ready_condition(node).is_some_and(|ready| ready.status != "True").then_some("is not Ready")
     }
 
+    /// The Node of a member. One on claims is wherever its Pod is.
+    fn node<'a>(&'a self, pair: &Pair, member: &'a GarageNode) -> Option<&'a str> {
+        self.pods.iter().filter(|pod| is_pod_of(pod, pair)).find_map(node_of).or_else(|| last_node(member))
+    }
+
     fn pods_of(&self, pair: &Pair) -> impl Iterator<Item = &Pod> {
-        self.pods.iter().filter(move |pod| {
-            pod.labels().get(label::NODE_LOCAL_POOL).is_some_and(|pool| pool == pair.pool.as_str())
-                && node_of(pod) == Some(pair.node.as_str())
-        })
+        self.pods.iter().filter(move |pod| is_pod_of(pod, pair))
     }
 
     /// The run of a Pod's Garage, in the form of `status.disruption.runs`.
@@ -114,10 +123,26 @@ pub fn node_of(pod: &Pod) -> Option<&str> {
     pod.spec.as_ref()?.node_name.as_deref()
 }
 
-/// The members of the pools that have a role.
-fn stored(site: &Site) -> impl Iterator<Item = (Pair, Option<NodeId>)> {
+fn is_pod_of(pod: &Pod, pair: &Pair) -> bool {
+    let has = |key: &str, value: &str| pod.labels().get(key).is_some_and(|it| it == value);
+    match pair.garage_node() {
+        Some(name) => has(label::NODE, name),
+        None => has(label::NODE_LOCAL_POOL, pair.pool.as_str()) && node_of(pod) == Some(pair.node.as_str()),
+    }
+}
+
+/// The Node of a member of a pool, or the one on which a member on claims runs or last ran.
+pub fn last_node(member: &GarageNode) -> Option<&str> {
+    match member.member()?.garage_node() {
+        Some(_) => member.status.as_ref()?.kubernetes_node.as_deref(),
+        None => member.spec.kubernetes_node_name.as_deref(),
+    }
+}
+
+/// The members that have a role.
+fn stored(site: &Site) -> impl Iterator<Item = (Pair, &GarageNode)> {
     let in_layout = site.members().filter(|node| node.status.as_ref().is_some_and(|status| status.in_layout));
-    in_layout.filter_map(|node| Some((node.pair()?, node.node_id())))
+    in_layout.filter_map(|node| Some((node.member()?, node)))
 }
 
 /// What the status itself says of a machine that is down, for a user who cannot read Nodes.

@@ -1,6 +1,7 @@
-//! `kubectl holdfast`: inspects and operates sites. The rules and explanations come from `holdfast-crds`. The plugin changes only
-//! annotations, which the webhook validates like any other change.
+//! `kubectl holdfast`: inspects and operates sites. The rules and explanations come from `holdfast-crds`. The plugin changes
+//! annotations, which the webhook validates like any other change. Only `replace-claims` changes other objects.
 
+mod claims;
 mod cli;
 mod cluster;
 mod disk;
@@ -110,6 +111,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
         Command::Status { cluster, output, operator } => {
             let mut sites = api.sites(cluster.as_deref(), target.all_namespaces).await?;
             Box::pin(freshness::Checker::new(&api, operator.lease).annotate(&mut sites)).await;
+            api.add_kept_volumes(&mut sites).await;
             print(&table::show(
                 &sites,
                 output,
@@ -140,8 +142,16 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             api.perform(&cluster, |site| request::verify(site, again, now), false, dry_run).await
         }
         Command::Disk { cluster, member, new, allow_system_disk, job, image } => {
-            let site = api.site(&cluster).await?;
-            print(&disk::text(&site, &member, new, &allow_system_disk, job.then_some(image.as_str()))?)
+            let (site, image) = (api.site(&cluster).await?, job.then_some(image.as_str()));
+            let pair = request::pair(&site, &member)?;
+            if pair.garage_node().is_some() {
+                return print(&Box::pin(claims::disk_job(&api, &site, &pair, new, image)).await?);
+            }
+            print(&disk::text(&site, &member, new, &allow_system_disk, image)?)
+        }
+        Command::ReplaceClaims { cluster, member, new, image, yes, dry_run } => {
+            let options = claims::Options { new, image, yes, dry_run };
+            Box::pin(claims::replace(&api, &cluster, &member, &options)).await
         }
         Command::Explain { .. } | Command::Completions { .. } | Command::Man { .. } => Ok(()),
     }

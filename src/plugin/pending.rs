@@ -13,7 +13,7 @@ use serde::Serialize;
 pub struct Pending {
     /// What.
     pub request: Asked,
-    /// `pool/kubernetes-node`, or the annotation's value where it is no request.
+    /// The member's name, or the annotation's value where it is no request.
     pub member: String,
 }
 

@@ -10,6 +10,8 @@ use holdfast_crds::status::{NodeLocalService, Phase, Redundancy, Scope, StorageN
 use holdfast_crds::v1beta2::GarageCluster;
 use serde::Serialize;
 
+use crate::claims::kept::{self, KeptVolume};
+use crate::cluster::Site;
 use crate::machines::PERMISSIONS;
 use crate::next::addressed;
 use crate::nodes::{Member, Node};
@@ -51,6 +53,12 @@ pub struct Report {
     pub nodes: Vec<Node>,
     /// Conditions.
     pub conditions: Vec<Condition>,
+    /// The volumes that `replace-claims` has kept.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub kept_volumes: Vec<KeptVolume>,
+    /// Why the kept volumes cannot be listed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kept_volumes_error: Option<String>,
 }
 
 /// The proof in short.
@@ -140,12 +148,23 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         pending,
         service,
         conditions: status.conditions.iter().map(|c| condition(c, cluster)).collect(),
+        kept_volumes: Vec::new(),
+        kept_volumes_error: None,
         namespace,
         name,
     }
 }
 
 impl Report {
+    /// Adds the kept volumes of its site.
+    pub fn with_volumes(mut self, site: &Site) -> Self {
+        match &site.volumes {
+            Ok(volumes) => self.kept_volumes = kept::of_site(site, volumes),
+            Err(why) => self.kept_volumes_error = Some(why.clone()),
+        }
+        self
+    }
+
     /// Adds notices, and withdraws what they contradict: a permission from a stale status, and the advice to wait or to run a proof
     /// while a machine is down.
     pub fn with(mut self, notices: &[Notice]) -> Self {

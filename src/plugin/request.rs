@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::cluster::Site;
+use crate::machines::last_node;
 use crate::pending::is_spent;
 use crate::{Failure, code, writers};
 
@@ -92,7 +93,7 @@ pub fn hold_unverified(site: &Site, member: &str) -> Result<Plan, Failure> {
         ),
     )?;
     plan.cost = "Data that exists only on its disk is unavailable while it is stopped, and is lost if you wipe the disk.";
-    for other in site.members().filter(|other| pair_of(other) != pair) {
+    for other in site.members().filter(|other| other.member().is_some() && pair_of(other) != pair) {
         if !other.status.as_ref().is_some_and(|status| status.connected) {
             plan.warnings.push(format!(
                 "Garage last saw {} down: the hold waits until that member is back, because the site would otherwise be down",
@@ -200,13 +201,18 @@ pub fn verify(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Failure>
 
 /// Asks on a terminal; without one the answer is no.
 pub fn confirm(plan: &Plan) -> Result<(), Failure> {
+    ask(&format!("{}.\n{}", plan.means, plan.cost))
+}
+
+/// Says what is at stake and asks whether to continue.
+pub fn ask(stake: &str) -> Result<(), Failure> {
     if !std::io::stdin().is_terminal() {
         return Err(Failure::with(
             code::ACT,
             "cannot ask for confirmation, because standard input is not a terminal; add --yes, or preview with --dry-run",
         ));
     }
-    eprint!("{}.\n{} Continue? [y/N] ", plan.means, plan.cost);
+    eprint!("{stake} Continue? [y/N] ");
     let _ = std::io::stderr().flush();
     let mut answer = String::new();
     let read = std::io::stdin().lock().read_line(&mut answer);
@@ -246,17 +252,18 @@ impl Change {
     }
 }
 
-/// The pool's member that is meant: `pool/node`, or a Kubernetes Node's name where that is enough.
+/// The member that is meant: by its name or that of its GarageNode, or else by its Node or, on claims, its Pod.
 fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Failure> {
-    let members: Vec<&GarageNode> = site.members().filter(|m| m.pair().is_some()).collect();
-    let found: Vec<&&GarageNode> = members
-        .iter()
-        .filter(|m| {
-            m.pair().is_some_and(|p| {
-                if word.contains('/') { p.to_string() == word } else { p.node.as_str() == word }
-            })
-        })
-        .collect();
+    let members: Vec<&GarageNode> = site.members().filter(|m| m.member().is_some()).collect();
+    if let Some(named) =
+        members.iter().find(|m| pair_of(m) == word || m.metadata.name.as_deref() == Some(word))
+    {
+        return Ok(named);
+    }
+    let is_its_pod =
+        |m: &GarageNode| word.strip_suffix("-0").is_some_and(|name| m.pair().is_none() && pair_of(m) == name);
+    let found: Vec<&&GarageNode> =
+        members.iter().filter(|m| last_node(m) == Some(word) || is_its_pod(m)).collect();
     match found.as_slice() {
         [one] => Ok(one),
         [] => {
@@ -272,7 +279,7 @@ fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Failure> {
         many => {
             let which: Vec<String> = many.iter().map(|m| pair_of(m)).collect();
             Err(Failure::error(format!(
-                "{word:?} is in more than one pool; name one of {}",
+                "{word:?} matches more than one member; name one of {}",
                 which.join(", ")
             )))
         }
@@ -282,11 +289,11 @@ fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Failure> {
 /// The member that a word means.
 pub fn pair(site: &Site, word: &str) -> Result<Pair, Failure> {
     let node = find(site, word)?;
-    node.pair().ok_or_else(|| Failure::error(format!("{} has no member {word:?}", site.name())))
+    node.member().ok_or_else(|| Failure::error(format!("{} has no member {word:?}", site.name())))
 }
 
 fn pair_of(node: &GarageNode) -> String {
-    node.pair().map(|p| p.to_string()).unwrap_or_default()
+    node.member().map(|p| p.to_string()).unwrap_or_default()
 }
 
 /// Judges the change by the rules of admission: what the webhook would refuse is not even sent.

@@ -24,7 +24,8 @@ pub fn show(
     style: Style,
     now: Timestamp,
 ) -> Result<String, Failure> {
-    let reports: Vec<Report> = sites.iter().map(|s| report(&s.cluster, &s.nodes).with(&s.notices)).collect();
+    let reports: Vec<Report> =
+        sites.iter().map(|s| report(&s.cluster, &s.nodes).with(&s.notices).with_volumes(s)).collect();
     match output {
         Some(Output::Json) => serde_json::to_string_pretty(&reports)
             .map(|text| text + "\n")
@@ -141,12 +142,30 @@ pub fn whole(r: &Report, style: Style, now: Timestamp) -> String {
         out.push('\n');
         out.push_str(&node_table(&r.nodes, style, now));
     }
+    out.push_str(&kept_volumes(r, style));
     let shown: Vec<&Condition> = r.conditions.iter().collect();
     if !shown.is_empty() {
         out.push('\n');
         out.push_str(&condition_table(&shown, style, now));
     }
     out
+}
+
+/// The volumes that `replace-claims` has kept, and whether each may be deleted.
+fn kept_volumes(r: &Report, style: Style) -> String {
+    if let Some(why) = &r.kept_volumes_error {
+        return format!("\nkept volumes cannot be listed: {why}\n");
+    }
+    if r.kept_volumes.is_empty() {
+        return String::new();
+    }
+    let mut rows = vec![["KEPT VOLUME", "CLAIM", "REPLACED", "NOTE"].map(Cell::from).to_vec()];
+    rows.extend(r.kept_volumes.iter().map(|kept| {
+        [kept.name.clone(), kept.claim.clone(), kept.replaced_at.to_string(), kept.advice()]
+            .map(Cell::from)
+            .to_vec()
+    }));
+    format!("\n{}", columns(&rows, "", style))
 }
 
 /// Each condition with its message and the next step, what needs a person first.

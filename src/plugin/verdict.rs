@@ -78,7 +78,7 @@ fn not_yet(cluster: &GarageCluster, c: Option<&Condition>) -> Verdict {
 /// marker file. A machine that is still booting is waited for.
 fn kept_away(site: &Site, service: &NodeLocalService) -> Option<Verdict> {
     let pair = service.pair()?;
-    let node = site.members().find(|node| node.pair().as_ref() == Some(&pair));
+    let node = site.members().find(|node| node.member().as_ref() == Some(&pair));
     if node.and_then(|node| node.status.as_ref()).is_some_and(|status| status.connected) {
         return None;
     }

@@ -119,6 +119,14 @@ pub mod annotation {
         }
     }
 
+    /// On a PersistentVolume.
+    pub mod volume {
+        keys! {
+            /// JSON: the member and the claim that used this kept volume, and when the claim was replaced.
+            KEPT_FOR = "kept-for";
+        }
+    }
+
     /// On a DaemonSet, its Pods and the configuration they mount.
     pub mod workload {
         #[allow(deprecated)]
@@ -193,6 +201,8 @@ pub mod label {
         AUTO_NODE_SLOT = "auto-node-slot";
         /// `"true"` on a Pod whose member has caught up since the Pod started. Disruption budgets select it.
         CAUGHT_UP = "caught-up";
+        /// `"true"` on a PersistentVolume that was kept when its claim was replaced.
+        KEPT_VOLUME = "kept-volume";
         /// Reserved on Pods.
         SCALE_TARGET = "scale-target";
     }

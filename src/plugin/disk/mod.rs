@@ -11,6 +11,7 @@ use holdfast_crds::names::clean_path;
 use holdfast_crds::status::{NodeLocalService, ServicePhase};
 
 use self::script::Work;
+pub use self::script::on_metadata;
 use crate::cluster::Site;
 use crate::pending::hold_stands;
 use crate::{Failure, code, request};

@@ -7,6 +7,7 @@ use super::New;
 
 /// The shell functions that the script calls.
 const STEPS: &str = include_str!("steps.sh");
+const DONE: &str = "echo 'Done. Release the hold next.'\n";
 
 /// What is to be done on a member's directories.
 pub struct Work {
@@ -75,8 +76,7 @@ impl Work {
     fn script(&self, node: &str, word: impl Fn(&str) -> String) -> String {
         let call = |step: &str, directory: &Directory| format!("{step} {}", word(&directory.path));
         let new = || self.directories().filter(|(_, is_new)| *is_new).map(|(directory, _)| directory);
-        let mut lines: Vec<String> =
-            STEPS.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect();
+        let mut lines: Vec<String> = steps().collect();
         lines.push(format!("node={}", word(node)));
 
         lines.push(call("require_stopped", &self.metadata));
@@ -90,14 +90,33 @@ impl Work {
         }
         // The markers let Garage start, so they come last.
         lines.extend(new().filter(|new| new.has_marker).map(|new| call("mark", new)));
-        match self.new {
-            New::All => {}
-            New::Data => lines.push(call("rm -f", &self.metadata) + "/data_layout"),
-            New::Database => lines.push(call("move_database", &self.metadata)),
-        }
+        lines.extend(change_of_metadata(self.new, &word(&self.metadata.path)));
         lines.extend(new().map(|new| call("df -h", new)));
-        lines.push("echo 'Done. Release the hold next.'\n".to_owned());
+        lines.push(DONE.to_owned());
         lines.join("\n")
+    }
+}
+
+/// The script for a container that has the metadata claim of a member at `directory`, and none of its other volumes.
+pub fn on_metadata(new: New, directory: &str) -> String {
+    let directory = quoted(directory);
+    let mut lines: Vec<String> = steps().collect();
+    lines.push(format!("require_identity {directory}"));
+    lines.extend(change_of_metadata(new, &directory));
+    lines.push(DONE.to_owned());
+    lines.join("\n")
+}
+
+fn steps() -> impl Iterator<Item = String> {
+    STEPS.lines().filter(|line| !line.starts_with('#')).map(str::to_owned)
+}
+
+/// The line that changes a metadata directory that is kept. `directory` is quoted already.
+fn change_of_metadata(new: New, directory: &str) -> Option<String> {
+    match new {
+        New::All => None,
+        New::Data => Some(format!("rm -f {directory}/data_layout")),
+        New::Database => Some(format!("move_database {directory}")),
     }
 }
 

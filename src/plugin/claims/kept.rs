@@ -1,0 +1,131 @@
+//! H32: the volumes that `replace-claims` has kept, and when they may be deleted.
+
+use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason};
+use holdfast_crds::names::{annotation, label};
+use holdfast_crds::status::{NodeLocalService, Time};
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
+use kube::ResourceExt as _;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::plan::bound_claim;
+use crate::cluster::Site;
+use crate::pending::{pending, proof_is_pending};
+
+const RETAIN: &str = "Retain";
+
+/// What is written on a PersistentVolume before its claim is deleted.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Record {
+    /// The GarageCluster, as `namespace/name`.
+    pub site: String,
+    /// The member's GarageNode.
+    pub member: String,
+    /// The name of the claim.
+    pub claim: String,
+    /// The UID of the claim.
+    pub claim_uid: String,
+    /// When the claim was replaced.
+    pub replaced_at: Time,
+    /// The claim that takes the place of an `existingClaim`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub successor: Option<PersistentVolumeClaim>,
+}
+
+impl Record {
+    /// The record on a volume of this site, unless the volume has been offered to another claim since.
+    pub fn of(volume: &PersistentVolume, site: &Site) -> Option<Self> {
+        let record: Self =
+            serde_json::from_str(volume.annotations().get(annotation::volume::KEPT_FOR)?).ok()?;
+        (record.site == site.name() && bound_claim(volume) == Some(&record.claim_uid)).then_some(record)
+    }
+
+    /// The merge patch that keeps and marks a volume.
+    pub fn patch(&self) -> Value {
+        json!({
+            "metadata": {
+                "labels": {label::KEPT_VOLUME: "true"},
+                "annotations": {annotation::volume::KEPT_FOR: json!(self).to_string()},
+            },
+            "spec": {"persistentVolumeReclaimPolicy": RETAIN},
+        })
+    }
+
+    /// Whether a volume, as the API server returned it, outlives the claim of this record.
+    pub fn is_kept(&self, volume: &PersistentVolume, site: &Site) -> bool {
+        let policy = volume.spec.as_ref().and_then(|spec| spec.persistent_volume_reclaim_policy.as_deref());
+        policy == Some(RETAIN) && Self::of(volume, site).as_ref() == Some(self)
+    }
+}
+
+/// A kept volume, as `status` shows it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct KeptVolume {
+    /// The name of the PersistentVolume.
+    pub name: String,
+    /// The member that used it.
+    pub member: String,
+    /// The claim that was bound to it.
+    pub claim: String,
+    /// When the claim was replaced.
+    pub replaced_at: Time,
+    /// Whether it is still needed.
+    pub state: State,
+}
+
+/// Whether a kept volume is still needed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub enum State {
+    /// Its claim still exists.
+    InUse,
+    /// It may have the only copy of some data.
+    Needed,
+    /// A proof that began after its claim was replaced has verified the site, and is still valid.
+    MayBeDeleted,
+}
+
+impl KeptVolume {
+    /// What to do with it.
+    pub fn advice(&self) -> String {
+        match self.state {
+            State::InUse => "do not delete it: its claim still exists; to replace that, run `replace-claims` during a hold".to_owned(),
+            State::Needed => "keep it until a new proof verifies the site".to_owned(),
+            State::MayBeDeleted => format!("may be deleted: kubectl delete persistentvolume {}", self.name),
+        }
+    }
+}
+
+/// The kept volumes of a site, among volumes of all sites.
+pub fn of_site(site: &Site, volumes: &[PersistentVolume]) -> Vec<KeptVolume> {
+    let proof_began = valid_proof(site);
+    let kept = volumes.iter().filter_map(|volume| {
+        let record = Record::of(volume, site)?;
+        let phase = volume.status.as_ref().and_then(|status| status.phase.as_deref());
+        let state = match phase {
+            Some("Released" | "Failed") if proof_began.is_some_and(|began| began > record.replaced_at) => {
+                State::MayBeDeleted
+            }
+            Some("Released" | "Failed") => State::Needed,
+            _ => State::InUse,
+        };
+        let Record { member, claim, replaced_at, .. } = record;
+        Some(KeptVolume { name: volume.name_any(), member, claim, replaced_at, state })
+    });
+    kept.collect()
+}
+
+/// When the proof began that verifies the whole site now. Any notice, also a check that could not be made, is a doubt.
+fn valid_proof(site: &Site) -> Option<Time> {
+    let cluster = &site.cluster;
+    let status = cluster.status.as_ref()?;
+    let replicated = status.condition(ConditionType::FullyReplicated.as_str())?;
+    let verified =
+        replicated.status == "True" && replicated.reason == FullyReplicatedReason::Verified.as_str();
+    let at_rest = !cluster.service().is_some_and(NodeLocalService::is_under_way)
+        && pending(cluster).is_empty()
+        && !proof_is_pending(cluster);
+    let began = status.redundancy.as_ref()?.verification.as_ref()?.started_at;
+    began.filter(|_| verified && at_rest && site.notices.is_empty())
+}

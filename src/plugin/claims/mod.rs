@@ -1,0 +1,13 @@
+//! `replace-claims`: gives a held member new PersistentVolumeClaims, and keeps its old volumes.
+//!
+//! Every step is derived from the objects as they are now, so an interrupted command continues when it is run again.
+
+mod helper;
+pub mod kept;
+mod plan;
+mod run;
+#[cfg(test)]
+mod tests;
+
+pub use plan::Selection;
+pub use run::{Options, disk_job, replace};

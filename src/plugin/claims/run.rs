@@ -1,0 +1,340 @@
+//! Reads the objects of a member on claims, and performs the steps of `replace-claims`.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use holdfast_crds::ids::{Pair, Quoted};
+use holdfast_crds::manifest::to_yaml;
+use holdfast_crds::status::Time;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use kube::{Resource, ResourceExt as _};
+use tokio::time::Instant;
+
+use super::helper;
+use super::kept::Record;
+use super::plan::{self, Found, METADATA, Mounted, Selection, Step, Stopped};
+use crate::cluster::{Cluster, Namespaced, Site};
+use crate::disk::New;
+use crate::{Failure, code, print, request};
+
+const POLL: Duration = Duration::from_secs(1);
+/// How long the deletion of an object is awaited.
+const DELETION: Duration = Duration::from_secs(120);
+
+/// The flags of `replace-claims`.
+pub struct Options {
+    /// Which claims.
+    pub new: Selection,
+    /// The image of the Pod that edits the metadata.
+    pub image: String,
+    /// Do not ask for confirmation.
+    pub yes: bool,
+    /// Only show the steps.
+    pub dry_run: bool,
+}
+
+/// A member that is held and stopped.
+struct Held {
+    site: Site,
+    pair: Pair,
+    workload: StatefulSet,
+    since: Option<Time>,
+}
+
+impl Held {
+    /// Reads the member, and refuses unless it is stopped. `replaced` are the claims that it will not use again.
+    async fn read(
+        api: &Cluster,
+        cluster: &str,
+        word: &str,
+        replaced: Option<&Selection>,
+    ) -> Result<Self, Failure> {
+        let site = api.site(cluster).await?;
+        let pair = request::pair(&site, word)?;
+        let Some(name) = pair.garage_node() else {
+            let what = format!(
+                "{pair} is a member of a pool and has no claims; prepare its disks with `kubectl holdfast disk`"
+            );
+            return Err(Failure::with(code::USAGE, what));
+        };
+        let workload: StatefulSet = api.get(name).await?.ok_or_else(|| {
+            Failure::error(format!(
+                "{pair} has no StatefulSet; `kubectl holdfast status{}` says why",
+                site.arguments()
+            ))
+        })?;
+        let has_pod = api.get::<Pod>(&format!("{name}-0")).await?.is_some();
+        let last_node = site.cluster.service().map(|service| service.kubernetes_node.as_str());
+        let node_exists = match last_node.filter(|node| !node.is_empty()) {
+            Some(node) => api.has_node(node).await?,
+            None => false,
+        };
+        let keeps_some =
+            plan::mounted(&workload).iter().any(|one| !replaced.is_some_and(|new| new.includes(&one.volume)));
+        let since =
+            Stopped { site: &site, workload: &workload, has_pod, node_exists }.permits(&pair, keeps_some)?;
+        Ok(Self { site, pair, workload, since })
+    }
+
+    fn metadata_claim(&self) -> Option<String> {
+        plan::mounted(&self.workload).into_iter().find(|one| one.volume == METADATA).map(|one| one.claim)
+    }
+
+    async fn step(&self, api: &Cluster, mounted: &Mounted) -> Result<Step, Failure> {
+        let mut found = Found { claim: api.get(&mounted.claim).await?, ..Found::default() };
+        let volume = found.claim.as_ref().and_then(|claim| claim.spec.as_ref()?.volume_name.clone());
+        if let Some(name) = volume.filter(|name| !name.is_empty()) {
+            found.volume = api.volume(&name).await?;
+        }
+        if found.claim.is_none() && mounted.existing {
+            let volumes = api.kept_volumes().await?;
+            let records = volumes.iter().filter_map(|volume| Record::of(volume, &self.site));
+            let last = records
+                .filter(|record| record.claim == mounted.claim)
+                .max_by_key(|record| record.replaced_at);
+            found.recorded = last.and_then(|record| record.successor);
+        }
+        plan::step(mounted, found, self.since)
+    }
+}
+
+/// `disk` for a member on claims: the manifest of a Job that works on its metadata claim.
+pub async fn disk_job(
+    api: &Cluster,
+    site: &Site,
+    pair: &Pair,
+    new: New,
+    image: Option<&str>,
+) -> Result<String, Failure> {
+    let usage = |what: String| Failure::with(code::USAGE, what);
+    let instead =
+        |new: &str| format!("`kubectl holdfast replace-claims{} {pair} --new {new}`", site.arguments());
+    let image = match (new, image) {
+        (New::All, _) => {
+            return Err(usage(format!(
+                "{pair} is on claims, which need no preparation; to get new ones, run {}",
+                instead("all")
+            )));
+        }
+        (New::Data, None) => {
+            return Err(usage(format!(
+                "{pair} is on claims: run {} for a new data claim, or add --job if you replaced the disk behind the same volume",
+                instead("data")
+            )));
+        }
+        (New::Database, None) => {
+            return Err(usage(format!(
+                "{pair} is on claims, which only a Pod can mount; add --job and pipe the output into `kubectl create -f -`"
+            )));
+        }
+        (_, Some(image)) => image,
+    };
+    let held = Box::pin(Held::read(api, &site.cluster.name_any(), &pair.to_string(), None)).await?;
+    let claim =
+        held.metadata_claim().ok_or_else(|| Failure::error(format!("{pair} has no metadata claim")))?;
+    Ok(to_yaml(&helper::job(&held.workload, &claim, new, image)))
+}
+
+/// Replaces the selected claims of a held member.
+pub async fn replace(api: &Cluster, cluster: &str, word: &str, options: &Options) -> Result<(), Failure> {
+    let new = &options.new;
+    let held = Box::pin(Held::read(api, cluster, word, Some(new))).await?;
+    let (member, site) = (held.pair.to_string(), &held.site);
+    let all = plan::mounted(&held.workload);
+    let mut steps = Vec::new();
+    for mounted in all.iter().filter(|one| new.includes(&one.volume)) {
+        steps.push((mounted, Box::pin(held.step(api, mounted)).await?));
+    }
+    if steps.is_empty() {
+        let volumes: Vec<&str> = all.iter().map(|one| one.volume.as_str()).collect();
+        return Err(Failure::with(
+            code::USAGE,
+            format!("{member} has no such volume; it has {}", volumes.join(", ")),
+        ));
+    }
+    // Garage does not start on an empty data volume while its metadata records the old one.
+    let mut edited = None;
+    if let Some(metadata) = all.iter().find(|one| one.volume == METADATA && !new.includes(METADATA))
+        && matches!(Box::pin(held.step(api, metadata)).await?, Step::Replace { keep: Some(_), .. })
+    {
+        edited = Some(&metadata.claim);
+    }
+
+    let mut text = format!(
+        "{}: {member} gets new claims{}\n",
+        site.name(),
+        if options.dry_run { " (dry run)" } else { "" }
+    );
+    if let Some(claim) = edited {
+        let _ = writeln!(text, "  {claim}: stays; a Pod removes its record of the old data volume");
+    }
+    for (mounted, step) in &steps {
+        let _ = writeln!(text, "  {}: {}", mounted.claim, describe(step));
+    }
+    print(&text)?;
+    if options.dry_run {
+        return print("  nothing was changed\n");
+    }
+    if !options.yes {
+        request::ask("The member starts on empty volumes and is refilled from the other nodes.")?;
+    }
+
+    // The question and each step take time, in which the hold can end.
+    let again = || Box::pin(Held::read(api, cluster, &member, Some(new)));
+    again().await?;
+    remove_helper(api, &member).await?;
+    if let Some(claim) = edited {
+        Box::pin(remove_data_layout(api, &held.workload, claim, &options.image)).await?;
+    }
+    for (mounted, shown) in &steps {
+        let held = again().await?;
+        let step = Box::pin(held.step(api, mounted)).await?;
+        if describe(&step) != describe(shown) {
+            return Err(Failure::error(format!(
+                "claim {} changed in the meantime: run the command again",
+                mounted.claim
+            )));
+        }
+        Box::pin(perform(api, &held, step)).await?;
+    }
+    let arguments = site.arguments();
+    let then = if new.includes(METADATA) {
+        format!("when it reports DifferentIdentity, run `kubectl holdfast replace{arguments} {member}`")
+    } else {
+        "then request a proof, which refills the data".to_owned()
+    };
+    print(&format!(
+        "  next: run `kubectl holdfast release{arguments}` and `kubectl holdfast wait{arguments} --for release`; {then}\n"
+    ))
+}
+
+fn describe(step: &Step) -> String {
+    match step {
+        Step::Absent => "is already deleted; the operator creates it at the release".to_owned(),
+        Step::AlreadyNew => "was created during this hold and stays".to_owned(),
+        Step::Create(_) => "is already deleted, and is created again".to_owned(),
+        Step::Replace { keep, successor, .. } => format!(
+            "is deleted and created again {}; {}",
+            if successor.is_some() { "now" } else { "at the release" },
+            keep.as_ref()
+                .map_or_else(|| "it has no volume".to_owned(), |name| format!("its volume {name} is kept"))
+        ),
+    }
+}
+
+async fn perform(api: &Cluster, held: &Held, step: Step) -> Result<(), Failure> {
+    let (claim, keep, successor) = match step {
+        Step::Absent | Step::AlreadyNew => return Ok(()),
+        Step::Create(claim) => return api.create(&*claim).await.map(drop),
+        Step::Replace { claim, keep, successor } => (claim, keep, successor),
+    };
+    if let Some(volume) = keep {
+        let now = Time::new(jiff::Timestamp::now());
+        let record = Record {
+            site: held.site.name(),
+            member: held.pair.to_string(),
+            claim: claim.name_any(),
+            claim_uid: claim.uid().unwrap_or_default(),
+            // If this machine's clock is behind, a proof from before the hold must still not count.
+            replaced_at: held.since.map_or(now, |since| since.max(now)),
+            successor: successor.as_deref().cloned(),
+        };
+        if !record.is_kept(&api.patch_volume(&volume, record.patch()).await?, &held.site) {
+            return Err(Failure::error(format!(
+                "volume {volume} does not have the reclaim policy Retain for claim {}, so the claim was not deleted; check \
+                 whether an admission policy changes PersistentVolumes",
+                record.claim
+            )));
+        }
+    }
+    api.delete(&*claim, claim.resource_version()).await?;
+    await_deletion(api, &*claim).await?;
+    match successor {
+        // A GitOps tool may have created it again already.
+        Some(new) if api.get::<PersistentVolumeClaim>(&new.name_any()).await?.is_none() => {
+            api.create(&*new).await.map(drop)
+        }
+        _ => Ok(()),
+    }
+}
+
+async fn await_deletion<K: Namespaced>(api: &Cluster, object: &K) -> Result<(), Failure> {
+    let (name, deadline) = (object.name_any(), Instant::now() + DELETION);
+    while let Some(left) = api.get::<K>(&name).await?.filter(|now| now.uid() == object.uid()) {
+        if Instant::now() > deadline {
+            return Err(Failure::with(
+                code::TIMEOUT,
+                format!(
+                    "{} {name} is still being deleted after {} s (finalizers: {:?}). Check that its Node is up and that no other \
+                     Pod uses the claim, then run the command again",
+                    <K as Resource>::kind(&()),
+                    DELETION.as_secs(),
+                    left.finalizers()
+                ),
+            ));
+        }
+        tokio::time::sleep(POLL).await;
+    }
+    Ok(())
+}
+
+/// A Pod that mounts a claim delays its deletion, also after it has ended.
+async fn remove_helper(api: &Cluster, member: &str) -> Result<(), Failure> {
+    let Some(pod) = api.get::<Pod>(&helper::name(member)).await? else { return Ok(()) };
+    api.delete(&pod, None).await?;
+    await_deletion(api, &pod).await
+}
+
+async fn remove_data_layout(
+    api: &Cluster,
+    workload: &StatefulSet,
+    claim: &str,
+    image: &str,
+) -> Result<(), Failure> {
+    let pod: Pod = serde_json::from_value(helper::pod(workload, claim, image)).map_err(|error| {
+        Failure::error(format!("the Pod that edits the metadata cannot be built: {error}"))
+    })?;
+    let name = api.create(&pod).await?.name_any();
+    eprintln!("waiting for Pod {name}");
+    let deadline = Instant::now() + Duration::from_secs(helper::DEADLINE_SECONDS.into());
+    let outcome = loop {
+        let Some(pod) = api.get::<Pod>(&name).await? else { break Err("it was deleted".to_owned()) };
+        match pod.status.as_ref().and_then(|status| status.phase.as_deref()) {
+            Some("Succeeded") => break Ok(()),
+            phase if phase == Some("Failed") || Instant::now() > deadline => break Err(trouble(&pod)),
+            _ => tokio::time::sleep(POLL).await,
+        }
+    };
+    let removed = remove_helper(api, &workload.name_any()).await;
+    outcome.map_err(|why| {
+        Failure::with(
+            code::ACT,
+            format!(
+                "Pod {name} could not edit claim {}, so no claim was replaced: {why}. If the metadata is lost too, use --new all",
+                Quoted(claim)
+            ),
+        )
+    })?;
+    removed
+}
+
+/// What a Pod's status says about why it has not succeeded.
+fn trouble(pod: &Pod) -> String {
+    let status = pod.status.clone().unwrap_or_default();
+    let state = status
+        .container_statuses
+        .into_iter()
+        .flatten()
+        .find_map(|container| container.state)
+        .unwrap_or_default();
+    let of_conditions = status.conditions.into_iter().flatten().find_map(|condition| condition.message);
+    let said = state
+        .terminated
+        .and_then(|it| it.message)
+        .or_else(|| state.waiting?.message)
+        .or(status.message)
+        .or(of_conditions);
+    let said = said.unwrap_or_else(|| "its status gives no reason".to_owned());
+    said.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.').to_owned()
+}

@@ -1,0 +1,253 @@
+#![allow(clippy::unwrap_used, clippy::panic)]
+
+use holdfast_crds::ids::Pair;
+use holdfast_crds::names::annotation::cluster as key;
+use holdfast_crds::node::GarageNode;
+use holdfast_crds::status::Time;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
+use serde_json::{Value, from_value, json};
+
+use super::helper;
+use super::kept::{self, Record, State};
+use super::plan::{self, Found, Mounted, Selection, Step, Stopped};
+use crate::cluster::Site;
+use crate::machines::Machines;
+use crate::machines::tests::{node, pod, status};
+use crate::notice::{Notice, Reason};
+use crate::report::tests::{cluster, id};
+use crate::request;
+
+const MEMBER: &str = "site-a-storage-1";
+
+fn at(minute: u8) -> Time {
+    from_value(json!(format!("2026-01-02T03:{minute:02}:00Z"))).unwrap()
+}
+
+/// The member `site-a-storage-<n>`, which runs on `kn-<n>`.
+fn member(n: u8) -> GarageNode {
+    from_value(json!({
+        "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageNode",
+        "metadata": {"name": format!("site-a-storage-{n}"), "namespace": "objects"},
+        "spec": {"clusterRef": {"name": "site-a"}, "zone": "z"},
+        "status": {"nodeId": id(n), "connected": true, "inLayout": true, "kubernetesNode": format!("kn-{n}")},
+    }))
+    .unwrap()
+}
+
+fn site(annotations: &Value, status: &Value) -> Site {
+    Site::new(cluster(annotations, status), (1..=3).map(member).collect())
+}
+
+fn condition(kind: &str, status: &str, reason: &str) -> Value {
+    json!([{"type": kind, "status": status, "reason": reason, "message": "m", "lastTransitionTime": at(0)}])
+}
+
+fn service(phase: &str) -> Value {
+    json!({"pool": "", "kubernetesNode": "kn-1", "garageNode": MEMBER, "operation": "OutOfService", "phase": phase,
+        "phaseStartedAt": at(10)})
+}
+
+fn held(phase: &str, reason: &str) -> Site {
+    let status = json!({"nodeLocalService": service(phase), "conditions": condition("NodeLocalOutOfService", "False", reason)});
+    site(&json!({key::OUT_OF_SERVICE: MEMBER}), &status)
+}
+
+fn workload(replicas: i32) -> StatefulSet {
+    from_value(json!({"metadata": {"name": MEMBER, "namespace": "objects"}, "spec": {
+        "replicas": replicas, "selector": {},
+        "volumeClaimTemplates": [{"metadata": {"name": "metadata"}}, {"metadata": {"name": "data-0"}}],
+        "template": {"metadata": {"labels": {"a": "b"}}, "spec": {
+            "securityContext": {"runAsUser": 1000},
+            "containers": [{"name": "garage", "securityContext": {"allowPrivilegeEscalation": false}}],
+            "volumes": [
+                {"name": "data-1", "persistentVolumeClaim": {"claimName": "mine"}},
+                {"name": "data-export", "persistentVolumeClaim": {"claimName": "backups"}},
+            ]}},
+    }}))
+    .unwrap()
+}
+
+fn claim(created: u8) -> PersistentVolumeClaim {
+    from_value(json!({
+        "metadata": {"name": "mine", "uid": "c-1", "creationTimestamp": at(created), "finalizers": ["kubernetes.io/pvc-protection"],
+            "annotations": {"volume.kubernetes.io/selected-node": "kn-1", "pv.kubernetes.io/bind-completed": "yes", "team": "a"}},
+        "spec": {"storageClassName": "local", "volumeName": "pv-1", "dataSource": {"kind": "VolumeSnapshot", "name": "old"}},
+    }))
+    .unwrap()
+}
+
+fn volume(claim_uid: &str, phase: &str) -> PersistentVolume {
+    from_value(json!({"metadata": {"name": "pv-1"}, "status": {"phase": phase},
+        "spec": {"persistentVolumeReclaimPolicy": "Delete", "claimRef": {"uid": claim_uid}}}))
+    .unwrap()
+}
+
+#[test]
+fn a_member_on_claims_is_found_by_its_garage_node_its_pod_or_its_node() {
+    let plain = site(&json!({}), &json!({}));
+    for word in [MEMBER, "site-a-storage-1-0", "kn-1"] {
+        assert_eq!(request::hold(&plain, word).unwrap().value.as_deref(), Some(MEMBER), "{word}");
+    }
+    assert_eq!(request::replace(&plain, "kn-1").unwrap().value, Some(format!("{MEMBER}/{}", id(1))));
+    let mut shared = plain;
+    shared.nodes[1].status.as_mut().unwrap().kubernetes_node = Some("kn-1".to_owned());
+    let refused = request::hold(&shared, "kn-1").unwrap_err().what;
+    assert!(refused.contains("site-a-storage-1, site-a-storage-2"), "{refused}");
+}
+
+#[test]
+fn a_permission_is_outdated_by_the_pod_of_a_member_on_claims() {
+    let machines = |members: &[u8]| Machines {
+        pods: members
+            .iter()
+            .map(|n| {
+                let mut pod = pod(*n);
+                pod["metadata"]["labels"] =
+                    json!({holdfast_crds::names::label::NODE: format!("site-a-storage-{n}")});
+                from_value(pod).unwrap()
+            })
+            .collect(),
+        nodes: (1..=3).map(|n| (format!("kn-{n}"), from_value(node("True")).unwrap())).collect(),
+    };
+    let said = |members: &[u8], status: &Value| {
+        machines(members)
+            .notices(&site(&json!({}), status))
+            .pop()
+            .map(|notice| notice.message)
+            .unwrap_or_default()
+    };
+    let mut safe = status("NodeLocalOutOfService", "True");
+    safe["nodeLocalService"] = service("OutOfService");
+    assert_eq!(said(&[2, 3], &safe), "");
+    assert!(said(&[1, 2, 3], &safe).ends_with("the held member site-a-storage-1 has Pod pod-1"));
+    assert!(said(&[3], &safe).ends_with("Garage is not running on site-a-storage-2"));
+}
+
+#[test]
+fn claims_are_replaced_only_while_their_member_is_held_and_stopped() {
+    let member = Pair::on_claims(MEMBER).unwrap();
+    let permits = |site: &Site, replicas, has_pod, node_exists, keeps_some| {
+        let stopped = Stopped { site, workload: &workload(replicas), has_pod, node_exists };
+        stopped.permits(&member, keeps_some).map_err(|failure| failure.what)
+    };
+    let stopped = held("OutOfService", "Stopped");
+    assert_eq!(permits(&stopped, 0, false, true, true), Ok(Some(at(10))));
+    let unconfirmed = held("Terminating", "TerminationUnconfirmed");
+    assert!(permits(&unconfirmed, 0, false, false, false).is_ok(), "the Node is gone for good");
+
+    let mut released = held("OutOfService", "Stopped");
+    released.cluster.metadata.annotations = None;
+    for (refusal, words) in [
+        (permits(&site(&json!({}), &json!({})), 0, false, true, false), "is not out of service"),
+        (permits(&released, 0, false, true, false), "is not out of service"),
+        (permits(&stopped, 1, false, true, false), "may still be running"),
+        (permits(&stopped, 0, true, true, false), "may still be running"),
+        (permits(&held("Waiting", "WaitingForProof"), 0, false, false, false), "may still be running"),
+        (permits(&unconfirmed, 0, false, true, false), "may still be running"),
+        (permits(&unconfirmed, 0, true, false, false), "may still be running"),
+        (permits(&unconfirmed, 0, false, false, true), "--new all"),
+        (permits(&held("OutOfService", "QuorumLost"), 0, false, true, false), "another member is down"),
+    ] {
+        assert!(refusal.as_ref().is_err_and(|what| what.contains(words)), "{words}: {refusal:?}");
+    }
+    let other = Stopped { site: &stopped, workload: &workload(0), has_pod: false, node_exists: true };
+    assert!(other.permits(&Pair::on_claims("site-a-storage-2").unwrap(), false).is_err());
+}
+
+#[test]
+fn a_selection_takes_only_the_claims_that_garage_stores_on() {
+    let selected = |word: &str| -> Vec<String> {
+        let new: Selection = word.parse().unwrap();
+        plan::mounted(&workload(0))
+            .into_iter()
+            .filter(|one| new.includes(&one.volume))
+            .map(|one| one.claim)
+            .collect()
+    };
+    assert_eq!(selected("all"), ["metadata-site-a-storage-1-0", "data-0-site-a-storage-1-0", "mine"]);
+    assert_eq!(selected("data"), ["data-0-site-a-storage-1-0", "mine"]);
+    assert_eq!(selected("data-1"), ["mine"]);
+    assert!("data-export".parse::<Selection>().is_err());
+}
+
+#[test]
+fn each_state_of_an_interrupted_replacement_has_its_next_step() {
+    let step = |existing, claim, volume, recorded| {
+        let mounted = Mounted { volume: "data".to_owned(), claim: "mine".to_owned(), existing };
+        plan::step(&mounted, Found { claim, volume, recorded }, Some(at(10)))
+    };
+    let bound = || Some(volume("c-1", "Bound"));
+    let Step::Replace { keep, successor, .. } = step(true, Some(claim(1)), bound(), None).unwrap() else {
+        panic!()
+    };
+    assert_eq!(keep.as_deref(), Some("pv-1"));
+    let successor = successor.unwrap();
+    let expected = json!({"metadata": {"name": "mine", "annotations": {"team": "a"}}, "spec": {"storageClassName": "local"}});
+    assert_eq!(*successor, from_value(expected).unwrap());
+
+    assert!(matches!(
+        step(false, Some(claim(1)), None, None),
+        Ok(Step::Replace { keep: None, successor: None, .. })
+    ));
+    assert_eq!(step(false, None, None, None).unwrap(), Step::Absent);
+    assert_eq!(step(true, None, None, Some(*successor.clone())).unwrap(), Step::Create(successor));
+    assert_eq!(step(true, Some(claim(11)), bound(), None).unwrap(), Step::AlreadyNew);
+    assert!(step(true, None, None, None).unwrap_err().what.contains("create it"));
+    assert!(
+        step(false, Some(claim(1)), Some(volume("other", "Bound")), None)
+            .unwrap_err()
+            .what
+            .contains("not bound to it")
+    );
+}
+
+#[test]
+fn a_kept_volume_may_be_deleted_only_after_a_later_proof() {
+    let record = Record {
+        site: "objects/site-a".to_owned(),
+        member: MEMBER.to_owned(),
+        claim: "mine".to_owned(),
+        claim_uid: "c-1".to_owned(),
+        replaced_at: at(20),
+        successor: None,
+    };
+    let marked = |claim_uid: &str, phase: &str| {
+        let mut volume = volume(claim_uid, phase);
+        volume.metadata.annotations = from_value(record.patch()["metadata"]["annotations"].clone()).unwrap();
+        volume
+    };
+    let proven = |began: u8, value: &str| {
+        let proof = json!({"verification": {"phase": "Verified", "startedAt": at(began)}});
+        site(
+            &json!({}),
+            &json!({"conditions": condition("FullyReplicated", value, "Verified"), "redundancy": proof}),
+        )
+    };
+    let state = |site: &Site, volume| kept::of_site(site, &[volume]).pop().map(|kept| kept.state);
+    let released = || marked("c-1", "Released");
+    assert_eq!(state(&proven(21, "True"), released()), Some(State::MayBeDeleted));
+    assert_eq!(state(&proven(19, "True"), released()), Some(State::Needed));
+    assert_eq!(state(&proven(21, "False"), released()), Some(State::Needed));
+    let mut unchecked = proven(21, "True");
+    unchecked.notices.push(Notice::new(Reason::NotChecked, "m"));
+    assert_eq!(state(&unchecked, released()), Some(State::Needed));
+    assert_eq!(state(&proven(21, "True"), marked("c-1", "Bound")), Some(State::InUse));
+    assert_eq!(
+        state(&proven(21, "True"), marked("c-2", "Released")),
+        None,
+        "another claim has used it since"
+    );
+    let mut other = proven(21, "True");
+    other.cluster.metadata.namespace = Some("elsewhere".to_owned());
+    assert_eq!(state(&other, released()), None);
+    assert!(!record.is_kept(&released(), &proven(21, "True")), "its policy is still Delete");
+}
+
+#[test]
+fn the_pod_that_edits_the_metadata_runs_as_garage_and_is_no_member() {
+    let pod = helper::pod(&workload(0), "metadata-site-a-storage-1-0", "busybox");
+    assert_eq!(pod["spec"]["securityContext"]["runAsUser"], 1000);
+    assert_eq!(pod["spec"]["containers"][0]["securityContext"]["allowPrivilegeEscalation"], false);
+    assert!(pod["metadata"].get("labels").is_none());
+}

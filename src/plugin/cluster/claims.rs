@@ -1,0 +1,99 @@
+//! The calls to the API server for members on claims: their workloads, claims and volumes.
+
+use std::fmt::Debug;
+
+use holdfast_crds::names::{HAND_FIELD_MANAGER, label};
+use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::core::v1::{Node, PersistentVolume};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::{Api, Resource, ResourceExt as _};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::{Cluster, Site};
+use crate::Failure;
+
+const VOLUMES: &str = "persistentvolumes";
+
+/// A built-in kind whose objects are in a namespace.
+pub trait Namespaced:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned
+{
+}
+
+impl<
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + Serialize + DeserializeOwned,
+> Namespaced for K
+{
+}
+
+impl Cluster {
+    /// An object of the namespace, if it exists.
+    pub async fn get<K: Namespaced>(&self, name: &str) -> Result<Option<K>, Failure> {
+        self.call(&K::plural(&()), name, self.api::<K>().get_opt(name)).await
+    }
+
+    /// Creates an object in the namespace.
+    pub async fn create<K: Namespaced>(&self, object: &K) -> Result<K, Failure> {
+        let params = PostParams { dry_run: false, field_manager: Some(HAND_FIELD_MANAGER.to_owned()) };
+        self.call(&K::plural(&()), &object.name_any(), self.api::<K>().create(&params, object)).await
+    }
+
+    /// Deletes exactly this object, and with a `resource_version` only while it is unchanged.
+    pub async fn delete<K: Namespaced>(
+        &self,
+        object: &K,
+        resource_version: Option<String>,
+    ) -> Result<(), Failure> {
+        let params =
+            DeleteParams::default().preconditions(Preconditions { uid: object.uid(), resource_version });
+        let name = object.name_any();
+        let deleted = async {
+            match self.api::<K>().delete(&name, &params).await {
+                Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
+                answer => answer.map(drop),
+            }
+        };
+        self.call(&K::plural(&()), &name, deleted).await
+    }
+
+    /// Whether a Node exists.
+    pub async fn has_node(&self, name: &str) -> Result<bool, Failure> {
+        Ok(self.call("nodes", name, Api::<Node>::all(self.client.clone()).get_opt(name)).await?.is_some())
+    }
+
+    /// A PersistentVolume, if it exists.
+    pub async fn volume(&self, name: &str) -> Result<Option<PersistentVolume>, Failure> {
+        self.call(VOLUMES, name, Api::all(self.client.clone()).get_opt(name)).await
+    }
+
+    /// Applies a merge patch to a PersistentVolume, and returns what was stored.
+    pub async fn patch_volume(&self, name: &str, patch: Value) -> Result<PersistentVolume, Failure> {
+        let params =
+            PatchParams { field_manager: Some(HAND_FIELD_MANAGER.to_owned()), ..PatchParams::default() };
+        self.call(VOLUMES, name, Api::all(self.client.clone()).patch(name, &params, &Patch::Merge(patch)))
+            .await
+    }
+
+    /// The kept volumes of all sites.
+    pub async fn kept_volumes(&self) -> Result<Vec<PersistentVolume>, Failure> {
+        let kept = ListParams::default().labels(label::KEPT_VOLUME);
+        Ok(self.call(VOLUMES, "", Api::all(self.client.clone()).list(&kept)).await?.items)
+    }
+
+    /// Adds the kept volumes, or why they cannot be listed, to the sites that have members on claims.
+    pub async fn add_kept_volumes(&self, sites: &mut [Site]) {
+        let on_claims = |site: &&mut Site| {
+            site.members().any(|node| node.member().is_some_and(|it| it.garage_node().is_some()))
+        };
+        let sites: Vec<&mut Site> = sites.iter_mut().filter(on_claims).collect();
+        if sites.is_empty() {
+            return;
+        }
+        let volumes = self.kept_volumes().await.map_err(|failure| failure.what);
+        for site in sites {
+            site.volumes.clone_from(&volumes);
+        }
+    }
+}
