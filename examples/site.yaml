@@ -1,7 +1,7 @@
 # A site with three members, one on each Node that has the label storage=fast.
 #
 # Before you apply it, mount the disks, create their marker files, and create the namespace and the
-# Secret site-a-admin: see docs/src/start.md.
+# Secret site-a-admin: see docs/src/pools.md.
 apiVersion: garage.rajsingh.info/v1beta2
 kind: GarageCluster
 metadata:
@@ -16,7 +16,7 @@ spec:
       name: site-a-admin
       key: admin-token
   storage:
-    # The default, 3, requests a storage group that this operator does not run.
+    # The default, 3, would add three members on PersistentVolumeClaims.
     replicas: 0
     nodeLocalPools:
       - name: fast

@@ -164,7 +164,7 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
         .collect::<Vec<_>>();
     let nodes_of = move |namespace: &str, cluster: &str| cached_nodes(&garage_nodes, namespace, cluster);
     let lookups = KubeLookups::indexed(client.clone(), nodes_of, Duration::from_secs(2));
-    let lookups = Arc::new(lookups.only_in(args.namespaces.clone()));
+    let lookups = Arc::new(lookups.only_in(args.namespaces.clone()).managing(args.pools_manage));
     let mut config = Config::new(args.webhook_listen);
     config.max_connections = config.max_connections.min(connections(descriptors()));
     let server = Server::bind(config, CertSlot::new(slot), lookups, &mut registry)

@@ -26,7 +26,7 @@ crds:
   install: true
 
 pools:
-  # Run the Pods of node-local pools. Set to false if another operator runs them.
+  # Run the members, in node-local pools and on claims. Set to false if another operator runs them.
   manage: true
   # Garage image tag for new sites whose spec sets no image. Defaults to the newest version that this release was
   # tested with. Existing sites keep their version.

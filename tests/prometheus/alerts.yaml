@@ -215,7 +215,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              summary: The pools of objects/site-a have not been ready for 30 minutes.
+              summary: The members of objects/site-a have not been ready for 30 minutes.
               description: The NodeLocalPoolsReady condition names the member and the next step. One more failure may cause an outage.
 
   - name: writes that fail

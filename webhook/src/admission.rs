@@ -259,7 +259,7 @@ fn read<'a, Object: Sent<'a>>(
 /// Fetches what the rules will ask for; most requests need nothing.
 async fn look_up(request: &Request<'_>, lookups: &dyn Lookups) -> Lookup {
     let needs = validate::needs(request);
-    let mut lookup = Lookup::default();
+    let mut lookup = Lookup { unmanaged: lookups.is_unmanaged(), ..Lookup::default() };
     if let Some((namespace, cluster)) = needs.members {
         lookup.members = lookups.members(namespace, cluster);
     }

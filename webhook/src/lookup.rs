@@ -20,6 +20,11 @@ pub trait Lookups: Send + Sync + 'static {
 
     /// The GarageCluster as the API server has it now; `None` when there is none. Ends within a deadline of its own.
     fn parent<'a>(&'a self, namespace: &'a str, name: &'a str) -> BoxFuture<'a, Fact<Option<Parent>>>;
+
+    /// Whether another operator runs the members.
+    fn is_unmanaged(&self) -> bool {
+        false
+    }
 }
 
 /// What a cache knows of the GarageNodes of one cluster.
@@ -44,6 +49,7 @@ pub struct KubeLookups {
     nodes: NodeIndex,
     /// The only ones of which anything is known; empty: all.
     namespaces: Vec<String>,
+    unmanaged: bool,
     deadline: Duration,
     failed: Seldom,
 }
@@ -68,7 +74,15 @@ impl KubeLookups {
     ) -> Self {
         let nodes = Box::new(nodes);
         let runtime = tokio::runtime::Handle::current();
-        Self { client, runtime, nodes, namespaces: Vec::new(), deadline, failed: Seldom::default() }
+        Self {
+            client,
+            runtime,
+            nodes,
+            namespaces: Vec::new(),
+            unmanaged: false,
+            deadline,
+            failed: Seldom::default(),
+        }
     }
 
     /// The namespaces that the cache covers, where that is not all. Of another one every fact is unknown: that the cache
@@ -76,6 +90,12 @@ impl KubeLookups {
     #[must_use]
     pub fn only_in(self, namespaces: Vec<String>) -> Self {
         Self { namespaces, ..self }
+    }
+
+    /// Says whether this operator runs the members. It does by default.
+    #[must_use]
+    pub fn managing(self, manage: bool) -> Self {
+        Self { unmanaged: !manage, ..self }
     }
 
     /// Why nothing is known of a namespace, if so.
@@ -131,6 +151,10 @@ impl KubeLookups {
 }
 
 impl Lookups for KubeLookups {
+    fn is_unmanaged(&self) -> bool {
+        self.unmanaged
+    }
+
     fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<Member>> {
         if let Some(why) = self.unwatched(namespace) {
             return Fact::Unknown(why);

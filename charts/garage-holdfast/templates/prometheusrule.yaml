@@ -151,7 +151,7 @@ spec:
             {{- end }}
           annotations:
             summary: >-
-              The pools of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have not been ready for 30 minutes.
+              The members of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have not been ready for 30 minutes.
             description: >-
               The NodeLocalPoolsReady condition names the member and the next step. One more failure may cause an outage.
         - alert: GarageQuorumAtRisk

@@ -6,6 +6,11 @@
 {{- $ours := printf "[%s]" (join ", " $list) }}
 {{- $pools := "object.?spec.?storage.?nodeLocalPools" }}
 {{- $gateway := "object.?spec.?gateway" }}
+{{- $unversioned := "object.?spec.?image.hasValue() && !object.spec.image.matches(':v?[0-9]+[.][0-9]+([.+@-][^/]*)?$')" }}
+{{- /* v1beta1 and the scale subresource have the replicas directly in the spec. */}}
+{{- $replicas := "?spec.?storage.?replicas.orValue(%s.?spec.?replicas.orValue(0))" }}
+{{- $now := printf (print "object." $replicas) "object" }}
+{{- $before := printf (print "oldObject." $replicas) "oldObject" }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingWebhookConfiguration
 metadata:
@@ -34,22 +39,29 @@ webhooks:
         # Both versions, so that a request arrives in the version that its client wrote (V12).
         apiVersions: [v1beta1, v1beta2]
         operations: [CREATE, UPDATE]
-        resources: [garageclusters]
+        resources: [garageclusters{{ if .Values.pools.manage }}, garageclusters/scale{{ end }}]
         scope: Namespaced
     matchConditions:
       - name: touches-annotations-pools-or-transport
         expression: >-
           request.operation == 'CREATE'
           ? ({{ $ours }}.exists(k, object.metadata.?annotations[?k].hasValue())
+          {{- if .Values.pools.manage }}
+          || object.?spec.?storage.?metadata.hasValue() || object.?spec.?storage.?data.hasValue() || ({{ $unversioned }})
+          {{- end }}
           || {{ $pools }}.hasValue() || {{ $gateway }}.hasValue())
           : ({{ $ours }}.exists(k, object.metadata.?annotations[?k] != oldObject.metadata.?annotations[?k])
           || {{ $pools }} != oldObject.?spec.?storage.?nodeLocalPools
           || {{ $gateway }} != oldObject.?spec.?gateway
-          || ({{ $pools }}.hasValue() && object.?spec.?image != oldObject.?spec.?image
-          && object.?spec.?image.hasValue() && !object.spec.image.matches(':v?[0-9]+[.][0-9]+([.+@-][^/]*)?$'))
+          {{- if .Values.pools.manage }}
+          || {{ $now }} < {{ $before }} || ({{ $now }} > 0 && {{ $before }} == 0)
+          || object.?spec.?storage.?metadata != oldObject.?spec.?storage.?metadata
+          || object.?spec.?storage.?data != oldObject.?spec.?storage.?data
+          {{- end }}
+          || (({{ .Values.pools.manage }} || {{ $pools }}.hasValue()) && object.?spec.?image != oldObject.?spec.?image && {{ $unversioned }})
           || (({{ $pools }}.hasValue() || {{ $gateway }}.hasValue())
           && object.metadata.?annotations != oldObject.metadata.?annotations)
-          || (({{ $pools }}.hasValue() || object.metadata.?annotations[?'garage.rajsingh.info/v1beta2-node-local-pools'].hasValue())
+          || (({{ .Values.pools.manage }} || {{ $pools }}.hasValue() || object.metadata.?annotations[?'garage.rajsingh.info/v1beta2-node-local-pools'].hasValue())
           && (object.?spec.?database.?engine != oldObject.?spec.?database.?engine
           || object.?spec.?replication.?factor != oldObject.?spec.?replication.?factor
           || object.?spec.?updateStrategy != oldObject.?spec.?updateStrategy)))
@@ -74,11 +86,12 @@ webhooks:
         scope: Namespaced
     {{- $pin := "'garage.rajsingh.info/node-local-pool-recovery-node-id'" }}
     matchConditions:
-      - name: touches-the-pin-or-the-identity
+      - name: touches-the-pin-the-identity-or-the-volumes
         expression: >-
           request.operation == 'CREATE'
-          ? object.metadata.?annotations[?{{ $pin }}].hasValue()
+          ? (object.metadata.?annotations[?{{ $pin }}].hasValue() || ({{ .Values.pools.manage }} && object.?spec.?storage.hasValue()))
           : (object.metadata.?annotations[?{{ $pin }}] != oldObject.metadata.?annotations[?{{ $pin }}]
+          || ({{ .Values.pools.manage }} && object.?spec.?storage != oldObject.?spec.?storage)
           || object.?status.?nodeId != oldObject.?status.?nodeId)
 {{- if eq .Values.certs.source "cert-manager" }}
 {{- if not .Values.certs.certManager.issuerRef.name }}

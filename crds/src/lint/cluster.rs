@@ -56,7 +56,7 @@ fn converts(subject: &mut Subject<'_>, value: &Value, version: Version) -> bool 
     false
 }
 
-fn report(subject: &mut Subject<'_>, findings: Findings) {
+pub(super) fn report(subject: &mut Subject<'_>, findings: Findings) {
     match findings {
         Ok(warnings) => {
             for warning in warnings {
@@ -231,7 +231,7 @@ fn as_if_known(view: &ClusterView<'_>) -> Findings {
         pool: pair.pool.to_string(),
         kubernetes_node: pair.node.to_string(),
         node_id: id,
-        pin: None,
+        ..Member::default()
     };
     let members = request
         .iter()

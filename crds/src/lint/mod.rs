@@ -184,7 +184,12 @@ impl<'s> Subject<'s> {
             matches!(path, "spec" | "spec.storage") || JUDGED.iter().any(|judged| path.starts_with(judged))
         };
         let is_of_itself = matches!(refusal.rule, Rule::V1 | Rule::V2);
+        let is_about_volumes = matches!(refusal.rule, Rule::V25 | Rule::V26 | Rule::V27 | Rule::V28);
+        let volumes = [&["spec", "storage"][..], &["spec", "replicas"]]
+            .into_iter()
+            .filter_map(|path| self.object.get(path));
         if value.is_some_and(has_placeholder)
+            || (is_about_volumes && volumes.map(Node::to_value).any(|it| has_placeholder(&it.to_string())))
             || (!is_of_itself && self.unfilled.iter().any(|(_, path)| is_about(path)))
         {
             let message = format!("{} can be checked only when all values are filled in", refusal.rule.id());

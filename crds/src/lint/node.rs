@@ -1,10 +1,12 @@
-//! GarageNode: the recovery pin.
+//! Lints a GarageNode: its recovery pin and its volumes.
 
 use super::Subject;
+use super::cluster::report;
 use crate::convert::Version;
 use crate::names::annotation::node::RECOVERY_PIN;
 use crate::validate::{
-    Change, Fact, Kind, Lookup, NodeView, Operation, Parent, Request, Subject as Judged, validate,
+    About, Change, Fact, Findings, Kind, Lookup, NodeView, Operation, Parent, Request, Subject as Judged,
+    findings,
 };
 
 pub(super) fn judge(subject: &mut Subject<'_>) {
@@ -25,10 +27,10 @@ pub(super) fn judge(subject: &mut Subject<'_>) {
                 addressed: Version::V1beta1,
                 subject: Judged::Node(Box::new(Change { old: None, new: Some(view) })),
             };
-            let verdict = validate(&request, &Lookup::default());
-            if let Some(refusal) = verdict.refusal {
-                subject.refuse(at, refusal);
-            } else if pinned {
+            let found = findings(&request, &Lookup::default());
+            let is_allowed = found.is_ok();
+            report(subject, at_the_pin(found));
+            if is_allowed && pinned {
                 subject.unchecked(
                     at,
                     "V10",
@@ -53,12 +55,21 @@ pub(super) fn judge(subject: &mut Subject<'_>) {
                     return;
                 }
             };
-            let lookup = Lookup { parent: parent(subject, &view), ..Lookup::default() };
-            if let Some(refusal) = validate(&request, &lookup).refusal {
-                subject.refuse(at, refusal);
-            }
+            let members = subject.live().members(subject.namespace(), &view.cluster);
+            let lookup = Lookup { parent: parent(subject, &view), members, ..Lookup::default() };
+            report(subject, at_the_pin(findings(&request, &lookup)));
         }
     }
+}
+
+/// The rules of the identity refuse the whole object; a file shows that best at the pin.
+fn at_the_pin(findings: Findings) -> Findings {
+    findings.map_err(|mut refused| {
+        if refused.about == About::Object {
+            refused.about = About::Annotation(RECOVERY_PIN);
+        }
+        refused
+    })
 }
 
 fn parent(subject: &Subject<'_>, view: &NodeView<'_>) -> Fact<Option<Parent>> {

@@ -106,7 +106,7 @@ fn with_a_cluster_the_verdict_is_the_webhooks() {
         pool: "fast".into(),
         kubernetes_node: node.into(),
         node_id: Some("0f".repeat(32)),
-        pin: None,
+        ..Member::default()
     };
     let mut live = Stored { cluster: json(&cluster("")), node: None, members: vec![member("kn-1")] };
     let report = lint("f", &cluster(hold), &live);

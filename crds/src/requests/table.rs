@@ -113,7 +113,7 @@ requests! {
         )),
         ..RequestSpec::new(
             key::OUT_OF_SERVICE,
-            "`pool/kubernetes-node`",
+            "`pool/kubernetes-node`, or the GarageNode of a member on claims",
             "GarageCluster. Holds this member out of service while the annotation is set.",
         )
     },
@@ -145,7 +145,7 @@ requests! {
         )),
         ..RequestSpec::new(
             key::REPLACE_IDENTITY,
-            "`pool/kubernetes-node/old-64-hex-id`",
+            "`pool/kubernetes-node/old-64-hex-id`, or `garage-node/old-64-hex-id` for a member on claims",
             "GarageCluster. Authorizes one replacement of exactly this identity. Afterwards the annotation has no effect, even if it is applied again.",
         )
     },

@@ -6,6 +6,7 @@ use super::about::{About, Findings, Refused, Warning};
 use super::view::{Annotations, ClusterView, Service};
 use super::{
     Change, Fact, Lookup, Member, Rule, acknowledge, claim_members, disks, flux, image, settings, transport,
+    volumes,
 };
 use crate::convert::Version;
 use crate::ids::{Pair, Quoted, Whole};
@@ -89,6 +90,7 @@ pub(super) fn needs_members<'r>(change: &'r Change<ClusterView<'_>>) -> Option<(
     let (old, new) = (change.old.as_ref()?, change.new.as_ref()?);
     let needs = edits(change).set().any(|(spec, ..)| spec.names_member)
         || disks::move_in(old, new)
+        || volumes::needs_members(old, new)
         || settings::needs_members(old, new);
     needs.then_some((&*new.namespace, &*new.name))
 }
@@ -101,6 +103,7 @@ pub(super) fn validate(addressed: Version, change: &Change<ClusterView<'_>>, loo
         warnings.extend(disks::validate(old, new, lookup)?);
         warnings.extend(settings::validate(old, new, lookup)?);
     }
+    warnings.extend(volumes::of_cluster(change.old.as_ref(), new, lookup)?);
     warnings.extend(image::warning(change.old.as_ref(), new));
     Ok(warnings)
 }

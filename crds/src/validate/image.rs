@@ -5,9 +5,10 @@ use super::view::ClusterView;
 use crate::ids::Quoted;
 use crate::version::Version;
 
-/// The warning for a site with pools whose `spec.image` is set to such an image.
+/// The warning for a site with members whose `spec.image` is set to such an image.
 pub(super) fn warning(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>) -> Option<Warning> {
-    let image = new.image.as_deref().filter(|image| !image.is_empty() && !new.pools.is_empty())?;
+    let has_members = !new.pools.is_empty() || new.declares_claims();
+    let image = new.image.as_deref().filter(|image| !image.is_empty() && has_members)?;
     let is_changed = old.is_none_or(|old| old.image != new.image);
     (is_changed && Version::of_image(image).is_none()).then(|| {
         About::Field(&["spec", "image"]).warn(format!(

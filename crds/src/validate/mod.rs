@@ -23,6 +23,7 @@ mod settings;
 mod tests;
 mod transport;
 mod view;
+mod volumes;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -71,11 +72,19 @@ pub enum Rule {
     V17,
     /// The database engine and the replication factor of a site with members.
     V24,
+    /// The volumes of a member on claims can keep data.
+    V25,
+    /// The volumes of a member on claims that has data.
+    V26,
+    /// One claim for one member.
+    V27,
+    /// Lowering the replicas of the default group.
+    V28,
 }
 
 impl Rule {
     /// Every rule that can refuse.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 18] = [
         Self::V1,
         Self::V2,
         Self::V4,
@@ -90,6 +99,10 @@ impl Rule {
         Self::V14,
         Self::V17,
         Self::V24,
+        Self::V25,
+        Self::V26,
+        Self::V27,
+        Self::V28,
     ];
 
     /// The code of the rule, such as `V1`.
@@ -109,6 +122,10 @@ impl Rule {
             Self::V14 => "V14",
             Self::V17 => "V17",
             Self::V24 => "V24",
+            Self::V25 => "V25",
+            Self::V26 => "V26",
+            Self::V27 => "V27",
+            Self::V28 => "V28",
         }
     }
 
@@ -129,6 +146,10 @@ impl Rule {
             Self::V14 => "members of a pool keep their disks",
             Self::V17 => "an acknowledgement belongs to one hold",
             Self::V24 => "members keep their database engine and replication factor",
+            Self::V25 => "volumes must be able to keep data",
+            Self::V26 => "members on claims keep their volumes",
+            Self::V27 => "a claim belongs to one member",
+            Self::V28 => "the default group keeps its members",
         }
     }
 }
@@ -256,7 +277,7 @@ pub enum Subject<'a> {
     Cluster(Box<Change<ClusterView<'a>>>),
     /// A GarageNode.
     Node(Box<Change<NodeView<'a>>>),
-    /// Nothing that a rule reads: a `scale` subresource, a deletion.
+    /// Nothing that a rule reads, such as a deletion.
     Nothing,
 }
 
@@ -274,8 +295,8 @@ pub struct Request<'a> {
 impl<'a> Request<'a> {
     /// Reads what rules need from the JSON of the objects.
     ///
-    /// `subresource` is that of the review ("status", "scale") or empty. A deletion and a `scale` change nothing
-    /// that a rule protects; their objects are not read.
+    /// `subresource` is that of the review ("status", "scale") or empty. A deletion changes nothing that a rule
+    /// protects, so its objects are not read.
     ///
     /// # Errors
     /// An object that the operation needs is absent, broken, or of another version.
@@ -313,6 +334,12 @@ impl<'a> Request<'a> {
         old: Option<Object>,
         new: Option<Object>,
     ) -> Result<Self, Unreadable> {
+        let (old, new) = match (old, new) {
+            (Some(old), Some(new)) if subresource == "scale" => {
+                return Ok(Self { operation, addressed, subject: Object::scaled(old, new)? });
+            }
+            objects => objects,
+        };
         let judged = matches!(operation, Operation::Create | Operation::Update)
             && matches!(subresource, "" | "status");
         if !judged {
@@ -372,6 +399,8 @@ pub struct Member {
     pub node_id: Option<String>,
     /// The recovery pin; empty counts as absent.
     pub pin: Option<String>,
+    /// `spec.storage` of a member on claims.
+    pub storage: Option<serde_json::Value>,
 }
 
 impl Member {
@@ -383,6 +412,7 @@ impl Member {
             kubernetes_node: name.to_string(),
             node_id: node.node_id().map(|id| id.to_string()),
             pin: node.annotation(RECOVERY_PIN).filter(|pin| !pin.is_empty()).map(str::to_owned),
+            storage: node.spec.storage.clone(),
         })
     }
 }
@@ -395,6 +425,7 @@ impl From<&NodeView<'_>> for Member {
             kubernetes_node: if node.pool_backed { &node.kubernetes_node } else { &node.name }.to_string(),
             node_id: text(&node.node_id),
             pin: text(&node.pin),
+            storage: volumes::storage(node),
         }
     }
 }
@@ -424,6 +455,8 @@ pub struct Lookup {
     pub members: Fact<Vec<Member>>,
     /// The GarageNode's parent as the API server has it at this moment (V10, V11); `None`: there is none.
     pub parent: Fact<Option<Parent>>,
+    /// Another operator runs the members, so its rules for volumes apply in place of V25 to V28.
+    pub unmanaged: bool,
 }
 
 /// What [`validate`] will ask for.
@@ -439,7 +472,10 @@ pub struct Needs<'r> {
 pub fn needs<'r>(request: &'r Request<'_>) -> Needs<'r> {
     match &request.subject {
         Subject::Cluster(change) => Needs { members: cluster::needs_members(change), parent: None },
-        Subject::Node(change) => Needs { members: None, parent: node::needs_parent(change) },
+        Subject::Node(change) => {
+            let members = volumes::needs_cluster(change);
+            Needs { members, parent: node::needs_parent(change).or(members.filter(|_| change.old.is_some())) }
+        }
         Subject::Nothing => Needs::default(),
     }
 }
@@ -453,9 +489,10 @@ pub fn validate(request: &Request<'_>, lookup: &Lookup) -> Verdict {
 pub(crate) fn findings(request: &Request<'_>, lookup: &Lookup) -> Findings {
     match &request.subject {
         Subject::Cluster(change) => cluster::validate(request.addressed, change, lookup),
-        Subject::Node(change) => node::validate(change, lookup)
-            .map(|()| Vec::new())
-            .map_err(|refusal| Refused { about: About::Object, refusal }),
+        Subject::Node(change) => {
+            node::validate(change, lookup).map_err(|refusal| Refused { about: About::Object, refusal })?;
+            volumes::of_node(change, lookup)
+        }
         Subject::Nothing => Ok(Vec::new()),
     }
 }

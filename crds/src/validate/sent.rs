@@ -14,7 +14,7 @@ use super::{Change, Subject};
 use crate::convert::Version;
 use crate::json::{self, Ahead, Raw, Text};
 use crate::running::RunningConfig;
-use crate::spec::DatabaseEngine;
+use crate::spec::{DatabaseEngine, MaintenanceSpec};
 use crate::status::SpentRequests;
 use crate::v1beta2::StorageTier;
 
@@ -25,6 +25,14 @@ pub trait Sent<'a>: Deserialize<'a> {
     /// # Errors
     /// One of them is of another shape or version.
     fn subject(old: Option<Self>, new: Self) -> Result<Subject<'a>, Unreadable>;
+
+    /// The same for a change through the `scale` subresource, whose objects are of the kind Scale.
+    ///
+    /// # Errors
+    /// One of them is of another shape.
+    fn scaled(_old: Self, _new: Self) -> Result<Subject<'a>, Unreadable> {
+        Ok(Subject::Nothing)
+    }
 }
 
 /// A GarageCluster of either version.
@@ -39,6 +47,11 @@ impl<'a> Sent<'a> for SentCluster<'a> {
     fn subject(old: Option<Self>, new: Self) -> Result<Subject<'a>, Unreadable> {
         let old = old.map(|old| old.view("oldObject")).transpose()?;
         Ok(Subject::Cluster(Box::new(Change { old, new: Some(new.view("object")?) })))
+    }
+
+    fn scaled(old: Self, new: Self) -> Result<Subject<'a>, Unreadable> {
+        let (old, new) = (Some(old.scale("oldObject")?), Some(new.scale("object")?));
+        Ok(Subject::Cluster(Box::new(Change { old, new })))
     }
 }
 
@@ -161,8 +174,10 @@ struct StorageSpec<'a> {
     replicas: Option<i64>,
     #[serde(borrow)]
     layout_policy: Option<Text<'a>>,
-    metadata: Option<IgnoredAny>,
-    data: Option<IgnoredAny>,
+    #[serde(borrow)]
+    metadata: Option<Raw<'a>>,
+    #[serde(borrow)]
+    data: Option<Raw<'a>>,
 }
 
 #[derive(Default, Deserialize)]
@@ -243,6 +258,11 @@ struct NodeSpec<'a> {
     node_local_pool_name: Option<Text<'a>>,
     #[serde(borrow)]
     kubernetes_node_name: Option<Text<'a>>,
+    gateway: Option<bool>,
+    external: Option<IgnoredAny>,
+    #[serde(borrow)]
+    storage: Option<Raw<'a>>,
+    maintenance: Option<MaintenanceSpec>,
 }
 
 #[derive(Default, Deserialize)]
@@ -275,6 +295,19 @@ fn read_or_default<'a, T: Deserialize<'a> + Default>(
 impl<'a> SentCluster<'a> {
     pub(super) const fn of(json: &'a str) -> Self {
         Self(Ahead::unread(json))
+    }
+
+    /// A Scale, as a cluster of which only the name and the number of replicas are known. It omits a zero.
+    fn scale(self, what: &'static str) -> Result<ClusterView<'a>, Unreadable> {
+        let object = *read(what, self.0)?;
+        let meta = object.metadata.unwrap_or_default();
+        Ok(ClusterView {
+            namespace: meta.namespace.unwrap_or_default().0,
+            name: meta.name.unwrap_or_default().0,
+            storage: true,
+            replicas: read_or_default(what, object.spec)?.replicas.unwrap_or(0),
+            ..ClusterView::default()
+        })
     }
 
     fn view(self, what: &'static str) -> Result<ClusterView<'a>, Unreadable> {
@@ -346,6 +379,7 @@ impl<'a> SentCluster<'a> {
                 spec_bytes,
                 storage: storage_here,
                 pools: pools_text,
+                volumes: [storage_spec.metadata, storage_spec.data].map(|volume| volume.map(|r| r.0)),
                 gateway: spec.gateway.map(|r| r.0),
                 labels: meta.labels.map(|r| r.0),
                 managed_fields: meta.managed_fields.map(|r| r.0),
@@ -389,13 +423,17 @@ impl<'a> SentNode<'a> {
         let meta = object.metadata.unwrap_or_default();
         let namespace = meta.namespace.unwrap_or_default().0;
         let cluster_ref = spec.cluster_ref.unwrap_or_default();
+        let pool_backed = spec.backing.is_some_and(|b| b.0 == "NodeLocalPool");
         Ok(NodeView {
             name: meta.name.unwrap_or_default().0,
             deleting: meta.deletion_timestamp.is_some(),
             pin: meta.annotations.and_then(|a| a.pin),
             cluster: cluster_ref.name.unwrap_or_default().0,
             foreign_namespace: cluster_ref.namespace.is_some_and(|n| !n.is_empty() && n.0 != namespace),
-            pool_backed: spec.backing.is_some_and(|b| b.0 == "NodeLocalPool"),
+            pool_backed,
+            on_claims: !pool_backed && spec.gateway != Some(true) && spec.external.is_none(),
+            storage: spec.storage.map(|r| r.0),
+            suspended: spec.maintenance.is_some_and(|it| it.suspended == Some(true)),
             pool: spec.node_local_pool_name.unwrap_or_default().0,
             kubernetes_node: spec.kubernetes_node_name.unwrap_or_default().0,
             node_id: object.status.and_then(|s| s.node_id).filter(|id| !id.is_empty()).map(Cow::Owned),

@@ -25,7 +25,7 @@ fn members() -> Lookup {
         pool: "fast".into(),
         kubernetes_node: format!("kn-{i}"),
         node_id: Some(format!("{i}{i}").repeat(32)),
-        pin: None,
+        ..Member::default()
     };
     Lookup { members: Fact::Known((1..=3).map(member).collect()), ..Lookup::default() }
 }

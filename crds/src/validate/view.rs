@@ -319,6 +319,8 @@ pub struct RawCluster<'a> {
     pub storage: bool,
     /// v1beta2: `spec.storage.nodeLocalPools`.
     pub pools: Option<&'a str>,
+    /// `spec.storage.metadata` and `spec.storage.data`.
+    pub volumes: [Option<&'a str>; 2],
     /// v1beta2: `spec.gateway`.
     pub gateway: Option<&'a str>,
     /// `metadata.labels`.
@@ -328,6 +330,7 @@ pub struct RawCluster<'a> {
 }
 
 /// The parts of a GarageNode that rules read.
+#[expect(clippy::struct_excessive_bools, reason = "each is one fact of an object, read on its own")]
 #[derive(Debug, Clone, Default)]
 pub struct NodeView<'a> {
     /// `metadata.namespace`.
@@ -344,6 +347,12 @@ pub struct NodeView<'a> {
     pub foreign_namespace: bool,
     /// `spec.backing` is `NodeLocalPool`.
     pub pool_backed: bool,
+    /// It is a storage member on claims: not of a pool, not a gateway and not external.
+    pub on_claims: bool,
+    /// The text of `spec.storage`.
+    pub storage: Option<&'a str>,
+    /// `spec.maintenance.suspended` is true.
+    pub suspended: bool,
     /// `spec.nodeLocalPoolName`.
     pub pool: Cow<'a, str>,
     /// `spec.kubernetesNodeName`.

@@ -52,8 +52,15 @@ pub fn verdict(case: &Case, seen_as: Option<Version>, namespace: Option<&str>) -
         }
         Act::Delete => new = None,
         Act::Scale => {
-            let scale = json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "spec": case.new["spec"]});
-            (old, new) = (Some(scale.clone()), Some(scale));
+            let stored = case.old_object().unwrap().unwrap();
+            let scale = |replicas: &serde_json::Value| {
+                let metadata = json!({"name": stored["metadata"]["name"]});
+                json!({"apiVersion": "autoscaling/v1", "kind": "Scale", "metadata": metadata, "spec": {"replicas": replicas}})
+            };
+            (old, new) = (
+                Some(scale(&stored["spec"]["storage"]["replicas"])),
+                Some(scale(&case.new["spec"]["replicas"])),
+            );
         }
         _ => {}
     }

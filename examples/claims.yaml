@@ -1,0 +1,36 @@
+# A site with three members on PersistentVolumeClaims, each on its own Node.
+#
+# Before you apply it, create the namespace and the Secret site-a-admin: see docs/src/start.md.
+apiVersion: garage.rajsingh.info/v1beta2
+kind: GarageCluster
+metadata:
+  name: site-a
+  namespace: objects
+spec:
+  image: dxflrs/garage:v2.5.0
+  replication:
+    factor: 3
+  admin:
+    adminTokenSecretRef:
+      name: site-a-admin
+      key: admin-token
+  storage:
+    replicas: 3
+    # You can raise a size later, but you cannot lower it or change the class.
+    metadata:
+      size: 1Gi
+      storageClassName: local
+    data:
+      size: 5Gi
+      storageClassName: local
+    # A drain waits until the member that was down last has caught up.
+    podDisruptionBudget:
+      enabled: true
+    # Two members on one Node would fail together.
+    affinity:
+      podAntiAffinity:
+        requiredDuringSchedulingIgnoredDuringExecution:
+          - topologyKey: kubernetes.io/hostname
+            labelSelector:
+              matchLabels:
+                garage.rajsingh.info/cluster: site-a
