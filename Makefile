@@ -44,7 +44,7 @@ test: ## Run everything that CI runs (PART=lint, unit or cluster runs one part)
 .PHONY: suite
 suite: ## Run one cluster suite, or its tests that match TEST: make suite NAME=service TEST=a_disk_is
 	@: $(or $(NAME),$(error NAME is missing: one of $(sort $(patsubst tests/tests/%.rs,%,$(wildcard tests/tests/*.rs)) proof)))
-ifeq ($(NAME),kubelet)
+ifneq ($(filter kubelet%,$(NAME)),)
 	@tests/needs.sh kubelet
 	@if tests/cluster/run --check-host >/dev/null; then tests/cluster/programs && tests/assets.sh garage; fi
 else

@@ -24,7 +24,11 @@ async fn apply(bed: &Bed, file: &str, name: &str) -> Result<Site, Box<dyn std::e
 
 pub async fn the_examples_are_accepted_and_the_first_one_comes_up(bed: Arc<Bed>) -> TestResult {
     bed.stand().await?;
-    assert_eq!(std::fs::read_dir(workspace().join("examples"))?.count(), 3, "apply the new example here; the suite `claims` applies claims.yaml");
+    assert_eq!(
+        std::fs::read_dir(workspace().join("examples"))?.count(),
+        3,
+        "apply the new example here; the suite `claims` applies claims.yaml"
+    );
     bed.kubectl(&["create", "namespace", "examples"]).await?;
 
     let dedicated = apply(&bed, "dedicated-nodes.yaml", "site-b").await?;

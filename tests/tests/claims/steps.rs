@@ -1,0 +1,179 @@
+//! The steps of the runbook for members on claims, shared by the suites on the simulated and on real kubelets.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_tests::bed::Bed;
+use holdfast_tests::load::Load;
+use holdfast_tests::site::{ASKED_EVERY, Site};
+use holdfast_tests::times::sleep;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// The deadline of each wait. It is several times what a busy machine needs.
+pub const WITHIN: Duration = Duration::from_secs(900);
+
+/// Tries until it succeeds, for what Kubernetes propagates in its own time.
+pub async fn eventually<T, F: Future<Output = Result<T>>>(what: &str, attempt: impl Fn() -> F) -> Result<T> {
+    let deadline = Instant::now() + WITHIN;
+    loop {
+        match attempt().await {
+            Ok(value) => return Ok(value),
+            Err(error) if Instant::now() > deadline => {
+                return Err(format!("not within {WITHIN:?}: {what}: {error}").into());
+            }
+            Err(_) => {}
+        }
+        sleep(ASKED_EVERY).await;
+    }
+}
+
+/// An administrator of one site.
+pub struct Admin {
+    pub bed: Arc<Bed>,
+    pub site: Site,
+}
+
+impl Admin {
+    /// Runs `kubectl holdfast VERB SITE ARGUMENTS`, expects an exit code, and returns all that it printed.
+    pub async fn run(&self, words: &str, code: i32) -> Result<String> {
+        let mut args: Vec<&str> = words.split(' ').collect();
+        args.splice(1..1, ["-n", &self.site.namespace, &self.site.name]);
+        let said = self.bed.plugin(&args).await?;
+        println!("$ kubectl holdfast {}\n{}{}", args.join(" "), said.out, said.err);
+        if said.code == Some(code) {
+            Ok(said.out + &said.err)
+        } else {
+            Err(format!("kubectl holdfast {words}: {said:?}").into())
+        }
+    }
+
+    /// Runs kubectl in the site's namespace. No argument may contain a space.
+    pub async fn kubectl(&self, words: &str) -> Result<String> {
+        let args: Vec<&str> = ["-n", &self.site.namespace].into_iter().chain(words.split(' ')).collect();
+        Ok(self.bed.kubectl(&args).await?.trim().to_owned())
+    }
+
+    /// Merges fields into the spec of the GarageCluster.
+    pub async fn edit(&self, spec: Value) -> Result<String> {
+        self.kubectl(&format!(
+            "patch garagecluster {} --type=merge --patch {}",
+            self.site.name,
+            json!({"spec": spec})
+        ))
+        .await
+    }
+
+    /// On a busy machine, a member can be slow enough to need attention for a moment.
+    pub async fn wait_for(&self, goal: &str) -> Result<String> {
+        self.run(&format!("wait --for {goal} --keep-waiting --timeout 15m"), 0).await
+    }
+
+    pub async fn prove(&self) -> Result<()> {
+        self.run("verify --again", 0).await?;
+        self.wait_for("redundancy").await.map(drop)
+    }
+
+    pub async fn hold_reason(&self, reason: &str) -> Result<()> {
+        self.site.wait_reason(&self.bed, "NodeLocalOutOfService", reason, WITHIN).await?;
+        Ok(())
+    }
+
+    /// The GarageNode of the member on claims that runs on a Node.
+    pub async fn member_on(&self, node: &str) -> Result<String> {
+        let member = self.site.member(&self.bed, node).await?;
+        Ok(member.garage_node().ok_or("it is a member of a pool")?.to_owned())
+    }
+
+    /// The PersistentVolume of a claim.
+    pub async fn volume_of(&self, claim: &str) -> Result<String> {
+        self.kubectl(&format!("get pvc {claim} -o jsonpath={{.spec.volumeName}}")).await
+    }
+
+    /// Releases a member that has a new metadata claim, and gives its role to the new identity.
+    pub async fn release_and_replace(&self, member: &str) -> Result<()> {
+        self.run("release", 0).await?;
+        self.hold_reason("DifferentIdentity").await?;
+        self.replace(member).await
+    }
+
+    pub async fn replace(&self, member: &str) -> Result<()> {
+        let old = self.site.identity(&self.bed, member).await?;
+        self.run(&format!("replace {member} --yes"), 0).await?;
+        self.wait_for("replacement").await?;
+        assert_ne!(self.site.identity(&self.bed, member).await?, old);
+        Ok(())
+    }
+
+    /// Waits until `status` shows these kept volumes, and only these, in a state.
+    pub async fn kept(&self, volumes: &[&str], state: &str) -> Result<()> {
+        eventually(&format!("{volumes:?} are {state}"), async || {
+            let said = self
+                .bed
+                .plugin(&["status", "-n", &self.site.namespace, &self.site.name, "-o", "json"])
+                .await?;
+            let sites: Value = serde_json::from_str(&said.out)?;
+            let kept = sites[0]["keptVolumes"].as_array().cloned().unwrap_or_default();
+            assert!(
+                state == "MayBeDeleted" || kept.iter().all(|it| it["state"] != "MayBeDeleted"),
+                "{kept:?}"
+            );
+            let shown: Vec<_> =
+                kept.iter().filter(|it| it["state"] == state).map(|it| it["name"].clone()).collect();
+            if kept.len() == volumes.len() && json!(shown) == json!(volumes) {
+                Ok(())
+            } else {
+                Err(said.out.into())
+            }
+        })
+        .await
+    }
+
+    /// Whether a disruption budget refuses to evict a member now. Nothing is evicted.
+    pub async fn eviction_is_refused(&self, member: &str) -> Result<bool> {
+        let path = format!("/api/v1/namespaces/{}/pods/{member}-0/eviction", self.site.namespace);
+        let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": format!("{member}-0")},
+            "deleteOptions": {"dryRun": ["All"]}});
+        match self.bed.kubectl_with(&["create", "--raw", &path, "-f", "-"], Some(&eviction.to_string())).await
+        {
+            Ok(_) => Ok(false),
+            Err(error) if error.to_string().contains("disruption budget") => Ok(true),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    pub async fn await_eviction_allowed(&self, member: &str) -> Result<()> {
+        eventually(&format!("{member} may be evicted"), async || {
+            if self.eviction_is_refused(member).await? { Err("a budget refuses it".into()) } else { Ok(()) }
+        })
+        .await
+    }
+
+    /// Deletes all Pods of the site at once, so that each comes back at a new address, and waits until they find each other.
+    pub async fn restart_all(&self) -> Result<()> {
+        let (bed, site) = (&self.bed, &self.site);
+        let before = site.members(bed).await?;
+        self.kubectl(&format!(
+            "delete pods --selector=garage.rajsingh.info/cluster={} --timeout=10m",
+            site.name
+        ))
+        .await?;
+        eventually("all members are back", async || {
+            let members = site.members(bed).await?;
+            for member in &members {
+                let health = site.ask(member, "GetClusterHealth").await?;
+                if health["status"] != "healthy" {
+                    return Err(health.to_string().into());
+                }
+            }
+            if members.len() == before.len() { Ok(()) } else { Err(format!("{members:?}").into()) }
+        })
+        .await
+    }
+
+    pub async fn read_back(&self, load: &Load) -> Result<()> {
+        eventually("every object is read back", async || Ok(load.verify().await?)).await.map(drop)
+    }
+}
