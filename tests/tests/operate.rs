@@ -462,9 +462,14 @@ async fn who_leaves_for_good_by_the_documentation_leaves_only_the_disks(bed: Arc
 }
 
 /// Granted, and no request of the story above: each with the reason why it is needed all the same.
-const NOT_SEEN: [(&str, &str, &str); 5] = [
+const NOT_SEEN: &[(&str, &str, &str)] = &[
     // The API server asks for it where the plugin OwnerReferencesPermissionEnforcement is on, which is no request.
     ("garage.rajsingh.info", "garageclusters/finalizers", "update"),
+    ("garage.rajsingh.info", "garagenodes/finalizers", "update"),
+    // The hold of a member on claims, and the expansion of a claim; the suite `claims` has both.
+    ("apps", "statefulsets", "get"),
+    ("apps", "statefulsets", "patch"),
+    ("", "persistentvolumeclaims", "patch"),
     // The authority is renewed after years; the suite `admission` makes it happen.
     ("", "secrets", "update"),
     // A Pod that was made from an older template, or came while a held member's label was back, and never ran.
@@ -475,7 +480,37 @@ const NOT_SEEN: [(&str, &str, &str); 5] = [
     ("garage.rajsingh.info", "garagenodes", "delete"),
 ];
 
+/// A site on claims whose mistyped storage class is corrected. No volume exists, so no Garage starts.
+async fn correct_a_storage_class(bed: &Bed) -> TestResult {
+    let kubectl = async |words: &str| bed.shell(&format!("kubectl -n objects {words}")).await;
+    for (class, label) in [("mistyped", "a"), ("corrected", "a"), ("corrected", "b")] {
+        let volume = json!({"size": "1Gi", "storageClassName": class});
+        let spec = json!({
+            "replication": {"factor": 1},
+            "admin": {"adminTokenSecretRef": {"name": "site-a-admin", "key": "admin-token"}},
+            "storage": {"replicas": 1, "metadata": volume, "data": volume, "podLabels": {"edit": label}},
+        });
+        let metadata = json!({"name": "on-claims", "namespace": "objects"});
+        let kind = ("garage.rajsingh.info/v1beta2", "GarageCluster");
+        bed.apply(
+            &json!({"apiVersion": kind.0, "kind": kind.1, "metadata": metadata, "spec": spec}).to_string(),
+        )
+        .await?;
+        let state = "get pvc,statefulsets -l garage.rajsingh.info/cluster=on-claims -o \
+             'jsonpath={.items[*].spec.storageClassName} {.items[*].spec.template.metadata.labels.edit}'";
+        let deadline = Instant::now() + STEP;
+        while kubectl(state).await?.trim() != format!("{class} {class} {label}") {
+            assert!(Instant::now() < deadline, "{}", kubectl("get garagecluster on-claims -o yaml").await?);
+            holdfast_tests::times::sleep(Duration::from_secs(1)).await;
+        }
+    }
+    kubectl("delete garagecluster on-claims --cascade=foreground").await?;
+    kubectl("delete pvc -l garage.rajsingh.info/cluster=on-claims").await?;
+    Ok(())
+}
+
 async fn every_permission_is_used_and_nothing_else_is_needed(bed: Arc<Bed>) -> TestResult {
+    correct_a_storage_class(&bed).await?;
     let site = site();
     let patch = async |kind: &str, name: &str, change: Value| {
         let change = change.to_string();
