@@ -23,6 +23,9 @@ pub const METADATA_MOUNT: &str = "/data/metadata";
 /// The size of a volume that the spec gives none.
 const DEFAULT_SIZE: &str = "10Gi";
 
+/// The size of each volume whose claim has ever been bound, by the volume's name.
+pub type BoundVolumes = BTreeMap<String, Quantity>;
+
 /// The volumes of one member.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Volumes {
@@ -176,6 +179,25 @@ impl Volumes {
     /// Every volume, metadata first.
     pub fn all(&self) -> impl Iterator<Item = &Volume> {
         std::iter::once(&self.metadata).chain(&self.data)
+    }
+
+    /// These volumes as far as they exist: without the added data paths whose claim never had a volume, and with no more than the
+    /// size that each claim has. A mistyped class or size can therefore be corrected. `bound` is `status.boundVolumes`.
+    #[must_use]
+    pub fn as_bound(mut self, bound: &BoundVolumes) -> Self {
+        while bound.contains_key("data-0")
+            && self.data.last().is_some_and(|last| !bound.contains_key(&last.name))
+        {
+            self.data.pop();
+        }
+        for volume in std::iter::once(&mut self.metadata).chain(&mut self.data) {
+            if let (Claim::Managed(spec), Some(size)) = (&mut volume.claim, bound.get(&volume.name))
+                && size.bytes().ok() < spec.size.bytes().ok()
+            {
+                spec.size = size.clone();
+            }
+        }
+        self
     }
 
     /// Whether `data_dir` is a list.

@@ -398,7 +398,7 @@ table! {
             "Every storage node is up, reaches the others and has caught up on missed writes. You may reboot the next machine. Do not wipe a disk: that requires a proof and a hold."
             "Nothing.";
         NoSpareNode False Good
-            "With this replication.factor and consistencyMode, some reads or writes fail whenever any node is down. This condition is never True."
+            "Some reads or writes fail whenever a node is down, because of replication.factor and consistencyMode, or because several members run on one Node."
             "Stop the clients before a reboot. Editing the factor in the spec does not help: the running members keep theirs.";
         PreconditionsNotMet False Waiting
             "A hold or a replacement is in progress, another operator is working on the site, the layout is changing, or a node has no free space. The message says which."

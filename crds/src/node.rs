@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::claims::BoundVolumes;
 use crate::ids::{KubernetesNodeName, NodeId, Pair, PoolName};
 use crate::names::annotation;
 use crate::schema;
@@ -202,6 +203,9 @@ pub struct GarageNodeStatus {
     /// The Kubernetes Node on which a member on claims runs, or last ran.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes_node: Option<String>,
+    /// For a member on claims, the size of each volume whose claim has ever been bound. Those may hold data.
+    #[serde(default, skip_serializing_if = "BoundVolumes::is_empty")]
+    pub bound_volumes: BoundVolumes,
     /// The node's host name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,

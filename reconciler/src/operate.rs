@@ -107,7 +107,12 @@ pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
     if !input.settings.manage || cluster.is_deleted() || cluster.is_handle() || !has_members {
         return PoolStep::default();
     }
-    PoolStep { running: running::observe(kubernetes), ..plan(input, &cluster, now) }
+    let mut step = plan(input, &cluster, now);
+    step.running = running::observe(kubernetes);
+    if step.status.is_none() && !cluster.is_suspended() {
+        step.eviction = eviction::Guard::as_it_is(kubernetes);
+    }
+    step
 }
 
 fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> PoolStep {
@@ -133,7 +138,8 @@ fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> P
         Err(why) => return refused(PoolsReason::NotObserved, &why),
     };
     let Declared { site, records, runs_claims } = &declared;
-    if !runs_claims {
+    let is_withheld = !runs_claims && claims::opt_in::is_asked(kubernetes);
+    if is_withheld {
         problems.push(claims::opt_in::withheld(kubernetes));
     }
     if !site.not_managed.is_empty() {
@@ -152,7 +158,7 @@ fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> P
     let may_start = hands.is_empty() && !members.stopped;
     if *runs_claims {
         let may_change = may_start && secrets.is_some();
-        claims::group::plan(site, &kubernetes.cluster, records, may_change, &mut step.actions, &mut problems);
+        claims::group::plan(site, kubernetes, records, may_change, &mut step.actions, &mut problems);
     }
     if let Some(ready) = &secrets {
         let on_claims = claims::workloads::Planner { site, ready, members: &members, input, may_start, now };
@@ -188,11 +194,11 @@ fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> P
     condition::note_small(&mut condition, &members, &input.observation.garage);
     condition::note_apart(&mut condition, &apart);
     condition::note_ignored(&mut condition, cluster.annotations());
-    if *runs_claims && site.not_managed.is_empty() && hands.is_empty() {
+    if !is_withheld && site.not_managed.is_empty() && hands.is_empty() {
         step.left_behind = &OF_THE_FULL_OPERATOR;
     }
     let mut status = status::fill(site, &members, input, &condition, cluster, now);
-    status.fields.extend(runs_claims.then(|| ("runsClaimMembers".to_owned(), true.into())));
+    status.fields.insert("runsClaimMembers".to_owned(), (*runs_claims).into());
     step.status = Some(status);
     step.condition = Some(condition);
     node_status::plan(site, &members, input, &refills, now, &mut step.actions);

@@ -95,3 +95,19 @@ fn only_changes_that_keep_each_disk_are_allowed() {
         }
     }
 }
+
+#[test]
+fn what_never_reached_a_claim_can_be_taken_back() {
+    let path = |size: &str| json!({ "size": size });
+    let mistyped = node(&json!({ "dataPaths": [path("100Ti"), path("1Gi")] })).unwrap();
+    let reverted = node(&json!({ "dataPaths": [path("100Gi")] })).unwrap();
+    for (bound, refusals) in [
+        (json!({ "data-0": "100Gi" }), 0),
+        (json!({ "data-0": "100Gi", "data-1": "1Gi" }), 1),
+        (json!({ "data-0": "100Ti" }), 1),
+        (json!({}), 2),
+    ] {
+        let running = mistyped.clone().as_bound(&BoundVolumes::deserialize(&bound).unwrap());
+        assert_eq!(running.forbidden_changes(&reverted, false).len(), refusals, "{bound}");
+    }
+}

@@ -401,6 +401,8 @@ pub struct Member {
     pub pin: Option<String>,
     /// `spec.storage` of a member on claims.
     pub storage: Option<serde_json::Value>,
+    /// `status.boundVolumes`.
+    pub bound_volumes: crate::claims::BoundVolumes,
 }
 
 impl Member {
@@ -413,6 +415,11 @@ impl Member {
             node_id: node.node_id().map(|id| id.to_string()),
             pin: node.annotation(RECOVERY_PIN).filter(|pin| !pin.is_empty()).map(str::to_owned),
             storage: node.spec.storage.clone(),
+            bound_volumes: node
+                .status
+                .as_ref()
+                .map(|status| status.bound_volumes.clone())
+                .unwrap_or_default(),
         })
     }
 }
@@ -426,6 +433,7 @@ impl From<&NodeView<'_>> for Member {
             node_id: text(&node.node_id),
             pin: text(&node.pin),
             storage: volumes::storage(node),
+            bound_volumes: node.bound_volumes.clone(),
         }
     }
 }

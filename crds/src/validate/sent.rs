@@ -278,6 +278,7 @@ struct ClusterRef<'a> {
 #[serde(default, rename_all = "camelCase")]
 struct NodeStatus {
     node_id: Option<String>,
+    bound_volumes: Option<crate::claims::BoundVolumes>,
 }
 
 fn read<'a, T: Deserialize<'a>>(what: &'static str, ahead: Ahead<'a, T>) -> Result<T, Unreadable> {
@@ -436,6 +437,7 @@ impl<'a> SentNode<'a> {
             suspended: spec.maintenance.is_some_and(|it| it.suspended == Some(true)),
             pool: spec.node_local_pool_name.unwrap_or_default().0,
             kubernetes_node: spec.kubernetes_node_name.unwrap_or_default().0,
+            bound_volumes: object.status.as_ref().and_then(|s| s.bound_volumes.clone()).unwrap_or_default(),
             node_id: object.status.and_then(|s| s.node_id).filter(|id| !id.is_empty()).map(Cow::Owned),
             namespace,
         })

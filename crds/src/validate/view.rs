@@ -359,4 +359,6 @@ pub struct NodeView<'a> {
     pub kubernetes_node: Cow<'a, str>,
     /// `status.nodeId`; empty counts as absent.
     pub node_id: Option<Cow<'a, str>>,
+    /// `status.boundVolumes`.
+    pub bound_volumes: crate::claims::BoundVolumes,
 }

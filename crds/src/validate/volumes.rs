@@ -84,6 +84,7 @@ pub(super) fn of_cluster(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>, l
     // The members show what runs. The stored spec may not, if it was changed while the webhook was down.
     for (_, member) in group_members(new, members(STORAGE, Rule::V26, lookup)?) {
         let Ok(running) = Volumes::of_node(member.storage.as_ref()) else { continue };
+        let running = running.as_bound(&member.bound_volumes);
         let stored = before.iter().flatten().flat_map(|before| running.forbidden_changes(before, false));
         let stored: Vec<String> = stored.collect();
         if let Some(change) =
@@ -171,10 +172,8 @@ pub(super) fn of_node(change: &Change<NodeView<'_>>, lookup: &Lookup) -> Finding
     };
     let before = before.and_then(Result::ok);
     let mut warnings = Vec::new();
-    if let Some(before) =
-        before.as_ref().filter(|_| change.old.as_ref().is_some_and(|old| old.node_id.is_some()))
-    {
-        warnings.extend(keeps_volumes(new, before, &after, lookup)?);
+    if let Some((before, old)) = before.clone().zip(change.old.as_ref().filter(|old| old.node_id.is_some())) {
+        warnings.extend(keeps_volumes(new, &before.as_bound(&old.bound_volumes), &after, lookup)?);
     }
     own_claims(new, before.as_ref(), &after, lookup)?;
     Ok(warnings)

@@ -6,6 +6,7 @@
 
 mod catch_up;
 pub mod faults;
+mod placement;
 #[cfg(test)]
 mod tests;
 
@@ -21,6 +22,7 @@ use holdfast_crds::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
 pub use catch_up::{Progress, progress};
+pub(crate) use placement::{doomed_claim, shared_machine};
 
 use crate::observe::KubernetesView;
 use crate::observe::judge;

@@ -279,6 +279,7 @@ fn node_facts(node: &Node, key: &str) -> NodeFacts {
     NodeFacts {
         name: None,
         is_deleted: false,
+        shared_with: None,
         uid: node.uid().unwrap_or_default(),
         resource_version: node.resource_version().unwrap_or_default(),
         label: node.labels().get(key).cloned(),
@@ -299,14 +300,18 @@ fn boot_id(node: &Node) -> Option<String> {
 fn pods(live: Option<&Pairs>, now: Time) -> Result<Vec<PairPod>, String> {
     let pods =
         live.ok_or_else(|| "the Pods were not read".to_owned())?.pods.as_ref().map_err(Clone::clone)?;
-    let unscheduled = |pod: &Pod| {
-        pod.spec.as_ref().is_some_and(|spec| spec.node_name.as_ref().is_none_or(String::is_empty))
+    let machine = live.and_then(|live| live.on_claims.as_ref()).map(|it| it.machine.as_deref());
+    let never_ran = |pod: &Pod| match (pods::node_name(pod), machine) {
+        (None, None) => pods::is_gated(pod),
+        (None, Some(_)) => true,
+        (Some(_), None) => false,
+        // Had Garage started in it, its Node would be the machine.
+        (node, Some(machine)) => node != machine,
     };
     let pair_pod = |pod: &Pod| PairPod {
         name: pod.name_any(),
         uid: pod.uid().unwrap_or_default(),
-        // The Pod of a StatefulSet has no gate.
-        gated: (pods::is_gated(pod) || pods::garage_node(pod).is_some()) && unscheduled(pod),
+        gated: never_ran(pod),
         deleting: pod.metadata.deletion_timestamp.is_some(),
         // The deletion's time is the end of its grace.
         overdue: pod
@@ -346,6 +351,11 @@ fn with_members(input: &Input<'_>, facts: &mut Facts) -> Known {
         facts.cordoned =
             others().filter(|it| it.is_cordoned()).filter_map(|it| it.node_name()?.parse().ok()).collect();
         facts.cordoned.dedup();
+        if let (Ok(node), Some(own)) =
+            (&mut facts.node, members.all.get(&facts.pair).and_then(Member::node_name))
+        {
+            node.shared_with = others().find(|it| it.node_name() == Some(own)).map(|it| it.pair.clone());
+        }
         known.elsewhere = others().filter_map(|member| member.process.as_ref()?.id).collect();
         let wrong = others().find_map(|member| wrong_with(member, core));
         facts.rest = wrong.clone().map_or(Ok(()), Err);
@@ -380,8 +390,8 @@ fn token(seen: &Seen<'_>, pair: &Pair) -> Result<String, String> {
 
 fn wrong_with(member: &Member<'_>, core: Option<&Core>) -> Option<String> {
     let pair = &member.pair;
-    if member.inactive.is_some() {
-        return member.inactive.clone();
+    if let Some(why) = member.inactive.as_ref().or(member.doomed.as_ref()) {
+        return Some(why.clone());
     }
     let Some(id) = member.identity() else {
         let why = member.hindrance().map(|problem| problem.message);

@@ -4,13 +4,15 @@
 //! site may lose a node again, and the budget counts only labelled Pods. A recreated Pod starts without the label, which closes
 //! the budget even while the operator is down. A second budget protects the Pods without the label.
 
+use std::collections::BTreeMap;
+
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::{ClusterId, label};
 use kube::ResourceExt as _;
 use serde_json::json;
 
 use super::condition::Problem;
-use super::member::Roster;
+use super::member::{Member, Roster};
 use super::model::Site;
 use super::render::services;
 use super::{objects, pods};
@@ -25,6 +27,8 @@ pub struct Guard {
     members: usize,
     /// The `minAvailable` that allows one eviction; `None` if `podDisruptionBudget` is off.
     fewest: Option<usize>,
+    /// The `minAvailable` that lets any one Node be drained.
+    without_a_node: usize,
     /// The patches that label the Pods which lack the label.
     labels: Vec<Action>,
 }
@@ -36,7 +40,7 @@ pub(crate) enum State {
     Whole,
     /// A member is down or has not caught up, or that is not known.
     Behind,
-    /// It never can, by arithmetic. Waiting would block a drain forever.
+    /// It never can, or it has no layout and so no data. Waiting would block a drain forever.
     NoSpare,
 }
 
@@ -48,6 +52,15 @@ fn catching_up(cluster: &ClusterId) -> String {
 /// The budget that exists only during an operation, if `podDisruptionBudget` is off.
 fn maintenance(cluster: &ClusterId) -> String {
     format!("{}-maintenance", cluster.name)
+}
+
+/// The largest number of members on one Node.
+fn most_on_a_node(members: &Roster<'_>) -> usize {
+    let mut on_node: BTreeMap<&str, usize> = BTreeMap::new();
+    for node in members.all.values().filter_map(Member::node_name) {
+        *on_node.entry(node).or_default() += 1;
+    }
+    on_node.into_values().max().unwrap_or(1)
 }
 
 /// Deletes the budgets that only a site with members on claims has.
@@ -82,12 +95,26 @@ impl Guard {
             let patch = PatchBuilder::new().test(["metadata", "uid"], pod.uid());
             pods::pod_patch(pod, patch.add(["metadata", "labels", label::CAUGHT_UP], "true"))
         });
-        let guard =
-            Self { cluster: site.id.clone(), members: members.all.len(), fewest, labels: labels.collect() };
+        let guard = Self {
+            cluster: site.id.clone(),
+            members: members.all.len(),
+            fewest,
+            without_a_node: with_role.saturating_sub(most_on_a_node(members)),
+            labels: labels.collect(),
+        };
         for budget in guard.budgets(State::Behind, true) {
             guard.apply(budget, view, problems);
         }
         guard
+    }
+
+    /// For a site whose spec cannot be applied: its budgets still open and close, and no Pod is labelled.
+    pub(crate) fn as_it_is(view: &KubernetesView) -> Option<Self> {
+        let cluster =
+            view.cluster.id().filter(|id| view.disruption_budgets.contains_key(&catching_up(id)))?;
+        let members = view.garage_nodes.as_ref()?.values().filter(|node| node.member().is_some()).count();
+        let fewest = members.saturating_sub(1);
+        Some(Self { cluster, members, fewest: Some(fewest), without_a_node: fewest, labels: Vec::new() })
     }
 
     /// The writes that are due. `is_busy`: a member is being held, replaced, removed or restarted.
@@ -123,11 +150,15 @@ impl Guard {
         let Some(fewest) = self.fewest else {
             return is_busy.then(|| budget(&maintenance(&self.cluster), self.members)).into_iter().collect();
         };
-        let is_open = !is_busy && state != State::Behind;
-        let mut main = budget(&self.cluster.name, if is_open { fewest } else { self.members.max(fewest) });
         if state == State::NoSpare {
-            return vec![main];
+            return vec![budget(
+                &self.cluster.name,
+                if is_busy { self.members } else { self.without_a_node },
+            )];
         }
+        let is_open = !is_busy && state == State::Whole;
+        let mut main = budget(&self.cluster.name, if is_open { fewest } else { self.members.max(fewest) });
+
         main.value["spec"]["selector"]["matchLabels"][label::CAUGHT_UP] = "true".into();
         let mut rest = budget(&catching_up(&self.cluster), self.members);
         rest.value["spec"]["selector"]["matchExpressions"] =

@@ -7,6 +7,7 @@ use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{NodeId, Pair};
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::{Node, Pod};
+use serde_json::{Map, Value};
 
 use super::condition::Problem;
 use super::model::Site;
@@ -65,6 +66,10 @@ pub(crate) struct Member<'a> {
     pub(crate) withheld_image: Option<&'a str>,
     /// The mount paths of its disks.
     pub(crate) mounts: Vec<String>,
+    /// Fields of its GarageNode's status that only its backend knows.
+    pub(crate) own_status: Map<String, Value>,
+    /// Why it must not be restarted, although it runs.
+    pub(crate) doomed: Option<String>,
     /// Only its status is written, because of a damaged record, a conflict or another operator.
     pub(crate) skipped: bool,
     /// It is held out of service.

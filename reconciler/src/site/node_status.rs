@@ -13,7 +13,7 @@ use super::member::{Member, Roster};
 use super::model::Site;
 use super::record::Record;
 use super::status::{seconds, whole};
-use super::{Input, image, pods};
+use super::{Input, image};
 use crate::act::{Action, Kind, Target};
 use crate::garage::Version;
 use crate::observe::Partition;
@@ -72,11 +72,7 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
     if let Some(pod) = id.and(member.pod) {
         status.insert("observedPodUid".into(), pod.metadata.uid.clone().unwrap_or_default().into());
     }
-    if member.pair.garage_node().is_some()
-        && let Some(node) = member.pod.and_then(pods::node_name)
-    {
-        status.insert("kubernetesNode".into(), node.into());
-    }
+    status.extend(member.own_status.clone());
     if let Some(generation) = record.value["metadata"]["generation"].as_i64() {
         status.insert("observedGeneration".into(), generation.into());
     }

@@ -8,6 +8,7 @@ use holdfast_crds::names::label;
 use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 use kube::ResourceExt as _;
 
+use super::image;
 use crate::act::{Action, Kind, PatchBuilder, Target};
 
 /// The one Node that a Pod is for: where it runs, else the only one that the DaemonSet's node affinity names.
@@ -75,6 +76,11 @@ pub(crate) fn member_of(pod: &Pod) -> Option<Pair> {
 /// The Node that a Pod was scheduled on.
 pub(crate) fn node_name(pod: &Pod) -> Option<&str> {
     pod.spec.as_ref()?.node_name.as_deref().filter(|name| !name.is_empty())
+}
+
+/// The Node of a Pod in which Garage was started.
+pub(crate) fn ran_on(pod: &Pod) -> Option<&str> {
+    node_name(pod).filter(|_| image::garage_status(pod).is_some_and(image::was_started))
 }
 
 /// Whether a Pod was created from this template, by the hashes that both carry.

@@ -272,7 +272,7 @@ pub fn members() -> Fact<Vec<Member>> {
                 kubernetes_node: format!("kn-{i}"),
                 node_id: Some(id.clone()),
                 pin: Some(id.clone()),
-                storage: None,
+                ..Member::default()
             })
             .collect(),
     )

@@ -1122,6 +1122,15 @@ spec:
                 description: 'Deprecated: never populated.'
                 format: int32
                 type: integer
+              boundVolumes:
+                additionalProperties:
+                  anyOf:
+                  - type: integer
+                  - type: string
+                  pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
+                  x-kubernetes-int-or-string: true
+                description: For a member on claims, the size of each volume whose claim has ever been bound. Those may hold data.
+                type: object
               conditions:
                 description: The current conditions.
                 items:

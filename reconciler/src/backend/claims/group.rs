@@ -7,10 +7,12 @@ use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::Pair;
 use holdfast_crds::names::{label, tag};
 use holdfast_crds::units::Quantity;
-use holdfast_crds::v1beta2::{GarageCluster, StorageTier};
+use holdfast_crds::v1beta2::StorageTier;
 use serde_json::{Map, Value, json};
 
+use super::volumes;
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
+use crate::observe::KubernetesView;
 use crate::site::condition::Problem;
 use crate::site::model::Site;
 use crate::site::objects::is_ours;
@@ -31,12 +33,13 @@ fn slot(record: &Record) -> &str {
 /// Creates and updates the group's GarageNodes. `may_change` is false while the members are left as they are.
 pub(crate) fn plan(
     site: &Site,
-    cluster: &GarageCluster,
+    view: &KubernetesView,
     records: &BTreeMap<Pair, Record>,
     may_change: bool,
     actions: &mut Vec<Action>,
     problems: &mut Vec<Problem>,
 ) {
+    let cluster = &view.cluster;
     let Some(tier) = &cluster.spec.storage else { return };
     let on_claims: Vec<&Record> = records.values().filter(|it| it.pair.garage_node().is_some()).collect();
     let generated =
@@ -75,7 +78,11 @@ pub(crate) fn plan(
     };
     let forbidden = generated().filter(|record| record.has_data()).find_map(|record| {
         let before = Volumes::of_node(Some(&record.value["spec"]["storage"])).ok()?;
-        before.forbidden_changes(&wanted.volumes, false).into_iter().next()
+        before
+            .as_bound(&volumes::bound(view, record))
+            .forbidden_changes(&wanted.volumes, false)
+            .into_iter()
+            .next()
     });
     if let Some(why) = &forbidden {
         let message = format!("the default storage group keeps its members and their volumes, because {why}");

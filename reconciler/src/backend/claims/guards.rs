@@ -32,7 +32,7 @@ pub(crate) fn keep(
         let Some(record) = records.get(&member.pair).filter(|record| record.has_data()) else { continue };
         // A held member has no Pod, and may be given other disks on another Node.
         let is_held = switch::is_stopped(view, member.name()) && held == Some(&member.pair);
-        keep_volumes(member, view, is_held, problems);
+        keep_volumes(member, view, record, is_held, problems);
         if !is_held && !by_hand {
             keep_placement(member, view, record, problems);
         }
@@ -40,13 +40,19 @@ pub(crate) fn keep(
     keep_claims_apart(&mut site.claims, view, problems);
 }
 
-fn keep_volumes(member: &mut OnClaims, view: &KubernetesView, is_held: bool, problems: &mut Vec<Problem>) {
+fn keep_volumes(
+    member: &mut OnClaims,
+    view: &KubernetesView,
+    record: &Record,
+    is_held: bool,
+    problems: &mut Vec<Problem>,
+) {
     let running = view
         .stateful_sets
         .get(member.name())
         .and_then(|set| volumes::of_stateful_set(set, member.volumes.as_ref()?));
     let Some((running, wanted)) = running.zip(member.volumes.as_ref()) else { return };
-    let forbidden = running.forbidden_changes(wanted, is_held);
+    let forbidden = running.as_bound(&volumes::bound(view, record)).forbidden_changes(wanted, is_held);
     if !forbidden.is_empty() {
         let message =
             format!("{} keeps its StatefulSet as it is, because {}", member.pair, forbidden.join("; "));
@@ -147,6 +153,10 @@ fn keep_placement(
         ),
     ));
     member.node_selector = applied.selector;
-    member.template.affinity = applied.affinity.map(|affinity| json!(affinity));
+    if requested.affinity.as_ref().and_then(|it| it.node_affinity.as_ref())
+        != applied.affinity.as_ref().and_then(|it| it.node_affinity.as_ref())
+    {
+        member.template.affinity = applied.affinity.map(|affinity| json!(affinity));
+    }
     member.template.tolerations = (!applied.tolerations.is_empty()).then(|| json!(applied.tolerations));
 }

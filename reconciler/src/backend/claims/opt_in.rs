@@ -6,6 +6,8 @@
 use holdfast_crds::claims::group_size;
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::annotation::cluster::RUN_CLAIM_MEMBERS;
+use holdfast_crds::names::label;
+use kube::ResourceExt as _;
 
 use crate::observe::KubernetesView;
 use crate::site::condition::Problem;
@@ -21,16 +23,29 @@ pub(crate) fn is_asked(view: &KubernetesView) -> bool {
     view.cluster.spec.storage.is_some() && (group_size(&view.cluster.spec) > 0 || written(view) > 0)
 }
 
-/// Whether the operator may run such members. Once this is true, `status.runsClaimMembers` keeps it so.
+/// Whether the operator may run such members. The first answer stays in `status.runsClaimMembers`, and only the annotation turns a
+/// no into a yes: reverting an edit of `replicas` is not consent.
 pub(crate) fn is_allowed(view: &KubernetesView) -> bool {
     let cluster = &view.cluster;
-    let mut nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
-    let ran_pools = !view.daemon_sets.is_empty() || nodes.any(|node| node.pair().is_some());
-    !ran_pools
-        || !is_asked(view)
-        || cluster.status.as_ref().is_some_and(|status| status.runs_claim_members == Some(true))
-        || cluster.annotation(RUN_CLAIM_MEMBERS) == Some("true")
-        || !view.stateful_sets.is_empty() && written(view) > 0
+    if cluster.annotation(RUN_CLAIM_MEMBERS) == Some("true") {
+        return true;
+    }
+    if let Some(recorded) = cluster.status.as_ref().and_then(|status| status.runs_claim_members) {
+        return recorded;
+    }
+    let ran_claims = view.claims.values().any(|claim| claim.labels().contains_key(label::NODE))
+        || !view.stateful_sets.is_empty() && written(view) > 0;
+    ran_claims || !ran_pools(view) || !is_asked(view)
+}
+
+/// The HostPath claims on the Nodes outlive a GarageCluster that is deleted and applied again.
+fn ran_pools(view: &KubernetesView) -> bool {
+    let id = view.cluster.id();
+    let pools = view.cluster.spec.node_local_pools().iter();
+    let mut claims = pools.filter_map(|pool| Some(id.as_ref()?.host_path_claim_annotation(&pool.name)));
+    !view.daemon_sets.is_empty()
+        || view.garage_nodes.iter().flat_map(|nodes| nodes.values()).any(|node| node.pair().is_some())
+        || claims.any(|claim| view.nodes.values().any(|node| node.annotations().contains_key(&claim)))
 }
 
 /// What a site that has not opted in is told.

@@ -48,6 +48,8 @@ pub(super) struct Workload<'a> {
     pub(super) volumes: &'a Volumes,
     pub(super) config: &'a PoolConfig,
     pub(super) secrets: &'a Mounted,
+    /// Whether its Pod avoids the Nodes of the other members, unless the user has rules for that.
+    pub(super) spreads: bool,
 }
 
 impl Workload<'_> {
@@ -112,6 +114,16 @@ impl Workload<'_> {
         let mut placement = Map::new();
         if !member.node_selector.is_empty() {
             placement.insert("nodeSelector".into(), json!(member.node_selector));
+        }
+        if self.spreads
+            && member.template.affinity.is_none()
+            && member.template.topology_spread_constraints.is_none()
+        {
+            let members =
+                json!({ "matchLabels": { label::CLUSTER: site.id.name, label::TIER: label::TIER_STORAGE } });
+            let term = json!({ "topologyKey": "kubernetes.io/hostname", "labelSelector": members });
+            let preferred = json!([{ "weight": 100, "podAffinityTerm": term }]);
+            placement.insert("affinity".into(), json!({ "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": preferred } }));
         }
         let parts = pod::Parts {
             image: &member.image,

@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt as _;
+use serde_json::{Map, Value, json};
 
 use super::{switch, volumes, workloads};
 use crate::observe::{KubernetesView, Role};
@@ -53,6 +54,7 @@ pub(crate) fn add<'a>(
             }
         }
         lacks(&mut member, spec, view, now);
+        problems.extend(member.doomed.clone().map(|why| Problem::new(PoolsReason::UnsafeChange, why)));
         roster.add(member, problems);
     }
     problems.extend(without_garage_node(site, roster, input, records));
@@ -90,10 +92,20 @@ fn describe<'a>(
         image: &spec.image,
         withheld_image: spec.withheld_image.as_deref(),
         mounts: spec.mounts(),
+        own_status: own_status(view, record, pod),
+        doomed: pod.and_then(|pod| volumes::doomed(view, pod)),
         skipped: record.is_suspended() || record.other_hand().is_some(),
         held: input.held == Some(&spec.pair),
         replacing: false,
     }
+}
+
+fn own_status(view: &KubernetesView, record: &Record, pod: Option<&Pod>) -> Map<String, Value> {
+    let mut status = Map::new();
+    status.extend(pod.and_then(pods::ran_on).map(|node| ("kubernetesNode".to_owned(), node.into())));
+    let bound = volumes::bound(view, record);
+    status.extend((!bound.is_empty()).then(|| ("boundVolumes".to_owned(), json!(bound))));
+    status
 }
 
 fn stateful_set<'a>(view: &'a KubernetesView, spec: &OnClaims) -> Option<&'a StatefulSet> {

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use holdfast_crds::claims::{Claim, ClaimSpec, Volume, Volumes};
+use holdfast_crds::claims::{BoundVolumes, Claim, ClaimSpec, Volume, Volumes};
 use holdfast_crds::units::{Quantity, amount};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 use serde::Deserialize as _;
 use serde_json::json;
@@ -17,7 +17,8 @@ use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::observe::KubernetesView;
 use crate::site::condition::Condition;
 use crate::site::model::{OnClaims, Site};
-use crate::site::{Expansion, Input, PoolStep};
+use crate::site::record::Record;
+use crate::site::{Expansion, Input, PoolStep, pods};
 
 /// How long after a refused expansion the operator tries again.
 const RETRY: SignedDuration = SignedDuration::from_mins(10);
@@ -50,18 +51,23 @@ fn generated_name(set: &StatefulSet, volume: &str) -> String {
 
 /// The claims that the Pod of a StatefulSet has its disks on.
 pub(super) fn mounted_claims(set: &StatefulSet) -> impl Iterator<Item = String> {
-    let generated = templates(set).map(|template| generated_name(set, &template.name_any()));
-    generated.chain(named_claims(set).map(|(_, claim)| claim.to_owned()))
+    disks(set).map(|(_, claim)| claim)
 }
 
-/// The claims that the operator creates and that the cache lacks. One that was created by hand may not have the cluster's label.
+/// The same with the name of each claim's volume.
+fn disks(set: &StatefulSet) -> impl Iterator<Item = (String, String)> {
+    let generated =
+        templates(set).map(|template| (template.name_any(), generated_name(set, &template.name_any())));
+    generated.chain(named_claims(set).map(|(volume, claim)| (volume.to_owned(), claim.to_owned())))
+}
+
+/// The members' claims that the cache lacks. One that the user created may not have the cluster's label.
 pub(crate) fn not_cached(view: &KubernetesView) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for node in view.garage_nodes.iter().flat_map(|nodes| nodes.values()) {
         let Some(pair) = node.member().filter(|pair| pair.garage_node().is_some()) else { continue };
         let Ok(volumes) = Volumes::of_node(node.spec.storage.as_ref()) else { continue };
-        let managed = volumes.all().filter(|volume| volume.managed().is_some());
-        names.extend(managed.map(|volume| volume.claim_name(pair.node.as_str())));
+        names.extend(volumes.all().map(|volume| volume.claim_name(pair.node.as_str())));
     }
     names.retain(|name| !view.claims.contains_key(name));
     names
@@ -103,6 +109,40 @@ pub(super) fn of_stateful_set(set: &StatefulSet, wanted: &Volumes) -> Option<Vol
 /// Whether a volume is bound to the claim, so that it may hold data.
 pub(super) fn is_bound(claim: &PersistentVolumeClaim) -> bool {
     claim.spec.as_ref().and_then(|spec| spec.volume_name.as_ref()).is_some_and(|name| !name.is_empty())
+}
+
+/// `status.boundVolumes` of a member: what its GarageNode records, and what its claims show now.
+pub(crate) fn bound(view: &KubernetesView, record: &Record) -> BoundVolumes {
+    let mut bound = BoundVolumes::deserialize(&record.value["status"]["boundVolumes"]).unwrap_or_default();
+    let pod = view.stateful_sets.get(&record.name).into_iter();
+    for (volume, claim) in pod.flat_map(|set| disks(set)) {
+        let size = view.claims.get(&claim).filter(|claim| is_bound(claim)).and_then(|claim| requested(claim));
+        bound.extend(size.and_then(|size| Some((volume, Quantity::deserialize(json!(size)).ok()?))));
+    }
+    bound
+}
+
+/// N73: the warning for a Pod that is the last thing that keeps a claim of its member from being deleted.
+pub(crate) fn doomed(view: &KubernetesView, pod: &Pod) -> Option<String> {
+    let member = pods::garage_node(pod)
+        .filter(|_| pods::node_name(pod).is_some() && pod.metadata.deletion_timestamp.is_none())?;
+    let mut claims =
+        mounted_claims(view.stateful_sets.get(member)?).filter_map(|name| view.claims.get(&name));
+    let claim = claims.find(|claim| claim.metadata.deletion_timestamp.is_some())?;
+    Some(format!(
+        "do not restart {member}: its claim {} was deleted, and exists only until its Pod ends. To keep the data, first set \
+         persistentVolumeReclaimPolicy of volume {} to Retain, then follow 'A claim was deleted by mistake' in the manual",
+        claim.name_any(),
+        claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()).unwrap_or_default(),
+    ))
+}
+
+/// Whether a claim without a volume asks for something that the spec has taken back. A claim from an older template may be
+/// smaller than the spec, and is expanded later.
+pub(super) fn asks_too_much(claim: &PersistentVolumeClaim, wanted: &ClaimSpec) -> bool {
+    let class = claim.spec.as_ref().and_then(|spec| spec.storage_class_name.as_ref());
+    wanted.storage_class_name.as_ref().is_some_and(|wanted| class != Some(wanted))
+        || requested(claim).and_then(amount) > amount(wanted.size.as_str())
 }
 
 /// Whether a claim or a claim template asks for something else than the spec does. A claim without a class gets the default one.

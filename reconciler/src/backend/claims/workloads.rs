@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use holdfast_crds::claims::{Volume, Volumes};
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::names::annotation::workload::CONFIG_HASH;
+use holdfast_crds::names::annotation::workload::{CONFIG_HASH, GARAGE_NODE_UID};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use kube::ResourceExt as _;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kube::{Resource, ResourceExt as _};
 use serde_json::{Value, json};
 
 use super::render::{self, Workload};
@@ -106,7 +107,12 @@ impl Planner<'_> {
         if starts {
             volumes::plan(self.site, spec, self.input, self.now, step);
         }
+        // A StatefulSet that was created without an affinity gets none, so that its Pod does not become outdated.
+        let spreads = found.is_none_or(|set| {
+            set.spec.iter().flat_map(|it| &it.template.spec).any(|pod| pod.affinity.is_some())
+        });
         let workload = Workload {
+            spreads,
             site: self.site,
             member: spec,
             volumes,
@@ -157,32 +163,37 @@ impl Planner<'_> {
         if let Some(set) =
             found.filter(may_go).filter(|set| volumes::templates_contradict(set, wanted, has_data))
         {
-            let owns = |name: String| {
-                let claim = self.view().claims.get(&name);
-                claim.is_some_and(|claim| {
-                    claim.owner_references().iter().any(|it| Some(&it.uid) == set.metadata.uid.as_ref())
-                })
-            };
+            let is_set = |owner: &OwnerReference| Some(&owner.uid) == set.metadata.uid.as_ref();
+            let claims = volumes::mounted_claims(set).filter_map(|name| self.view().claims.get(&name));
+            let owned: Vec<_> = claims.filter(|claim| claim.owner_references().iter().any(is_set)).collect();
             let policy =
                 set.spec.as_ref().and_then(|spec| spec.persistent_volume_claim_retention_policy.as_ref());
             if policy.is_some_and(|policy| policy.when_deleted.as_deref() == Some("Delete")) {
-                // Kubernetes then takes its owner references off the claims, which would be deleted with it.
-                actions.push(patch(set, |patch| patch.add(["spec", RETENTION, "whenDeleted"], "Retain")));
-            } else if !volumes::mounted_claims(set).any(owns) {
+                actions.push(patch(Kind::StatefulSet, set, |it| {
+                    it.add(["spec", RETENTION, "whenDeleted"], "Retain")
+                }));
+            } else if owned.is_empty() {
                 actions.push(delete(Kind::StatefulSet, set.name_any(), set.uid()));
+            } else {
+                // They would be deleted with it, and Kubernetes releases only the claims of a Pod that exists.
+                actions.extend(owned.into_iter().map(|claim| {
+                    let others: Vec<_> =
+                        claim.owner_references().iter().filter(|owner| !is_set(owner)).collect();
+                    patch(Kind::PersistentVolumeClaim, &**claim, |it| {
+                        it.replace(["metadata", "ownerReferences"], json!(others))
+                    })
+                }));
             }
             return true;
         }
         let mistaken = |volume: &Volume| {
             let claim = self.view().claims.get(&volume.claim_name(spec.name()))?;
-            let is_ours =
-                claim.annotations().get(holdfast_crds::names::annotation::workload::GARAGE_NODE_UID)
-                    == Some(&spec.uid);
-            (is_ours && !volumes::is_bound(claim) && volumes::differs(claim, volume.managed()?))
-                .then_some(claim)
+            let is_ours = claim.annotations().get(GARAGE_NODE_UID) == Some(&spec.uid);
+            let is_wrong =
+                if found.is_none() && !has_data { volumes::differs } else { volumes::asks_too_much };
+            (is_ours && !volumes::is_bound(claim) && is_wrong(claim, volume.managed()?)).then_some(claim)
         };
-        let mistaken: Vec<_> =
-            wanted.all().filter(|_| found.is_none() && !has_data).filter_map(mistaken).collect();
+        let mistaken: Vec<_> = wanted.all().filter_map(mistaken).collect();
         let remaining = mistaken.iter().filter(|claim| claim.metadata.deletion_timestamp.is_none());
         actions.extend(
             remaining.map(|claim| delete(Kind::PersistentVolumeClaim, claim.name_any(), claim.uid())),
@@ -201,16 +212,16 @@ pub(super) fn is_anothers(set: &StatefulSet, member: &OnClaims) -> bool {
     set.owner_references().iter().any(|owner| owner.controller == Some(true) && owner.uid != member.uid)
 }
 
-fn patch(set: &StatefulSet, change: impl FnOnce(PatchBuilder) -> PatchBuilder) -> Action {
-    let unchanged = PatchBuilder::new()
-        .unchanged(&set.uid().unwrap_or_default(), &set.resource_version().unwrap_or_default());
-    let target = Target::namespaced(Kind::StatefulSet, &set.namespace().unwrap_or_default(), &set.name_any());
+fn patch(kind: Kind, object: &impl Resource, change: impl FnOnce(PatchBuilder) -> PatchBuilder) -> Action {
+    let version = object.resource_version().unwrap_or_default();
+    let unchanged = PatchBuilder::new().unchanged(&object.uid().unwrap_or_default(), &version);
+    let target = Target::namespaced(kind, &object.namespace().unwrap_or_default(), &object.name_any());
     Action::Patch { target, status: false, patch: change(unchanged).build(), dry_run: false }
 }
 
 /// Starts a member whose StatefulSet otherwise stays as it is.
 fn start(set: &StatefulSet) -> Action {
-    patch(set, |patch| patch.add(["spec", "replicas"], RUNNING))
+    patch(Kind::StatefulSet, set, |patch| patch.add(["spec", "replicas"], RUNNING))
 }
 
 /// Brings the fields that can be changed up to date. The selector, the Service name and the claim templates stay.

@@ -1,11 +1,11 @@
 //! Reads the inputs of `DisruptionAllowed` and writes the result.
 
-use holdfast_crds::conditions::ConditionType;
+use holdfast_crds::conditions::{ConditionType, DisruptionReason};
 use holdfast_crds::status::{NodeLocalService, Phase, Time};
 use jiff::Timestamp;
 
 use super::Error;
-use crate::disruption::{self, Step};
+use crate::disruption::{self, Condition, Step};
 use crate::observe::{KubernetesView, Observation};
 use crate::site::eviction;
 use crate::status::Parts;
@@ -36,12 +36,33 @@ pub(super) fn judge(
         timings: &settings.timings,
     };
     let previous = kubernetes.cluster.status.as_ref().and_then(|status| status.disruption.as_ref());
-    Some(disruption::step(&input, previous))
+    let mut step = disruption::step(&input, previous);
+    step.condition = disruption::doomed_claim(kubernetes).unwrap_or(step.condition);
+    Some(step)
+}
+
+/// Why a whole Node cannot go down although a single member could. A rollout restarts single members, so it does not ask this.
+pub(super) fn shared_machine(
+    observation: &Observation,
+    site: &proof::Site,
+    memory: &site::Memory,
+) -> Option<Condition> {
+    let machines = disruption::machines(&observation.kubernetes, memory);
+    disruption::shared_machine(
+        &machines,
+        &observation.garage.core.as_ref().ok()?.layout,
+        site.replication_factor?,
+    )
 }
 
 /// What the disruption budgets follow.
 pub(super) fn eviction_state(view: &KubernetesView, step: Option<&Step>) -> eviction::State {
-    if disruption::needs_every_node(view).is_some() {
+    let has_no_layout =
+        view.cluster.status.as_ref().and_then(|status| status.layout_version).is_none_or(|it| it == 0)
+            && view.garage_nodes.as_ref().is_some_and(|nodes| {
+                nodes.values().all(|node| node.status.as_ref().is_none_or(|it| !it.in_layout))
+            });
+    if has_no_layout || step.is_some_and(|step| step.condition.reason == DisruptionReason::NoSpareNode) {
         eviction::State::NoSpare
     } else if step.is_some_and(Step::is_allowed) {
         eviction::State::Whole

@@ -148,7 +148,7 @@ async fn decide(
     }
 
     let next_service = if is_judged { service.service.as_ref() } else { live.cluster.service() };
-    let disruption =
+    let mut disruption =
         disruption_pass::judge(observation, &site, &memory.pool, next_service, &proof, &settings, now);
     let input = rollout_pass::Input {
         pools: pools.rolling.as_ref(),
@@ -161,6 +161,12 @@ async fn decide(
     };
     let rollout = rollout_pass::judge(observation, &input, now);
 
+    // While a member is behind, that is the more urgent answer, and it keeps the budgets closed.
+    if let Some(step) = disruption.as_mut().filter(|step| step.is_allowed())
+        && let Some(condition) = disruption_pass::shared_machine(observation, &site, &memory.pool)
+    {
+        step.condition = condition;
+    }
     if let Some(guard) = &pools.eviction {
         let is_busy = next_service.is_some_and(NodeLocalService::is_under_way)
             || rollout.as_ref().is_some_and(|step| step.record.member.is_some());

@@ -46,6 +46,8 @@ pub struct NodeFacts {
     pub name: Option<String>,
     /// That Node no longer exists.
     pub is_deleted: bool,
+    /// Another member that runs on the same Node.
+    pub shared_with: Option<Pair>,
     /// The UID of the switch; empty if it does not exist.
     pub uid: String,
     /// The version that was read.
@@ -73,7 +75,8 @@ pub struct PairPod {
     pub name: String,
     /// Its UID.
     pub uid: String,
-    /// No Node has it, so it never ran. Nobody else would remove one that waits for its scheduling gate.
+    /// It never ran: no Node has it, or not the one on which the member last ran.
+    /// Nobody else would remove one that waits for its scheduling gate.
     pub gated: bool,
     /// It is on its way out.
     pub deleting: bool,
@@ -375,7 +378,7 @@ fn gate(facts: &Facts, next: &mut NodeLocalService) -> Option<Condition> {
         return Some(waits(facts, Reason::WaitingForMembers, why));
     }
     next.garage_node_id = Some(identity);
-    next.pod_uid = pod.map(|pod| pod.uid.clone());
+    next.pod_uid = pod.filter(|pod| !pod.gated).map(|pod| pod.uid.clone());
     next.boot_id = facts.node.as_ref().ok().and_then(|node| node.boot_id.clone());
     next.process_ended_at = None;
     next.unverified = is_unverified.then_some(true);

@@ -107,10 +107,14 @@ pub(super) fn confirm_end(facts: &Facts, next: &mut NodeLocalService) -> Conditi
 }
 
 fn safe(facts: &Facts) -> Condition {
+    let other = facts.node.as_ref().ok().and_then(|node| node.shared_with.as_ref());
+    let except = other.map_or_else(String::new, |other| {
+        format!("do not power off the machine or wipe a disk that it shares with {other}, which runs there too. Otherwise, ")
+    });
     Condition::yes(
         Reason::SafeToService,
         format!(
-            "you may wipe or replace the disk of {}: its Pod is gone, {} and no node hears from it. Remove the \
+            "{except}you may wipe or replace the disk of {}: its Pod is gone, {} and no node hears from it. Remove the \
              annotation to bring the member back",
             facts.pair,
             words(&facts.pair).stopped

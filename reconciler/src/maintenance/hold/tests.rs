@@ -47,6 +47,7 @@ fn whole() -> Facts {
         node: Ok(NodeFacts {
             name: None,
             is_deleted: false,
+            shared_with: None,
             uid: "node-uid".to_owned(),
             resource_version: "7".to_owned(),
             label: Some("token".to_owned()),

@@ -61,16 +61,16 @@ pub(crate) async fn fetch_member(client: &Client, view: &KubernetesView, pair: &
     Pairs { pair: pair.clone(), node, pods, on_claims: Some(OnClaims { stateful_set, machine }) }
 }
 
-/// H26: the Node whose state says whether the process of a member on claims has ended. That is the Node of its Pod, and after
-/// the Pod is gone the one that the hold recorded.
+/// H26: the Node whose state says whether the process of a member on claims has ended. That is where Garage was last
+/// started. A later Pod that waits on another Node says nothing about it.
 pub(crate) fn machine(view: &KubernetesView, pair: &Pair, pods: &[Pod]) -> Option<String> {
-    let of_pod = pods.iter().find_map(pods::node_name);
+    let of_pod = pods.iter().find_map(pods::ran_on);
     let hold =
         view.cluster.service().filter(|service| service.is_off() && service.pair().as_ref() == Some(pair));
     let of_hold = hold.map(|hold| hold.kubernetes_node.as_str()).filter(|name| !name.is_empty());
     let of_record =
         || view.garage_nodes.as_ref()?.get(pair.garage_node()?)?.status.as_ref()?.kubernetes_node.as_deref();
-    of_pod.or(of_hold).or_else(of_record).map(str::to_owned)
+    of_pod.or(of_hold).or_else(of_record).or_else(|| pods.iter().find_map(pods::node_name)).map(str::to_owned)
 }
 
 async fn within<T>(what: String, read: impl Future<Output = kube::Result<T>>) -> Result<T, String> {

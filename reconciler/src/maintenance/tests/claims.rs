@@ -87,7 +87,7 @@ fn the_boot_of_another_node_is_not_taken_for_a_restart_of_the_machine() {
     world.turn_to(Phase::Deactivating);
     world.kube.edit(Kind::Pod, "site-a-storage-2-0", |pod| {
         (pod["metadata"]["uid"], pod["spec"]["nodeName"]) = (json!("moved"), json!("kn-1"));
-        (pod["status"], pod["metadata"]["deletionTimestamp"]) = (json!({}), json!("2030-01-01T00:00:00Z"));
+        pod["metadata"]["deletionTimestamp"] = json!("2030-01-01T00:00:00Z");
     });
     let before = world.service().unwrap();
     let after = world.pass().service.unwrap();
@@ -102,4 +102,21 @@ fn a_member_that_another_operator_runs_is_not_held() {
     let (_, message) = turns(&mut world, 8);
     assert!(message.contains("pools.manage=true"), "{message}");
     assert!(world.label(SERVICED).is_some());
+}
+
+#[test]
+fn a_pod_that_only_waits_on_another_node_is_no_evidence() {
+    let mut world = dead();
+    let set = world.kube.get(Kind::StatefulSet, MEMBER).unwrap().clone();
+    let status = json!({ "phase": "Failed", "containerStatuses": [{ "name": "garage", "image": "", "imageID": "", "ready": false,
+        "restartCount": 0, "state": { "terminated": { "exitCode": 137, "reason": "ContainerStatusUnknown" } } }] });
+    world.kube.put(Kind::Pod, json!({
+        "apiVersion": "v1", "kind": "Pod", "spec": { "nodeName": "kn-1", "containers": [] }, "status": status,
+        "metadata": { "name": "site-a-storage-2-0", "namespace": set["metadata"]["namespace"], "uid": "waiting",
+            "labels": set["metadata"]["labels"], "deletionTimestamp": "2030-01-01T00:00:00Z" },
+    }));
+    turns(&mut world, 2);
+    world.kube.remove(Kind::Pod, "site-a-storage-2-0");
+    assert_eq!(turns(&mut world, 8).0, "TerminationUnconfirmed");
+    assert_eq!(world.service().unwrap().kubernetes_node, SERVICED);
 }

@@ -228,6 +228,7 @@ impl Hold {
             node: Ok(NodeFacts {
                 name: None,
                 is_deleted: false,
+                shared_with: None,
                 uid: "node".to_owned(),
                 resource_version: "7".to_owned(),
                 label: world.label.then(|| "token".to_owned()),

@@ -97,3 +97,12 @@ fn a_member_that_never_got_a_volume_does_not_block_drains() {
     reconcile(&mut world, State::Whole, false);
     assert_eq!(evictable(&world), 3);
 }
+
+#[test]
+fn the_budget_still_closes_while_the_spec_is_invalid() {
+    let mut world = with_budget(json!({}));
+    reconcile(&mut world, State::Whole, false);
+    edit(&mut world, |spec| spec["blocks"] = json!({ "compressionLevel": "high" }));
+    reconcile(&mut world, State::Behind, false);
+    assert_eq!((said(&world).0, evictable(&world)), ("ConfigurationInvalid", 0));
+}

@@ -77,6 +77,9 @@ fn a_refused_expansion_is_reported_and_not_repeated_at_once() {
     world.edit(Kind::PersistentVolumeClaim, "data-site-a-storage-1-0", |claim| {
         claim["spec"]["resources"]["requests"]["storage"] = json!("4Gi");
     });
+    world.edit(Kind::GarageNode, "site-a-storage-1", |node| {
+        node["status"]["boundVolumes"]["data"] = json!("4Gi")
+    });
     let observation = world.observe();
     let mut memory = world.memory(&observation);
     let refusal = Refusal::Denied { target: String::new(), message: "the class cannot resize".to_owned() };
@@ -199,4 +202,22 @@ fn the_manual_policy_hands_the_garage_nodes_over_and_changes_nothing_else() {
     assert_eq!(world.get(Kind::GarageNode, FIRST).unwrap()["metadata"]["ownerReferences"], json!([]));
     assert_eq!(objects(&world, &[Kind::Pod, Kind::StatefulSet, Kind::GarageNode]), running);
     assert_eq!((said(&world).0, world.versions.len()), ("Converged", 1));
+}
+
+#[test]
+fn neither_a_reverted_edit_nor_a_recreated_cluster_counts_as_opting_in() {
+    let mut reverted = upgraded(json!(3));
+    edit(&mut reverted, |spec| spec["storage"]["replicas"] = json!(0));
+    reverted.settle();
+    assert_eq!(said(&reverted).0, "Converged");
+    edit(&mut reverted, |spec| spec["storage"]["replicas"] = json!(3));
+    let mut recreated = upgraded(json!(3));
+    recreated
+        .objects
+        .retain(|target, _| ![Kind::DaemonSet, Kind::GarageNode, Kind::Pod].contains(&target.kind));
+    recreated.edit(Kind::GarageCluster, NAME, |cluster| cluster["status"] = Value::Null);
+    for mut world in [reverted, recreated] {
+        world.settle();
+        assert_eq!((said(&world).0, world.of(Kind::StatefulSet).len()), ("NotManaged", 0));
+    }
 }

@@ -94,3 +94,33 @@ fn the_stateful_set_of_a_held_member_is_recreated_without_a_pod() {
     world.settle();
     assert_eq!(world.get(Kind::StatefulSet, FIRST).unwrap()["spec"]["replicas"], 0);
 }
+
+#[test]
+fn a_claim_that_is_deleted_under_a_running_member_stops_rollouts_and_disruptions() {
+    let mut world = settled();
+    assert_eq!(crate::disruption::doomed_claim(&world.kubernetes()), None);
+    world.edit(Kind::PersistentVolumeClaim, "data-site-a-storage-1-0", |claim| {
+        claim["metadata"]["deletionTimestamp"] = json!("2026-11-30T00:00:00Z");
+    });
+    assert!(world.plan().rolling.unwrap().refused.unwrap().contains("of volume kn-2 to Retain"));
+    assert!(crate::disruption::doomed_claim(&world.kubernetes()).is_some_and(|said| !said.is_true()));
+}
+
+#[test]
+fn a_size_that_no_claim_got_can_be_lowered_again() {
+    let mut world = settled();
+    let claims = objects(&world, &[Kind::PersistentVolumeClaim]);
+    for ordinal in 0..3 {
+        world.edit(Kind::GarageNode, &format!("site-a-storage-{ordinal}"), |node| {
+            node["spec"]["storage"]["data"]["size"] = json!("5Ti");
+        });
+    }
+    // The API server refuses the expansion.
+    for action in
+        world.plan().actions.iter().filter(|it| !format!("{it:?}").contains("PersistentVolumeClaim, "))
+    {
+        world.perform(action);
+    }
+    world.settle();
+    assert_eq!((said(&world).0, objects(&world, &[Kind::PersistentVolumeClaim])), ("Converged", claims));
+}

@@ -13,7 +13,8 @@ fn sized() -> Value {
 }
 
 fn add_claim(world: &mut World, name: &str) {
-    let claim = json!({ "metadata": { "name": name, "namespace": NAMESPACE }, "spec": { "storageClassName": CLASS } });
+    let claim = json!({ "metadata": { "name": name, "namespace": NAMESPACE }, "spec": {
+        "storageClassName": CLASS, "resources": { "requests": { "storage": "1Gi" } } } });
     world.perform(&Action::Create(Object::new(Kind::PersistentVolumeClaim, claim)));
 }
 
@@ -126,4 +127,43 @@ fn a_copied_volume_stops_all_work() {
     add_node(&mut world, "n-3", &json!({ "metadata": sized(), "data": sized() }));
     world.settle();
     assert_eq!((said(&world).0, world.versions.len()), ("IdentityCollision", 1));
+}
+
+#[test]
+fn an_added_path_with_a_mistyped_class_can_be_corrected_or_removed() {
+    for corrected in [json!([sized(), sized()]), json!([sized()])] {
+        let mut world = manual();
+        let mistyped = json!({ "size": "1Gi", "storageClassName": "locl" });
+        edit_node(&mut world, "n-2", |spec| spec["storage"]["dataPaths"] = json!([sized(), mistyped]));
+        world.remove(Kind::Pod, "n-2-0");
+        world.settle();
+        assert_eq!(said(&world).0, "VolumeUnavailable");
+        edit_node(&mut world, "n-2", |spec| spec["storage"]["dataPaths"] = corrected);
+        // As the rollout does with a Pod that never started.
+        world.remove(Kind::Pod, "n-2-0");
+        world.settle();
+        assert_eq!(said(&world).0, "Converged");
+    }
+}
+
+#[test]
+fn a_stateful_set_is_recreated_only_when_it_owns_no_claim() {
+    let mut world = manual();
+    add_claim(&mut world, "new");
+    world.held = Pair::on_claims("n-0");
+    world.edit(Kind::StatefulSet, "n-0", |set| set["spec"]["replicas"] = json!(0));
+    world.edit(Kind::PersistentVolumeClaim, "metadata-n-0-0", |claim| {
+        claim["metadata"]["ownerReferences"] =
+            json!([{ "apiVersion": "apps/v1", "kind": "StatefulSet", "name": "n-0", "uid": "StatefulSet-n-0" }]);
+    });
+    world.edit(Kind::GarageNode, "n-0", |node| {
+        node["spec"]["storage"]["data"] = json!({ "existingClaim": "new" });
+    });
+    assert!(!world.plan().actions.iter().any(|action| matches!(action, Action::Delete { .. })));
+    world.settle();
+    assert_eq!(
+        world.get(Kind::PersistentVolumeClaim, "metadata-n-0-0").unwrap()["metadata"]["ownerReferences"],
+        json!([])
+    );
+    assert!(world.get(Kind::StatefulSet, "n-0").unwrap().to_string().contains("\"new\""));
 }
