@@ -28,6 +28,7 @@ pub mod running;
 pub mod schema;
 pub mod spec;
 pub mod status;
+pub mod support;
 pub mod units;
 pub mod v1beta1;
 pub mod v1beta2;

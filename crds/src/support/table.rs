@@ -1,0 +1,331 @@
+//! One row for every spec field. A test compares these tables with the CRDs.
+
+use serde_json::Value;
+
+use super::Values::{Any, Missing, Only, Present};
+use super::{Limit, Row, Support, Values};
+
+type Names = &'static [&'static str];
+
+const TOP: Names = &[""];
+
+const fn run(parents: Names, fields: Names) -> Row {
+    remark(parents, fields, "")
+}
+
+const fn remark(parents: Names, fields: Names, text: &'static str) -> Row {
+    Row { parents, fields, support: Support::Run(text) }
+}
+
+/// A limit that leaves a running site intact.
+const fn ignored(parents: Names, fields: Names, values: Values, effect: &'static str) -> Row {
+    let limit = Limit { values, effect, forbids_migration: false, applies: |_| true };
+    Row { parents, fields, support: Support::Limited(limit) }
+}
+
+/// A limit that can break a running site.
+const fn breaks(parents: Names, fields: Names, values: Values, effect: &'static str) -> Row {
+    let limit = Limit { values, effect, forbids_migration: true, applies: |_| true };
+    Row { parents, fields, support: Support::Limited(limit) }
+}
+
+impl Row {
+    const fn only_if(mut self, applies: fn(&Value) -> bool) -> Self {
+        if let Support::Limited(limit) = &mut self.support {
+            limit.applies = applies;
+        }
+        self
+    }
+}
+
+fn has_storage(object: &Value) -> bool {
+    object["spec"]["storage"].is_object()
+}
+
+fn runs_members(object: &Value) -> bool {
+    has_storage(object) && object["spec"]["connectTo"].is_null()
+}
+
+/// As [`crate::claims::group_size`], for a spec that may hold placeholders.
+fn has_default_group(object: &Value) -> bool {
+    let spec = &object["spec"];
+    let of_tier = spec["storage"]["layoutPolicy"].as_str().filter(|policy| !policy.is_empty());
+    runs_members(object)
+        && spec["storage"]["replicas"] != 0
+        && of_tier.or_else(|| spec["layoutPolicy"].as_str()) != Some("Manual")
+}
+
+fn has_gateways(object: &Value) -> bool {
+    let gateway = &object["spec"]["gateway"];
+    *gateway != false && gateway["replicas"] != 0
+}
+
+fn is_storage_node(object: &Value) -> bool {
+    object["spec"]["gateway"] != true && object["spec"]["external"].is_null()
+}
+
+fn names_another_namespace(object: &Value) -> bool {
+    let own = &object["metadata"]["namespace"];
+    own.is_string() && *own != object["spec"]["clusterRef"]["namespace"]
+}
+
+const IMAGE: Names =
+    &["image", "imageRepository", "imagePullPolicy", "imagePullSecrets", "serviceAccountName"];
+const POD: Names = &[
+    "resources",
+    "tolerations",
+    "affinity",
+    "topologySpreadConstraints",
+    "podAnnotations",
+    "podLabels",
+    "priorityClassName",
+    "securityContext",
+    "containerSecurityContext",
+    "initContainers",
+    "extraContainers",
+    "extraVolumes",
+    "env",
+    "envFrom",
+];
+const DURABILITY: Names =
+    &["metadataFsync", "dataFsync", "metadataSnapshotsDir", "metadataAutoSnapshotInterval"];
+const CLAIM: Names = &["size", "storageClassName", "accessModes", "selector", "labels", "annotations"];
+const GROUP_VOLUMES: Names = &["storage.metadata", "storage.data", "storage.data.paths[].volume"];
+const NODE_VOLUMES: Names = &["storage.metadata", "storage.data", "storage.dataPaths[]"];
+
+const EMPTY_DIR: &str =
+    "the operator does not run a member whose data is erased with its Pod; use PersistentVolumeClaim";
+const CLAIM_TEMPLATE: &str = "claims are created without it; use the other fields of the volume";
+const DATA_SOURCE: &str = "new claims start empty, and existing claims are unaffected";
+const ATTRIBUTES_CLASS: &str =
+    "existing claims keep their class, and new claims get none; set it on the claims";
+const PUBLIC_ENDPOINT: &str = "the operator creates no RPC Service and advertises no address for it; create the Service and set the \
+                               member's RPC address yourself";
+const OTHER_KUBERNETES: &str = "the operator works only in its own Kubernetes cluster; remove the field";
+const JOURNALD: &str =
+    "Garage exits without the journal's socket, which its Pod does not have; remove the field";
+
+/// The fields of a GarageCluster, as in v1beta2.
+pub static CLUSTER: &[Row] = &[
+    run(TOP, IMAGE),
+    run(TOP, &["zone", "defaultNodeTags", "layoutPolicy"]),
+    run(&["zoneFrom"], &["nodeLabel"]),
+    run(&["storage"], &["replicas", "layoutPolicy", "capacityReservePercent"]),
+    run(&["storage"], DURABILITY),
+    remark(&["storage"], POD, "For members on claims. A pool has its own `podTemplate`."),
+    remark(&["storage"], &["nodeSelector", "rpcPublicAddr"], "For members on claims."),
+    run(GROUP_VOLUMES, CLAIM),
+    run(&["storage.data.paths[]"], &["path", "capacity", "readOnly"]),
+    run(&["storage.pvcRetentionPolicy"], &["whenDeleted"]),
+    run(&["storage.podDisruptionBudget"], &["enabled", "minAvailable", "maxUnavailable"]),
+    run(&["storage.nodeLocalPools[]"], &["name", "selector", "capacity"]),
+    run(&["storage.nodeLocalPools[].metadata", "storage.nodeLocalPools[].data"], &["hostPath", "hostPathType"]),
+    run(&["storage.nodeLocalPools[].dataPaths[]"], &["path", "hostPath", "hostPathType", "capacity", "readOnly"]),
+    run(&["storage.nodeLocalPools[].network"], &["rpcPublicAddrTemplate"]),
+    run(&["storage.nodeLocalPools[].podTemplate"], POD),
+    run(&["replication"], &["factor", "consistencyMode"]),
+    run(
+        &["network"],
+        &[
+            "rpcBindPort",
+            "rpcBindAddress",
+            "rpcPublicAddrSubnet",
+            "rpcBindOutgoing",
+            "rpcSecretRef",
+            "rpcPingTimeout",
+            "rpcTimeout",
+            "bootstrapPeers",
+        ],
+    ),
+    run(
+        &["network.service"],
+        &["type", "labels", "annotations", "loadBalancerIP", "loadBalancerSourceRanges", "externalTrafficPolicy"],
+    ),
+    run(&["s3Api"], &["bindPort", "bindAddress", "region", "rootDomain", "publicEndpoint", "publicEndpointPathStyle"]),
+    run(&["k2vApi"], &["bindPort", "bindAddress", "publicEndpoint"]),
+    run(&["webApi"], &["enabled", "rootDomain", "bindPort", "bindAddress", "addHostToMetrics"]),
+    run(&["admin"], &["bindPort", "bindAddress", "metricsTokenSecretRef", "metricsRequireToken", "traceSink"]),
+    run(&["database"], &["engine", "lmdbMapSize", "fjallBlockCacheSize"]),
+    run(
+        &["blocks"],
+        &[
+            "size",
+            "ramBufferMax",
+            "maxConcurrentReads",
+            "maxConcurrentWritesPerRequest",
+            "compressionLevel",
+            "disableScrub",
+            "useLocalTZ",
+        ],
+    ),
+    remark(
+        &["discovery.kubernetes"],
+        &["enabled", "namespace", "serviceName", "skipCRD"],
+        "You grant the Pods' ServiceAccount its permissions.",
+    ),
+    run(
+        &["discovery.consul"],
+        &[
+            "enabled",
+            "api",
+            "httpAddr",
+            "serviceName",
+            "caCert",
+            "caCertSecretRef",
+            "clientCertSecretRef",
+            "clientKeySecretRef",
+            "tokenSecretRef",
+            "tlsSkipVerify",
+            "tags",
+            "meta",
+            "datacenters",
+        ],
+    ),
+    run(&["security"], &["allowInsecureSecretPermissions", "allowPunycode"]),
+    run(&["logging"], &["level", "syslog"]),
+    remark(&["remoteClusters[]"], &["name", "zone"], "They only mark the site as federated."),
+    remark(&["layoutManagement"], &["autoApply"], "With `false`, you assign the role of every new member yourself."),
+    run(&["layoutManagement"], &["siteRole"]),
+    run(&["layoutManagement.redundancyVerification"], &["onTopologyChange"]),
+    remark(&["connectTo"], &["adminApiEndpoint", "adminTokenSecretRef", "rpcSecretRef"], "For a handle."),
+    remark(&["connectTo.clusterRef"], &["name", "namespace"], "For a handle."),
+    run(&["monitoring"], &["enabled", "interval", "additionalLabels", "metricRelabelings"]),
+    run(&["maintenance"], &["suspended"]),
+    run(&["updateStrategy"], &["type"]),
+    run(&["workers"], &["scrubTranquility", "resyncWorkerCount", "resyncTranquility", "refillSpeed"]),
+    breaks(
+        TOP,
+        &["gateway"],
+        Present,
+        "the operator does not create, update or reconnect gateways; send clients to the storage members, or run gateways yourself",
+    )
+    .only_if(has_gateways),
+    breaks(
+        &["remoteClusters[]"],
+        &["connection"],
+        Any,
+        "the operator does not connect sites or import their roles; use spec.network.bootstrapPeers and assign those roles yourself",
+    ),
+    breaks(TOP, &["publicEndpoint"], Any, PUBLIC_ENDPOINT),
+    breaks(
+        &["network"],
+        &["rpcPublicAddr"],
+        Any,
+        "members do not advertise this address; use spec.storage.rpcPublicAddr, or a pool's network.rpcPublicAddrTemplate",
+    ),
+    breaks(TOP, &["connectTo"], Present, "together with spec.storage, it makes the operator run no member; remove one of the two")
+        .only_if(has_storage),
+    breaks(
+        &["admin"],
+        &["adminTokenSecretRef"],
+        Missing,
+        "the operator starts no member without an admin token; create a Secret with one and name it there",
+    )
+    .only_if(runs_members),
+    breaks(GROUP_VOLUMES, &["type"], Only("EmptyDir"), EMPTY_DIR).only_if(has_default_group),
+    breaks(
+        TOP,
+        &["deletionPolicy"],
+        Only("Drain"),
+        "deleting the GarageCluster stops its members without moving their data; remove their roles first",
+    ),
+    ignored(
+        &["replication"],
+        &["zoneRedundancyMode"],
+        Only("AtLeast"),
+        "the layout keeps its current zone redundancy; set it with garage layout config",
+    ),
+    ignored(&["replication"], &["zoneRedundancyMinZones"], Any, "the layout keeps its current zone redundancy")
+        .only_if(|object| object["spec"]["replication"]["zoneRedundancyMode"] != "AtLeast"),
+    ignored(
+        &["layoutManagement"],
+        &["minNodesHealthy"],
+        Any,
+        "the operator's own checks decide when the layout changes; remove the field",
+    ),
+    ignored(
+        &["layoutManagement.drain"],
+        &["unverifiedPeersPolicy"],
+        Only("AssumeConsistent"),
+        "the operator never assumes that a peer holds its data; remove the field",
+    ),
+    ignored(&["storage.pvcRetentionPolicy"], &["whenScaled"], Only("Delete"), "the claims of a removed member are kept"),
+    ignored(GROUP_VOLUMES, &["volumeClaimTemplateSpec"], Any, CLAIM_TEMPLATE),
+    ignored(GROUP_VOLUMES, &["dataSourceRef"], Any, DATA_SOURCE),
+    ignored(GROUP_VOLUMES, &["volumeAttributesClassName"], Any, ATTRIBUTES_CLASS),
+    ignored(&["storage.metadata"], &["paths"], Any, "Garage has one metadata directory; remove the field"),
+    ignored(
+        &["storage.nodeLocalPools[].podTemplate"],
+        &["nodeSelector"],
+        Any,
+        "only the pool's selector chooses its Nodes; move the labels there",
+    ),
+    ignored(&["remoteClusters[]"], &["defaultCapacity"], Any, "the operator assigns no roles to other sites; remove the field"),
+    ignored(&["connectTo"], &["bootstrapPeers"], Any, "only gateways would use these peers; remove the field"),
+    ignored(&["connectTo.clusterRef"], &["kubeConfigSecretRef"], Any, OTHER_KUBERNETES),
+    ignored(&["security"], &["tls"], Any, "Garage has no TLS settings; terminate TLS in a proxy"),
+    ignored(&["logging"], &["journald"], Any, JOURNALD),
+    ignored(&["admin"], &["webUI"], Any, "the operator creates and updates no Ingress or route for the web UI; manage it yourself"),
+    ignored(&["webApi"], &["scheme"], Only("https"), "it has no effect on Garage or on the URLs that the operator reports"),
+    ignored(
+        &["network.service"],
+        &["ipFamilies", "ipFamilyPolicy"],
+        Any,
+        "an existing Service keeps its IP families, and a new one gets the default; set them on the Service",
+    ),
+];
+
+/// The fields of a GarageNode.
+pub static NODE: &[Row] = &[
+    run(&["clusterRef"], &["name"]),
+    run(TOP, &["zone", "capacity", "tags", "nodeSelector"]),
+    run(&["zoneFrom"], &["nodeLabel"]),
+    remark(
+        TOP,
+        &["backing", "kubernetesNodeName", "nodeLocalPoolName"],
+        "The operator sets them for pool members.",
+    ),
+    run(TOP, IMAGE),
+    run(TOP, POD),
+    run(&["storage"], DURABILITY),
+    run(NODE_VOLUMES, CLAIM),
+    run(NODE_VOLUMES, &["existingClaim"]),
+    run(&["storage.dataPaths[]"], &["path", "capacity", "readOnly"]),
+    run(&["network"], &["rpcPublicAddr"]),
+    run(&["maintenance"], &["suspended"]),
+    run(&["logging"], &["level", "syslog"]),
+    breaks(
+        TOP,
+        &["gateway"],
+        Any,
+        "the operator does not create, update or reconnect this gateway; run it yourself",
+    ),
+    breaks(
+        TOP,
+        &["external"],
+        Present,
+        "the operator does not connect this node or assign its role; use the cluster's spec.network.bootstrapPeers and assign the role \
+         yourself",
+    ),
+    breaks(TOP, &["publicEndpoint"], Any, PUBLIC_ENDPOINT),
+    breaks(
+        &["clusterRef"],
+        &["namespace"],
+        Any,
+        "the operator runs a GarageNode only in the namespace of its GarageCluster; create it there",
+    )
+    .only_if(names_another_namespace),
+    breaks(NODE_VOLUMES, &["type"], Only("EmptyDir"), EMPTY_DIR).only_if(is_storage_node),
+    ignored(
+        TOP,
+        &["nodeId"],
+        Any,
+        "the operator learns a member's identity from its Pod and does not compare it with this value",
+    )
+    .only_if(is_storage_node),
+    ignored(NODE_VOLUMES, &["volumeClaimTemplateSpec"], Any, CLAIM_TEMPLATE),
+    ignored(NODE_VOLUMES, &["dataSourceRef"], Any, DATA_SOURCE),
+    ignored(NODE_VOLUMES, &["volumeAttributesClassName"], Any, ATTRIBUTES_CLASS),
+    ignored(&["clusterRef"], &["kubeConfigSecretRef"], Any, OTHER_KUBERNETES),
+    ignored(&["logging"], &["journald"], Any, JOURNALD),
+];

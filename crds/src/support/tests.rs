@@ -1,0 +1,185 @@
+#![allow(clippy::unwrap_used)]
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use serde_json::json;
+
+use super::*;
+use crate::convert::fields::FLAT;
+use crate::crd;
+
+/// Fields whose content is a Kubernetes type that the operator passes on or reads whole.
+const WHOLE: [&str; 13] = [
+    "affinity",
+    "containerSecurityContext",
+    "env",
+    "envFrom",
+    "extraContainers",
+    "extraVolumes",
+    "imagePullSecrets",
+    "initContainers",
+    "resources",
+    "securityContext",
+    "selector",
+    "tolerations",
+    "topologySpreadConstraints",
+];
+
+fn spec_schema(crd: &CustomResourceDefinition, version: &str) -> Value {
+    let version = crd.spec.versions.iter().find(|it| it.name == version).unwrap();
+    json!(version.schema)["openAPIV3Schema"]["properties"]["spec"].clone()
+}
+
+/// The fields of a schema that the table does not account for.
+fn without_row(table: &[Row], schema: &Value, parent: &str) -> Vec<String> {
+    let mut missing = Vec::new();
+    for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+        let path = format!("{parent}{name}");
+        let (inner, below) = match field.get("items") {
+            Some(items) => (items, format!("{path}[].")),
+            None => (field, format!("{path}.")),
+        };
+        let row = table.iter().find(|row| row.paths().any(|it| it == path));
+        let is_whole = row.is_some_and(|row| {
+            matches!(row.support, Support::Limited(_))
+                || inner.get("properties").is_none()
+                || WHOLE.contains(&name.as_str())
+                || name.ends_with("SecretRef")
+        });
+        if table.iter().flat_map(Row::paths).any(|it| it.starts_with(&below)) {
+            missing.extend(without_row(table, inner, &below));
+        } else if !is_whole {
+            missing.push(path);
+        }
+    }
+    missing
+}
+
+#[test]
+fn every_field_of_the_crds_has_a_row() {
+    let none: [&str; 0] = [];
+    let cluster = crd::garage_cluster(None).unwrap();
+    assert_eq!(without_row(CLUSTER, &spec_schema(&cluster, "v1beta2"), ""), none);
+    assert_eq!(without_row(NODE, &spec_schema(&crd::garage_node().unwrap(), "v1beta1"), ""), none);
+
+    let mut flat = spec_schema(&cluster, "v1beta1");
+    for name in FLAT {
+        let field = flat["properties"].as_object_mut().unwrap().remove(name).unwrap();
+        flat["properties"]["storage"]["properties"][name] = field;
+    }
+    assert_eq!(without_row(CLUSTER, &flat, ""), none);
+}
+
+#[test]
+fn a_new_field_of_the_crd_is_noticed() {
+    let mut schema = spec_schema(&crd::garage_cluster(None).unwrap(), "v1beta2");
+    schema["properties"]["blocks"]["properties"]["colour"] = json!({"type": "string"});
+    assert_eq!(without_row(CLUSTER, &schema, ""), ["blocks.colour"]);
+}
+
+#[test]
+fn no_field_has_two_rows() {
+    for table in [CLUSTER, NODE] {
+        let mut seen = BTreeSet::new();
+        for path in table.iter().flat_map(Row::paths) {
+            assert!(seen.insert(path.clone()), "{path}");
+        }
+    }
+}
+
+fn object(kind: &str, version: &str, spec: &Value) -> Value {
+    json!({
+        "apiVersion": format!("garage.rajsingh.info/{version}"),
+        "kind": kind,
+        "metadata": {"name": "garage", "namespace": "garage"},
+        "spec": spec,
+    })
+}
+
+fn site(more: &Value) -> Value {
+    let mut spec =
+        json!({"storage": {}, "admin": {"adminTokenSecretRef": {"name": "token", "key": "token"}}});
+    spec.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    object("GarageCluster", "v1beta2", &spec)
+}
+
+/// Each field, with `!` if it forbids a migration.
+fn named(object: &Value) -> Vec<String> {
+    let name = |it: &Unsupported| it.field() + if it.forbids_migration { "!" } else { "" };
+    unsupported(object).iter().map(name).collect()
+}
+
+#[test]
+fn defaults_and_the_zero_values_that_garage_operator_stores_are_supported() {
+    let stored = site(&json!({
+        "imagePullPolicy": "IfNotPresent", "layoutPolicy": "Auto", "deletionPolicy": "Destroy", "remoteClusters": [],
+        "network": {"rpcBindOutgoing": false, "rpcBindPort": 3901, "rpcPublicAddr": ""},
+        "replication": {"consistencyMode": "consistent", "factor": 3, "zoneRedundancyMode": "Maximum"},
+        "storage": {"data": {"size": "5Gi", "type": "PersistentVolumeClaim"}, "dataFsync": false, "replicas": 3, "resources": {},
+                    "pvcRetentionPolicy": {"whenDeleted": "Retain", "whenScaled": "Retain"}},
+        "webApi": {"addHostToMetrics": false, "bindPort": 3902, "enabled": true, "scheme": "http"},
+        "layoutManagement": {"autoApply": false, "minNodesHealthy": 0, "drain": {"unverifiedPeersPolicy": "Block"}},
+        "security": {"tls": {"enabled": false}}, "gateway": {"replicas": 0}, "publicEndpoint": null,
+    }));
+    assert_eq!(unsupported(&stored), []);
+    assert_eq!(unsupported(&convert_value(&stored, Version::V1beta1).unwrap()), []);
+    let handle =
+        json!({"connectTo": {"adminApiEndpoint": "http://garage:3903"}, "replication": {"factor": 3}});
+    assert_eq!(unsupported(&object("GarageCluster", "v1beta2", &handle)), []);
+}
+
+#[test]
+fn what_a_cluster_does_not_get_is_named_alike_in_both_versions() {
+    let remote = json!({"name": "b", "zone": "b", "connection": {"adminApiEndpoint": "http://b:3903"}});
+    for (more, expected) in [
+        (json!({"gateway": {}}), "spec.gateway!"),
+        (json!({"remoteClusters": [remote, remote]}), "spec.remoteClusters[0].connection!"),
+        (json!({"publicEndpoint": {"type": "NodePort"}}), "spec.publicEndpoint!"),
+        (json!({"admin": {"bindPort": 3903}}), "spec.admin.adminTokenSecretRef!"),
+        (json!({"storage": {"data": {"type": "EmptyDir"}}}), "spec.storage.data.type: EmptyDir!"),
+        (json!({"layoutManagement": {"minNodesHealthy": 2}}), "spec.layoutManagement.minNodesHealthy"),
+        (
+            json!({"replication": {"zoneRedundancyMode": "AtLeast", "zoneRedundancyMinZones": 2}}),
+            "spec.replication.zoneRedundancyMode: AtLeast",
+        ),
+        (json!({"network": {"service": {"ipFamilies": ["IPv6"]}}}), "spec.network.service.ipFamilies"),
+        (json!({"blocks": {"sise": "1Mi"}}), "spec.blocks.sise"),
+    ] {
+        let cluster = site(&more);
+        assert_eq!(named(&cluster), [expected]);
+        assert_eq!(named(&convert_value(&cluster, Version::V1beta1).unwrap()), [expected]);
+    }
+    let edge = json!({"gateway": true, "replicas": 2, "connectTo": {"clusterRef": {"name": "main"}}});
+    assert_eq!(named(&object("GarageCluster", "v1beta1", &edge)), ["spec.gateway!"]);
+}
+
+#[test]
+fn what_a_node_does_not_get_is_named() {
+    let node = |more: Value| {
+        let mut spec =
+            json!({"clusterRef": {"name": "garage", "namespace": "garage"}, "zone": "a", "gateway": false});
+        spec.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        named(&object("GarageNode", "v1beta1", &spec))
+    };
+    assert!(node(json!({"storage": {"data": {"existingClaim": "data"}}})).is_empty());
+    assert_eq!(node(json!({"gateway": true, "storage": {"data": {"type": "EmptyDir"}}})), ["spec.gateway!"]);
+    assert_eq!(node(json!({"external": {"address": "b"}})), ["spec.external!"]);
+    assert_eq!(
+        node(json!({"clusterRef": {"name": "garage", "namespace": "b"}})),
+        ["spec.clusterRef.namespace!"]
+    );
+    assert_eq!(
+        node(json!({"storage": {"dataPaths": [{"size": "1Gi"}, {"type": "EmptyDir"}]}})),
+        ["spec.storage.dataPaths[1].type: EmptyDir!"]
+    );
+}
+
+#[test]
+fn the_name_of_an_unknown_field_stays_text() {
+    let found = unsupported(&site(&json!({"a\nb": 1})));
+    assert_eq!(
+        found[0].to_string(),
+        "spec.\"a\\nb\" is unknown: the operator ignores it; check its spelling and its place"
+    );
+}
