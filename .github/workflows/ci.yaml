@@ -3,6 +3,8 @@ on:
   push:
     branches: [main]
   pull_request:
+  # A release is published only after all of this passes.
+  workflow_call:
   schedule:
     # Advisories appear without a commit.
     - cron: "17 4 * * 1"

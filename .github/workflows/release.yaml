@@ -1,6 +1,6 @@
-# A tag v1.2.3 makes a release: the image for both architectures by native machines, one index over them, an SBOM
-# of what is in it, and signatures without keys (the identity is this workflow's). How to check them is in
-# docs/src/security.md.
+# A tag v1.2.3 publishes a release once the tests pass: the image for both architectures with an SBOM, the chart, and both
+# programs for Linux and macOS with checksums and a Krew manifest. Signatures are keyless, with this workflow as the identity.
+# docs/src/security.md shows how to verify them.
 name: release
 on:
   push:
@@ -13,7 +13,56 @@ env:
   IMAGE: ghcr.io/${{ github.repository }}
 
 jobs:
+  version:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+      - name: the tag is the version of the sources and of the chart
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          grep -qxF "version = \"$version\"" Cargo.toml
+          grep -qxF "version: $version" charts/garage-holdfast/Chart.yaml
+          grep -qxF "appVersion: $version" charts/garage-holdfast/Chart.yaml
+
+  test:
+    needs: version
+    uses: ./.github/workflows/ci.yaml
+
+  programs:
+    needs: version
+    strategy:
+      matrix:
+        include:
+          # The Debian of the image, so that the programs run with glibc 2.36 and newer.
+          - { platform: linux-amd64, runner: ubuntu-24.04, container: "rust:1.95-bookworm" }
+          - { platform: linux-arm64, runner: ubuntu-24.04-arm, container: "rust:1.95-bookworm" }
+          - { platform: darwin-amd64, runner: macos-15-intel, container: "" }
+          - { platform: darwin-arm64, runner: macos-15, container: "" }
+    runs-on: ${{ matrix.runner }}
+    container: ${{ matrix.container }}
+    timeout-minutes: 60
+    env:
+      RUSTUP_TOOLCHAIN: 1.95.0
+      RUSTFLAGS: --cfg holdfast_release
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
+      - run: cargo build --release --locked --package garage-holdfast --bins
+      - name: both programs run on this platform
+        run: |
+          target/release/garage-holdfast lint examples/site.yaml
+          target/release/kubectl-holdfast --help
+      - uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.platform }}
+          if-no-files-found: error
+          path: |
+            target/release/garage-holdfast
+            target/release/kubectl-holdfast
+
+  # The first job that writes to the registry.
   build:
+    needs: [test, programs]
     strategy:
       matrix:
         include:
@@ -25,18 +74,18 @@ jobs:
       packages: write
     steps:
       - uses: actions/checkout@v5
-      - name: the tag is the version of the sources
-        run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - uses: docker/setup-buildx-action@v3
       - uses: docker/login-action@v3
         with:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ secrets.GITHUB_TOKEN }}
+      - run: echo "VERSION=${GITHUB_REF_NAME#v}" >>"$GITHUB_ENV"
       - id: push
         uses: docker/build-push-action@v6
         with:
           context: .
+          build-args: VERSION=${{ env.VERSION }}
           platforms: linux/${{ matrix.architecture }}
           # The SBOM is attested below, signed; an index of two platforms and nothing else.
           provenance: false
@@ -64,6 +113,11 @@ jobs:
           pattern: digest-*
           path: digests
           merge-multiple: true
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: "{linux,darwin}-*"
+          path: programs
+      - uses: azure/setup-helm@v4
       - uses: docker/setup-buildx-action@v3
       - uses: docker/login-action@v3
         with:
@@ -88,11 +142,32 @@ jobs:
             grep -q '"tokio"' "sbom-$architecture.spdx.json"
             cosign attest --yes --type spdxjson --predicate "sbom-$architecture.spdx.json" "$image"
           done
+      - name: the archives, the chart, the Krew manifest and their checksums
+        run: |
+          mkdir dist
+          mv sbom-*.spdx.json dist
+          REPOSITORY=$GITHUB_REPOSITORY release/package.sh programs dist
+      - name: the chart in the registry
+        env:
+          TOKEN: ${{ secrets.GITHUB_TOKEN }}
+        shell: bash
+        run: |
+          charts=ghcr.io/$GITHUB_REPOSITORY_OWNER/charts
+          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+          helm push "dist/garage-holdfast-${GITHUB_REF_NAME#v}.tgz" "oci://$charts" 2>&1 | tee pushed
+          digest=$(grep -oE 'sha256:[0-9a-f]{64}' pushed)
+          echo "CHART=$charts/garage-holdfast@$digest" >>"$GITHUB_ENV"
       - name: signatures
-        run: cosign sign --yes --recursive "$INDEX"
+        run: |
+          cosign sign --yes --recursive "$INDEX"
+          cosign sign --yes "$CHART"
+          cosign sign-blob --yes --bundle dist/SHA256SUMS.bundle dist/SHA256SUMS
       - name: the release
         env:
           GH_TOKEN: ${{ secrets.GITHUB_TOKEN }}
         run: |
-          echo "The image: \`$INDEX\`" >notes.md
-          gh release create "$GITHUB_REF_NAME" --verify-tag --title "$GITHUB_REF_NAME" --notes-file notes.md sbom-*.spdx.json
+          {
+            echo "- Image: \`$INDEX\`"
+            echo "- Chart: \`oci://$CHART\`"
+          } >notes.md
+          gh release create "$GITHUB_REF_NAME" --verify-tag --title "$GITHUB_REF_NAME" --notes-file notes.md dist/*

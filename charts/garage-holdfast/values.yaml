@@ -3,8 +3,10 @@
 image:
   # No release is published yet: set this to the registry that you pushed the image to.
   repository: ghcr.io/garage-holdfast/garage-holdfast
-  # Defaults to the chart's appVersion. To pin a digest, use TAG@sha256:DIGEST.
+  # Defaults to the chart's appVersion.
   tag: ""
+  # Pins the image, as sha256:HEX. It takes precedence over the tag, so change it with every upgrade.
+  digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 

@@ -15,7 +15,10 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end -}}
 
 {{- define "holdfast.image" -}}
-{{ .Values.image.repository }}:{{ default .Chart.AppVersion .Values.image.tag }}
+{{- if and .Values.image.digest (contains "@" .Values.image.tag) -}}
+{{- fail "image.tag contains a digest, and image.digest is set too: remove the digest from image.tag" -}}
+{{- end -}}
+{{ .Values.image.repository }}:{{ default .Chart.AppVersion .Values.image.tag }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
 {{- end -}}
 
 {{- /* The namespaces whose requests the webhooks validate. The operator has no watches or permissions in the others, and
