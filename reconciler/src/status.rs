@@ -1,6 +1,6 @@
 //! One status write per reconciliation: merge the parts, write only what changed, compare-and-swap, and read back.
 //!
-//! Conditions arrive in [`Parts`], which `controller/pass.rs` (`decide`) fills.
+//! Conditions arrive in [`Parts`], which `controllers/cluster/pass.rs` (`decide`) fills.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +10,8 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use crate::act::{Action, Kind, Target};
+#[allow(deprecated)]
+pub use crate::compat::items::NODES_INTERVAL;
 use crate::node_names::Places;
 use crate::site::status::ClusterPart;
 pub use crate::status_merge::merge_conditions;

@@ -8,8 +8,7 @@ pub use crate::backend::node_local::{disks, gate, membership};
 pub use crate::operate::{keep, secrets_to_read, step};
 use crate::site::member::Roster;
 pub use crate::site::{
-    Incarnation, Input, Memory, PoolStep, Settings, compare, image, lifecycle, model as site, record,
-    secrets, spec,
+    Incarnation, Input, Memory, PoolStep, Settings, image, lifecycle, model as site, record, secrets, spec,
 };
 use membership::Members;
 
@@ -37,10 +36,35 @@ pub mod clients {
     }
 }
 
+/// See [`crate::site::compare`].
+pub mod compare {
+    pub use crate::site::compare::*;
+
+    /// The bytes of a quantity such as `2Ti`. Returns `None` if it is malformed, negative or not a whole number of bytes.
+    #[deprecated(note = "use `holdfast_crds::units::Quantity::bytes`, which rounds a fraction up")]
+    pub fn bytes(text: &str) -> Option<u64> {
+        let text = text.trim();
+        let (number, suffix) =
+            text.split_at(text.find(|c: char| c.is_ascii_alphabetic()).unwrap_or(text.len()));
+        let power =
+            |suffixes: [&str; 6]| u32::try_from(suffixes.iter().position(|known| *known == suffix)?).ok();
+        let (factor, divisor) = match power(["", "k", "M", "G", "T", "P"]) {
+            Some(power) => (1000_i128.pow(power), 1),
+            None if suffix == "m" => (1, 1000),
+            None => (1024_i128.pow(power(["", "Ki", "Mi", "Gi", "Ti", "Pi"])?), 1),
+        };
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        let scale = 10_i128.checked_pow(u32::try_from(fraction.len()).ok()?)?.checked_mul(divisor)?;
+        let milli = format!("{whole}{fraction}").parse::<i128>().ok()?.checked_mul(factor * 1000)? / scale;
+        u64::try_from(milli / 1000).ok().filter(|_| milli % 1000 == 0)
+    }
+}
+
 /// See [`crate::site::condition`].
 pub mod condition {
     use std::collections::BTreeMap;
 
+    use holdfast_crds::conditions::{ConditionStatus, PoolsReason};
     use holdfast_crds::ids::Pair;
     use jiff::SignedDuration;
 
@@ -52,6 +76,62 @@ pub mod condition {
     use crate::observe::GarageView;
     use crate::site::condition as current;
     pub use crate::site::condition::*;
+
+    /// The condition `NodeLocalPoolsReady`.
+    #[deprecated(note = "use `Condition` and the functions of this module")]
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct PoolsCondition {
+        /// The reason.
+        pub reason: PoolsReason,
+        /// The message.
+        pub message: String,
+        /// Whether the status is `Unknown`.
+        pub unknown: bool,
+    }
+
+    impl From<Condition> for PoolsCondition {
+        fn from(Condition { status, reason, message }: Condition) -> Self {
+            Self { reason, message, unknown: status == ConditionStatus::Unknown }
+        }
+    }
+
+    impl PoolsCondition {
+        /// See [`from_problems`].
+        pub fn from_problems(problems: Vec<Problem>, members: usize) -> Self {
+            from_problems(problems, members).into()
+        }
+
+        /// See [`note_outdated`].
+        pub fn note_outdated(&mut self, members: &Members<'_>) {
+            self.note(|condition| note_outdated(condition, members));
+        }
+
+        /// See [`note_small`].
+        pub fn note_small(&mut self, members: &Members<'_>, garage: &GarageView) {
+            self.note(|condition| note_small(condition, members, garage));
+        }
+
+        /// The status of the condition.
+        pub const fn status(&self) -> ConditionStatus {
+            match (self.reason, self.unknown) {
+                (PoolsReason::Converged, _) => ConditionStatus::True,
+                (_, true) => ConditionStatus::Unknown,
+                _ => ConditionStatus::False,
+            }
+        }
+
+        /// Whether an administrator must act before anything continues.
+        pub const fn is_failure(&self) -> bool {
+            is_failure(self.reason)
+        }
+
+        fn note(&mut self, add: impl FnOnce(&mut Condition)) {
+            let message = std::mem::take(&mut self.message);
+            let mut condition = Condition { status: self.status(), reason: self.reason, message };
+            add(&mut condition);
+            self.message = condition.message;
+        }
+    }
 
     /// Adds how many members run an older template.
     pub fn note_outdated(condition: &mut Condition, members: &Members<'_>) {

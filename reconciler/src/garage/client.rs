@@ -482,7 +482,7 @@ impl Client {
         self.call(Method::GET, call, None::<&()>, self.http.deadlines.read).await
     }
 
-    pub(super) async fn post(&self, call: &str, body: Option<&impl Serialize>) -> Result<Vec<u8>, Error> {
+    pub(crate) async fn post(&self, call: &str, body: Option<&impl Serialize>) -> Result<Vec<u8>, Error> {
         self.call(Method::POST, call, body, self.http.deadlines.write).await
     }
 

@@ -33,5 +33,8 @@ pub use tls::CaError;
 pub use url::{AdminUrl, UrlError};
 pub use version::Version;
 
+#[allow(deprecated)]
+pub use crate::compat::items::FailedSyncs;
+
 #[cfg(test)]
 mod tests;

@@ -8,6 +8,8 @@ use holdfast_crds::ids::{LayoutVersion, NodeId};
 use super::garage::{
     BlockErrors, Core, GarageView, HistoryStatus, NodeState, Partition, Silence, StagedChange, Worker,
 };
+#[allow(deprecated)]
+pub use crate::compat::items::reporting;
 use crate::garage::{Version, same_role, silence_phrase};
 
 /// Why a layout is not settled. Its text is stable and names the node where there is one.

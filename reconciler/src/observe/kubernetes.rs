@@ -12,6 +12,7 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 
 use crate::caches::Objects;
 pub use crate::caches::{Stores, ready_condition};
+pub use crate::compat::items::{admin_address, admin_token, endpoints, load, read_identities};
 
 /// The objects one pass saw. Shared with the caches, never cloned.
 #[derive(Debug, Clone)]
