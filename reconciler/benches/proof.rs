@@ -12,8 +12,8 @@ mod scanning;
 use criterion::{BenchmarkId, SamplingMode, Throughput};
 use holdfast_crds::status::Phase;
 use holdfast_reconciler::proof::{SiteRole, Spent};
-use holdfast_reconciler::sim::timed::Looks;
-use holdfast_reconciler::sim::{Garage, GarageVersion, World};
+use holdfast_reconciler::testing::sim::timed::Looks;
+use holdfast_reconciler::testing::sim::{Garage, GarageVersion, World};
 
 /// Of sites whose repairs take a second, so that all else is the proof's own waiting.
 fn whole_proofs() {

@@ -1,37 +1,40 @@
-//! The reconciler of a Garage site: pools, proofs, holds, replacements and rollouts.
+//! The operator's controllers, and the decisions that they take about a Garage site.
 //!
-//! One reconciliation of a GarageCluster, from top to bottom (`controller/pass.rs`):
+//! Each controller is a folder in [`controllers`]. One reconciliation of a GarageCluster (`controllers/cluster/pass.rs`) uses
+//! these modules, from top to bottom:
 //!
 //! ```text
-//! trigger  a change to a GarageCluster, its GarageNodes, Pods,  caches      maps relevant changes to clusters
-//!          DaemonSets, ConfigMaps, Services or budgets, or to   controller  one reconciliation per cluster at a time
-//!          any Node; every 60 s, or 5 s during an operation     lease       only the leader continues
+//! trigger  a change to a GarageCluster, to an object of its site  caches       maps relevant changes to clusters
+//!          or to any Node; a timer of 60 s, or of 5 s during an   controllers  one reconciliation per cluster at a time
+//!          operation                                              lease        only the leader continues
 //!            |
-//! read     the GarageCluster, live                              controller  `controller/read.rs`
-//!          the other objects, from the caches                   reading     each Pod's Node and identity
-//!          the observation, as data                             observe     and the facts derived from it
-//!          Node and Pods of the member under maintenance, live  serviced    inputs of a hold and a replacement
-//!          Garage, through one trusted endpoint                 garage      the Admin API client
+//! read     the GarageCluster, live                                controllers  `cluster/read.rs`
+//!          the other objects, from the caches                     load         and the identity of each Pod
+//!          Garage, through one trusted endpoint                   garage       the Admin API client
+//!          all of it, as data                                     observe      and the facts derived from it
 //!            |
-//! decide   what the site's members need                         pool        workloads, identities, layout
-//!          what is proven, and which repair comes next          proof       `FullyReplicated`
-//!          whose disk may be touched                            service     one hold or replacement at a time
-//!          whether one more node may go down                    disruption  `DisruptionAllowed`
-//!          which Pod restarts after a spec change               rollout     one member at a time
+//! decide   what the site's members need                           operate      calls the next two in order
+//!            what every site has                                  site         Secrets, configuration, layout, refill speed
+//!            how a member runs                                    backend      node-local pools, claims
+//!          what is proven, and which repair comes next            proof        `FullyReplicated`
+//!          whose disk may be touched                              maintenance  one operation at a time
+//!          whether one more node may go down                      disruption   `DisruptionAllowed`
+//!          which Pod restarts after a spec change                 rollout      one member at a time
 //!            |
-//! write    one status write, before any action                  status      conditions and their messages
+//! write    one status write, before any action                    status       conditions and their messages
 //!            |
-//! act      service, rollout, pools, then one repair             act         actions are data, performed in one place
+//! act      maintenance, rollout, members, then one repair         act          actions are data, performed in one place
 //! ```
 //!
-//! The admission webhook has already validated request annotations: `webhook/src/admission.rs` calls `crds/src/validate`.
-//! [`hold`] handles `node-local-out-of-service`, and [`refill`] handles `node-local-replace-identity`. Each records its
-//! intent in one reconciliation and acts in a later one, on fresh facts.
-//!
-//! `FLOORS` in `tests/tests/architecture.rs` lists which module may use which.
+//! The admission webhook has already validated the request annotations, which `crds/src/requests/table.rs` lists.
+//! [`maintenance::hold`] handles `node-local-out-of-service`, and [`maintenance::refill`] handles `node-local-replace-identity`.
+//! Each records its intent in one reconciliation and acts in a later one, on fresh facts.
 //!
 //! Every decision is a pure function of an [`observe::Observation`], the object's status and the time. The effect of an
 //! action is observed by the next reconciliation instead of remembered, so a process that is killed at any point resumes.
+//!
+//! `LAYERS` in `tests/tests/architecture/layers.rs` lists which module may use which. `testing` holds the simulation, the models
+//! and the fixtures. `compat` keeps the paths of earlier releases, such as [`pool`] and [`service`].
 
 pub mod act;
 mod backend;

@@ -9,7 +9,7 @@ use holdfast_crds::names::label;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::status::NodeLocalService;
 use holdfast_reconciler::observe::kubernetes::ready_condition;
-use holdfast_reconciler::pool::identity::incarnation;
+use holdfast_reconciler::site::identity::incarnation;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt as _;
 

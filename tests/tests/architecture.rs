@@ -1,6 +1,11 @@
-//! Checks the direction of dependencies: `src -> {webhook, reconciler, certs} -> crds`. The three middle crates never import each
-//! other, and `crds` does no I/O. Each module of the reconciler uses only the layers below it.
+//! Checks the direction of dependencies between crates: `src -> {webhook, reconciler, certs, terminal} -> crds`. The crates in the
+//! middle never import each other, and `crds` does no I/O. `layers` checks the modules within the crates.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
+
+#[path = "architecture/imports.rs"]
+mod imports;
+#[path = "architecture/layers.rs"]
+mod layers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -36,7 +41,7 @@ fn direct(metadata: &Value) -> BTreeMap<String, BTreeSet<String>> {
 }
 
 #[test]
-fn crates_of_the_product_depend_on_each_other_in_one_direction_only() {
+fn crates_depend_on_each_other_in_one_direction_only() {
     let direct = direct(&metadata());
     let ours = |name: &str| -> Vec<&str> {
         direct[name].iter().map(String::as_str).filter(|d| direct.contains_key(*d)).collect()
@@ -77,9 +82,9 @@ fn the_typed_model_does_no_io() {
     }
 }
 
-/// What is only listed is built, audited and kept up to date for nothing.
+/// An unused dependency is still built, audited and updated.
 #[test]
-fn each_dependency_of_the_product_is_used() {
+fn each_dependency_of_a_shipped_crate_is_used() {
     let metadata = metadata();
     let is_shipped = |name: &str| !["holdfast-tests", FEATURES].contains(&name);
     for (name, dependencies) in direct(&metadata).iter().filter(|(name, _)| is_shipped(name)) {
@@ -113,7 +118,7 @@ fn the_tests_of_every_crate_select_the_same_features() {
     }
 }
 
-/// Sources below a folder but for files of tests, which may read their fixtures.
+/// Collects the sources below a folder, except test files, which may read their fixtures.
 fn sources(directory: &Path, out: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
@@ -125,8 +130,7 @@ fn sources(directory: &Path, out: &mut Vec<PathBuf>) {
     }
 }
 
-/// A dependency on `kube` is one on its client too where features are unified, so the sources are read: no module of the
-/// client, of the runtime, of the operating system or of the clock is named in them.
+/// With unified features, a dependency on `kube` includes its client, so this test reads the sources instead.
 #[test]
 fn the_typed_model_names_no_client_no_clock_and_no_file() {
     let mut files = Vec::new();
@@ -155,93 +159,4 @@ fn the_typed_model_names_no_client_no_clock_and_no_file() {
             assert!(!used, "{} names {name}", file.display());
         }
     }
-}
-
-/// The reconciler's rooms, the lowest floor first: each uses only what stands before it. What a pass read live of a member, what
-/// Garage answered and what was observed stand below whoever decides from it, and the controller knows them all.
-const FLOORS: [&str; 22] = [
-    "spans",
-    "clock",
-    "requeue",
-    "status_merge",
-    "finalizers",
-    "lease",
-    "garage",
-    "act",
-    "caches",
-    "observe",
-    "rollout",
-    "site",
-    "backend",
-    "operate",
-    "load",
-    "proof",
-    "last_check",
-    "disruption",
-    "cluster_facts",
-    "node_names",
-    "status",
-    "maintenance",
-];
-
-#[test]
-fn the_rooms_of_the_reconciler_use_only_those_below_them() {
-    let house = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../reconciler/src"));
-    let mut files = Vec::new();
-    sources(house, &mut files);
-    let floor = |room: &str| FLOORS.iter().position(|known| *known == room);
-    let mut upwards = BTreeSet::new();
-    for file in files {
-        let inside = file.strip_prefix(house).unwrap();
-        let room = inside.iter().next().unwrap().to_str().unwrap().trim_end_matches(".rs");
-        let is_for_tests =
-            inside.iter().any(|part| part == "tests") || inside.ends_with("proof/transitions.rs");
-        if is_for_tests || ["lib", "compat", "controllers", "testing"].contains(&room) {
-            continue;
-        }
-        let own = floor(room).unwrap_or_else(|| panic!("{room} has no floor: give it one in FLOORS"));
-        let text = std::fs::read_to_string(&file).unwrap();
-        let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap();
-        let lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));
-        for used in &rooms_in(&lines.collect::<String>()) {
-            if floor(used).is_some_and(|used| used > own) || used == "controllers" {
-                upwards.insert((room.to_owned(), used.clone()));
-            }
-        }
-    }
-    assert_eq!(upwards, BTreeSet::new(), "what a room uses of a higher floor");
-}
-
-/// The rooms that are named: `crate::act::Action`, `crate::{hold, pool::{self, gate}}`.
-fn rooms_in(code: &str) -> BTreeSet<String> {
-    let word = |text: &str| -> String {
-        text.trim_start().chars().take_while(|c| c.is_ascii_lowercase() || *c == '_').collect()
-    };
-    let mut rooms = BTreeSet::new();
-    for (at, path) in code.match_indices("crate::") {
-        let rest = &code[at + path.len()..];
-        if !rest.starts_with('{') {
-            rooms.insert(word(rest));
-            continue;
-        }
-        let mut depth = 0;
-        for (at, c) in rest.char_indices() {
-            depth += i32::from(c == '{') - i32::from(c == '}');
-            match c {
-                '{' | ',' if depth == 1 => _ = rooms.insert(word(&rest[at + 1..])),
-                '}' if depth == 0 => break,
-                _ => {}
-            }
-        }
-    }
-    // Behind the last comma of a group.
-    rooms.remove("");
-    rooms
-}
-
-#[test]
-fn a_room_is_found_however_it_is_named() {
-    let code =
-        "use crate::{\n    hold,\n    pool::{self, gate},\n    proof,\n};\nfn f() { crate::act::perform() }";
-    assert_eq!(rooms_in(code).into_iter().collect::<Vec<_>>(), ["act", "hold", "pool", "proof"]);
 }

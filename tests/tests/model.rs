@@ -9,8 +9,8 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_reconciler::sim::garage::{ITEMS, Set};
-use holdfast_reconciler::sim::{Alive, Garage, GarageVersion};
+use holdfast_reconciler::testing::sim::garage::{ITEMS, Set};
+use holdfast_reconciler::testing::sim::{Alive, Garage, GarageVersion};
 use holdfast_tests::Error;
 use holdfast_tests::bed::{self, Bed, Disks, assets};
 use holdfast_tests::load::{Store, content};

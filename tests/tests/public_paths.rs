@@ -118,7 +118,7 @@ mod crds_disruption {
     use holdfast_crds::disruption::{Disruption, DisruptionPhase, run_hash};
 }
 mod crds_explain {
-    use holdfast_crds::explain::{Explanation, Urgency, condition_meaning, explain, find};
+    use holdfast_crds::explain::{Explanation, TABLE, Urgency, condition_meaning, explain, find};
 }
 mod crds_extras {
     use holdfast_crds::extras::check;

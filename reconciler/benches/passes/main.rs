@@ -17,8 +17,8 @@ use std::time::Duration;
 use clock::spent;
 use futures::{StreamExt, stream};
 use holdfast_crds::v1beta2::GarageCluster;
-use holdfast_reconciler::controller::{Metrics, Passes, Settings};
-use holdfast_reconciler::pool;
+use holdfast_reconciler::controllers::cluster::{Metrics, Passes, Settings};
+use holdfast_reconciler::site;
 use kube::runtime::reflector::ObjectRef;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -111,7 +111,7 @@ impl Reconciler {
     async fn start(address: &str) -> Self {
         let url = format!("http://{address}").parse().unwrap();
         let client = kube::Client::try_from(kube::Config::new(url)).unwrap();
-        let settings = Settings { pools: pool::Settings::default(), short_waits: false };
+        let settings = Settings { pools: site::Settings::default(), short_waits: false };
         let metrics = Metrics::register(&mut prometheus_client::registry::Registry::default());
         let passes = Passes::start(client.clone(), settings, metrics).await.unwrap();
         let all = passes.clusters();

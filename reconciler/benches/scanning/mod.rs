@@ -5,9 +5,9 @@ use std::hint::black_box;
 use holdfast_crds::status::Phase;
 use holdfast_reconciler::observe::GarageView;
 use holdfast_reconciler::proof::{self, SiteRole, Step};
-use holdfast_reconciler::sim::observe::{ReadFault, observe};
-use holdfast_reconciler::sim::world::time;
-use holdfast_reconciler::sim::{Garage, GarageVersion, World};
+use holdfast_reconciler::testing::sim::observe::{ReadFault, observe};
+use holdfast_reconciler::testing::sim::world::time;
+use holdfast_reconciler::testing::sim::{Garage, GarageVersion, World};
 
 pub struct Site {
     world: World,

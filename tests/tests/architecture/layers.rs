@@ -1,0 +1,117 @@
+//! Checks which modules may use which.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::imports::{Imports, in_cycles};
+
+/// The layers of the reconciler, lowest first. A module may use only the modules that are listed before it.
+const LAYERS: [(&str, &[&str]); 5] = [
+    ("utilities", &["spans", "clock", "requeue", "status_merge", "finalizers", "lease"]),
+    ("access to Garage and Kubernetes", &["garage", "act", "caches", "observe"]),
+    ("running a site", &["rollout", "site", "backend", "operate", "load"]),
+    (
+        "decisions",
+        &[
+            "proof",
+            "last_check",
+            "disruption",
+            "cluster_facts",
+            "node_names",
+            "status",
+            "maintenance",
+            "buckets",
+        ],
+    ),
+    ("controllers", &["controllers"]),
+];
+
+#[test]
+fn each_module_of_the_reconciler_uses_only_those_listed_before_it() {
+    let order: Vec<_> =
+        LAYERS.iter().flat_map(|(layer, modules)| modules.iter().map(move |m| (*m, *layer))).collect();
+    let position = |module: &str| {
+        let found = order.iter().position(|(known, _)| *known == module);
+        found.unwrap_or_else(|| panic!("add the module {module} to LAYERS"))
+    };
+    let imports = Imports::of("reconciler");
+    let mut upwards = Vec::new();
+    // `compat` uses everything, and modules re-export its items at their old paths.
+    for (module, uses) in imports.among_children_of("").into_iter().filter(|(module, _)| *module != "compat")
+    {
+        let own = position(module);
+        for used in uses.into_iter().filter(|used| *used != "compat").map(position).filter(|used| *used > own)
+        {
+            upwards.push(format!("{module} ({}) uses {} ({})", order[own].1, order[used].0, order[used].1));
+        }
+    }
+    assert_eq!(upwards, [""; 0]);
+}
+
+/// They are re-exported at the root of the crate, where they would bypass the check above.
+#[test]
+fn the_reconciler_does_not_use_its_own_old_paths() {
+    let old = ["controller", "hold", "pace", "pool", "reading", "refill", "service", "serviced", "sim"];
+    for (module, paths) in &Imports::of("reconciler").0 {
+        let found = paths.iter().find(|path| path.first().is_some_and(|first| old.contains(&first.as_str())));
+        assert_eq!(found, None, "in {}", module.join("::"));
+    }
+}
+
+#[test]
+fn controllers_share_only_the_context_and_the_admin_api() {
+    let shared = ["admin", "context"];
+    for (module, uses) in Imports::of("reconciler").among_children_of("controllers") {
+        assert_eq!(
+            uses.iter().find(|used| !shared.contains(used)),
+            None,
+            "controllers::{module} uses a controller"
+        );
+    }
+}
+
+#[test]
+fn backends_do_not_use_each_other() {
+    for (backend, uses) in Imports::of("reconciler").among_children_of("backend") {
+        assert_eq!(uses, BTreeSet::new(), "backend::{backend}");
+    }
+}
+
+/// They decide to stop, start or move a pin, and `backend` chooses how.
+#[test]
+fn holds_and_replacements_name_no_particular_backend() {
+    let imports = Imports::of("reconciler");
+    let backends = imports.among_children_of("backend");
+    let decides = |module: &[String]| matches!(module, [a, b, ..] if a == "maintenance" && (b == "hold" || b == "refill"));
+    // The first gathers the inputs of a replacement from the backends. Only members of pools have a successor.
+    let exempt = ["maintenance::refill::facts", "maintenance::refill::successor"];
+    for (module, paths) in &imports.0 {
+        if !decides(module) || exempt.contains(&module.join("::").as_str()) {
+            continue;
+        }
+        let is_backend = |path: &[String]| matches!(path, [a, b, ..] if a == "backend" && backends.contains_key(b.as_str()));
+        assert_eq!(paths.iter().find(|path| is_backend(path)), None, "in {}", module.join("::"));
+    }
+}
+
+#[test]
+fn the_modules_of_a_controller_of_maintenance_and_of_certs_form_no_cycle() {
+    let reconciler = Imports::of("reconciler");
+    let in_controllers = reconciler.0.keys().filter(|module| module.len() == 3 && module[0] == "controllers");
+    let controllers: BTreeSet<_> = in_controllers.map(|module| module[..2].join("::")).collect();
+    assert!(controllers.contains("controllers::cluster"));
+    for parent in controllers.iter().map(String::as_str).chain(["maintenance"]) {
+        assert_eq!(in_cycles(reconciler.among_children_of(parent)), BTreeMap::new(), "in {parent}");
+    }
+    assert_eq!(in_cycles(Imports::of("certs").among_children_of("")), BTreeMap::new(), "in certs");
+}
+
+/// The plugin shares a package with the operator, so Cargo does not enforce this.
+#[test]
+fn the_plugin_does_not_use_the_standalone_commands() {
+    let mut files = Vec::new();
+    crate::sources(std::path::Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../src/plugin")), &mut files);
+    assert!(files.len() > 5);
+    for file in files {
+        assert!(!std::fs::read_to_string(&file).unwrap().contains("holdfast_alone"), "{}", file.display());
+    }
+}
