@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use jiff::Timestamp;
 use jiff::fmt::rfc2822;
@@ -121,14 +122,21 @@ impl Http {
     }
 
     /// Sends the request and returns when the response's headers have arrived.
-    pub(super) async fn execute(&self, request: reqwest::RequestBuilder) -> Result<reqwest::Response, Error> {
-        let request = request.build().map_err(|e| transport(&e))?;
-        if request.url().scheme() != "https" {
-            return self.inner.execute(request).await.map_err(|e| transport(&e));
-        }
-        let https =
-            self.https.get_or_init(|| Https::new((*self.extra_roots).clone(), self.deadlines.connect));
-        Box::pin(https.as_ref().map_err(|error| *error)?.execute(request)).await
+    ///
+    /// The future is boxed, because an observation holds many calls at once.
+    pub(super) fn execute(
+        &self,
+        request: reqwest::RequestBuilder,
+    ) -> BoxFuture<'_, Result<reqwest::Response, Error>> {
+        Box::pin(async move {
+            let request = request.build().map_err(|e| transport(&e))?;
+            if request.url().scheme() != "https" {
+                return self.inner.execute(request).await.map_err(|e| transport(&e));
+            }
+            let https =
+                self.https.get_or_init(|| Https::new((*self.extra_roots).clone(), self.deadlines.connect));
+            https.as_ref().map_err(|error| *error)?.execute(request).await
+        })
     }
 
     /// The deadlines.
