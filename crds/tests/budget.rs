@@ -90,6 +90,7 @@ fn full(moment: Moment) -> Redundancy {
                 block_errors: Some(1_234_567),
                 no_room_seen_at: None,
                 missed_writes: Some(1_234_567_890),
+                fetched_blocks: Some(1_234_567_890),
                 metadata_sync_partitions: Some(1280),
                 metadata_queue_length: Some(1_234_567_890),
                 // Only one repair of ours runs at any moment.

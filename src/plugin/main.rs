@@ -15,6 +15,7 @@ mod operator;
 mod pending;
 #[path = "../proxy.rs"]
 mod proxy;
+mod refill;
 mod report;
 mod request;
 mod table;

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use crate::cli::Goal;
 use crate::cluster::{Cluster, Site};
 use crate::freshness::Checker;
+use crate::refill::Refill;
 use crate::report::report;
 use crate::screen::{self, Screen};
 use crate::style::{Style, span};
@@ -59,7 +60,7 @@ pub async fn run(
         let now = started.elapsed();
         if let Some(end) = end.or_else(|| watch.out_of_time(&api.full_name(&name), now)) {
             screen.clear();
-            return end.and_then(|text| print(&text));
+            return end.and_then(|text| print(&(text + &watch.refill.repaired().unwrap_or_default())));
         }
         tokio::time::sleep(watch.pause(started.elapsed())).await;
     }
@@ -80,10 +81,17 @@ fn look(
                 Some(stale) => Verdict::Waiting(stale.message.clone()),
                 None => judge(&site, watch.wish.goal),
             };
+            let redundancy = site.cluster.status.as_ref().and_then(|status| status.redundancy.as_ref());
+            if let Some(status) =
+                redundancy.filter(|_| matches!(watch.wish.goal, Goal::Redundancy | Goal::Next))
+            {
+                watch.refill.observe(status, &report(&site.cluster, &site.nodes).nodes);
+            }
             // What may be the end is said once, by the end itself.
             if !watch.may_end(&verdict) || screen.live {
                 let (style, live) = (screen.style, screen.live);
-                screen.show(picture(&site, watch.wish.goal, &verdict, style, live, Timestamp::now()));
+                let picture = picture(&site, watch.wish.goal, &verdict, style, live, Timestamp::now());
+                watch.refill.progress.show(screen, picture, Timestamp::now().as_second());
             }
             watch.answered(&site.name(), verdict, now)
         }
@@ -110,11 +118,12 @@ struct Watch {
     away: bool,
     /// What the last look said.
     last: String,
+    refill: Refill,
 }
 
 impl Watch {
-    const fn new(wish: Wish) -> Self {
-        Self { wish, answered: None, bad: None, away: false, last: String::new() }
+    fn new(wish: Wish) -> Self {
+        Self { wish, answered: None, bad: None, away: false, last: String::new(), refill: Refill::default() }
     }
 
     /// Whether a verdict ends the wait, now or when it stands for long enough.

@@ -2,6 +2,7 @@
 
 pub mod code;
 pub mod nodes;
+pub mod progress;
 pub mod screen;
 pub mod style;
 

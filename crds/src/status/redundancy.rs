@@ -152,6 +152,10 @@ pub struct NodeRedundancy {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub missed_writes: Option<i64>,
+    /// The number of missing blocks that the node has fetched since it started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub fetched_blocks: Option<i64>,
 }
 
 /// `status.redundancy.verification`.

@@ -27,7 +27,7 @@ pub use client::{
 pub use database::{Database, TableSizes};
 pub use error::{Error, StatusKind, TlsError, silence_phrase};
 pub use metrics::FailedCalls;
-pub(crate) use metrics::requests;
+pub(crate) use metrics::{fetched_blocks, requests};
 pub use secret::Secret;
 pub use tls::CaError;
 pub use url::{AdminUrl, UrlError};

@@ -122,6 +122,7 @@ pub async fn observe_garage(
                 missed_writes: BTreeMap::new(),
                 rpc_timeouts,
                 requests: BTreeMap::new(),
+                fetched_blocks: BTreeMap::new(),
                 worker_variables: BTreeMap::new(),
                 databases,
                 calls: 0,
@@ -141,8 +142,9 @@ pub async fn observe_garage(
         for site in &sites {
             site.tell_room_if_new(core);
         }
-        for (id, Page { failed, requests, .. }) in pages {
+        for (id, Page { failed, requests, fetched, .. }) in pages {
             view.requests.insert(id, requests);
+            view.fetched_blocks.extend(fetched.map(|blocks| (id, blocks)));
             view.sync_rpc_errors.insert(id, failed.syncs.to(judge::storage_nodes(core)));
             view.sync_rpc_peers.extend(failed.syncs.most(judge::storage_nodes(core)).map(|peer| (id, peer)));
             let writes = judge::storage_nodes(core).map(|peer| (peer, failed.writes.to([peer].into_iter())));
@@ -511,13 +513,19 @@ async fn by_identity<'a, T, F: Future<Output = Result<T, Error>>>(
 struct Page {
     failed: FailedCalls,
     requests: Requests,
+    fetched: Option<u64>,
     sizes: Option<TableSizes>,
 }
 
 impl Page {
     fn read(text: &str) -> Option<Self> {
         let (requests, sizes) = (garage::requests(text), TableSizes::from_metrics(text));
-        Some(Self { failed: FailedCalls::read(text)?, requests, sizes })
+        Some(Self {
+            failed: FailedCalls::read(text)?,
+            requests,
+            fetched: garage::fetched_blocks(text),
+            sizes,
+        })
     }
 }
 

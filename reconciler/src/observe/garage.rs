@@ -37,6 +37,8 @@ pub struct GarageView {
     pub rpc_timeouts: BTreeMap<NodeId, Duration>,
     /// Per node of this site whose metrics page could be read: what its S3 clients asked since its start.
     pub requests: BTreeMap<NodeId, Requests>,
+    /// Per node whose metrics page could be read: the missing blocks that it has fetched since its start.
+    pub fetched_blocks: BTreeMap<NodeId, u64>,
     /// Garage's worker variables, of the nodes that were asked for them.
     pub worker_variables: BTreeMap<NodeId, BTreeMap<String, String>>,
     /// The metadata database of each node whose table sizes are known: from its metrics page, or because [`super::Ask::databases`]
@@ -59,6 +61,7 @@ impl GarageView {
             missed_writes: BTreeMap::new(),
             rpc_timeouts: BTreeMap::new(),
             requests: BTreeMap::new(),
+            fetched_blocks: BTreeMap::new(),
             worker_variables: BTreeMap::new(),
             databases: BTreeMap::new(),
             calls: 0,

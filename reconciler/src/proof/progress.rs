@@ -153,6 +153,12 @@ fn observe_nodes(
                 }),
                 no_room_seen_at: unscrubbed.get(id).copied(),
                 missed_writes: n.missed_writes.or_else(|| b.and_then(|b| b.missed_writes)),
+                fetched_blocks: (f
+                    .garage
+                    .fetched_blocks
+                    .get(id)
+                    .and_then(|blocks| i64::try_from(*blocks).ok()))
+                .or_else(|| b.and_then(|b| b.fetched_blocks)),
             }
         })
         .collect()

@@ -2700,6 +2700,11 @@ spec:
                           description: The progress that Garage reports for this proof's blocks repair. Set only while the repair runs.
                           maxLength: 64
                           type: string
+                        fetchedBlocks:
+                          description: The number of missing blocks that the node has fetched since it started.
+                          format: int64
+                          minimum: 0.0
+                          type: integer
                         metadataQueueLength:
                           description: The total length of the five tables' Merkle and insert queues.
                           format: int64
@@ -7927,6 +7932,11 @@ spec:
                           description: The progress that Garage reports for this proof's blocks repair. Set only while the repair runs.
                           maxLength: 64
                           type: string
+                        fetchedBlocks:
+                          description: The number of missing blocks that the node has fetched since it started.
+                          format: int64
+                          minimum: 0.0
+                          type: integer
                         metadataQueueLength:
                           description: The total length of the five tables' Merkle and insert queues.
                           format: int64

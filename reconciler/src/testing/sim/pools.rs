@@ -347,6 +347,7 @@ impl World {
             missed_writes: BTreeMap::new(),
             rpc_timeouts: BTreeMap::new(),
             requests: self.requests.clone(),
+            fetched_blocks: BTreeMap::new(),
             worker_variables: BTreeMap::new(),
             databases: BTreeMap::new(),
             calls: 5,
