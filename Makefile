@@ -10,7 +10,7 @@ help: ## Show this list
 	@grep -E '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 10
 
 .PHONY: try
-try: ## Detect and repair lost blocks on three local Garage processes, without Kubernetes
+try: ## Repair lost blocks and replace a node, on three local Garage processes, without Kubernetes
 	@tests/needs.sh try
 	@tests/programs.sh try "$(TARGET)/programs/try" $(GARAGE)
 	@cargo build --locked --workspace --features holdfast-alone/try --bin holdfast-try

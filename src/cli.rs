@@ -37,8 +37,9 @@ pub enum Command {
     Convert(convert::Args),
     /// Validate manifests against the admission rules before you apply them.
     Lint(lint::Args),
-    // The three below need no Kubernetes.
+    // The four below need no Kubernetes.
     Verify(holdfast_alone::cli::Verify),
+    Replace(holdfast_alone::cli::Replace),
     Status(holdfast_alone::cli::Status),
     MayStop(holdfast_alone::cli::MayStop),
     /// Delay Garage's lifecycle worker so that it does not act on outdated tables. Runs as an init container.

@@ -25,6 +25,7 @@ fn main() -> ExitCode {
         cli::Command::Convert(args) => commands::convert::run(&args),
         cli::Command::Lint(args) => commands::lint::main(&args),
         cli::Command::Verify(args) => holdfast_alone::verify(&args, &Timings::default()),
+        cli::Command::Replace(args) => holdfast_alone::replace(&args, &Timings::default()),
         cli::Command::Status(args) => holdfast_alone::status(&args),
         cli::Command::MayStop(args) => holdfast_alone::may_stop(&args, &Timings::default()),
         cli::Command::PostponeLifecycle(args) => commands::postpone::main(&args),

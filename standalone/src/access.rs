@@ -1,26 +1,41 @@
 //! The addresses and tokens of the nodes' Admin APIs, from flags, the environment and Garage's configuration file.
 
-use std::net::{IpAddr, SocketAddr};
+mod address;
+mod config;
+#[cfg(test)]
+mod tests;
+mod token;
+
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use holdfast_reconciler::garage::Secret;
-use serde::Deserialize;
+use holdfast_crds::ids::NodeId;
+use holdfast_reconciler::garage::{Deadlines, Http, Secret};
 
+pub use self::address::Address;
+use self::config::Config;
+pub(crate) use self::token::{Origin, Token};
 use crate::Failure;
+use crate::look::Nobody;
 
 /// The port of Garage's Admin API in its documentation.
 const PORT: u16 = 3903;
-/// Where Garage looks for its configuration.
-const CONFIG: &str = "/etc/garage.toml";
 
 /// Flags that every command has.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Flags {
-    /// Admin API of each storage node, as HOST or HOST:PORT, separated by commas [default: only the node of --config]
+    /// Admin API of one or more nodes, as HOST, HOST:PORT or an https:// URL, separated by commas. The other nodes are discovered
+    /// [default: the node of --config]
     #[arg(long, env = "HOLDFAST_NODES", value_name = "ADDRESS,…", value_delimiter = ',')]
     pub nodes: Vec<String>,
+    /// Query only the nodes of --nodes and --config
+    #[arg(long)]
+    pub no_discovery: bool,
+    /// PEM file with CA certificates to trust for HTTPS, in addition to the system's
+    #[arg(long, env = "HOLDFAST_CA_FILE", value_name = "FILE")]
+    pub ca_file: Option<PathBuf>,
     /// Garage's configuration file, read for the tokens, the port and rpc_timeout_msec [default: /etc/garage.toml, if readable]
     #[arg(short = 'c', long, env = "GARAGE_CONFIG_FILE", value_name = "FILE")]
     pub config: Option<PathBuf>,
@@ -38,259 +53,175 @@ pub struct Flags {
     pub state: Option<PathBuf>,
 }
 
-/// What opens the nodes, and where they are.
+/// Where the nodes are, and their tokens.
 #[derive(Debug, Clone)]
 pub struct Access {
     /// As they were given.
     pub addresses: Vec<Address>,
     /// The admin token.
     pub admin: Secret,
-    /// The metrics token, where there is one.
+    /// The metrics token, if there is one.
     pub metrics: Option<Secret>,
-    /// Garage's `rpc_timeout`, where somebody said it.
+    /// Garage's `rpc_timeout`, if it was given.
     pub rpc_timeout: Option<Duration>,
-}
-
-/// An address as it was given. A name may lead to several nodes.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Address {
-    host: String,
-    port: u16,
-}
-
-impl std::fmt::Display for Address {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        if self.host.contains(':') {
-            write!(f, "[{}]:{}", self.host, self.port)
-        } else {
-            write!(f, "{}:{}", self.host, self.port)
-        }
-    }
-}
-
-impl Address {
-    pub(crate) fn parse(text: &str, port: u16) -> Result<Self, Failure> {
-        let wrong = |why: &str| {
-            Failure::usage(format!(
-                "--nodes {text:?}: {why}; use the HOST or HOST:PORT of an Admin API, such as 10.0.0.1:{PORT}"
-            ))
-        };
-        if text.starts_with("https://") {
-            return Err(wrong(
-                "Garage's Admin API uses plain HTTP, and a proxy in front of it would hide which node answers",
-            ));
-        }
-        let bare = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
-        let host_and_port = if let Ok(address) = bare.parse::<SocketAddr>() {
-            (address.ip().to_string(), address.port())
-        } else if let Ok(ip) = bare.trim_matches(['[', ']']).parse::<IpAddr>() {
-            (ip.to_string(), port)
-        } else if let Some((host, port)) = bare.split_once(':') {
-            (host.to_owned(), port.parse().map_err(|_| wrong("invalid port"))?)
-        } else {
-            (bare.to_owned(), port)
-        };
-        let (host, port) = host_and_port;
-        if host.is_empty() || !host.chars().all(|c| c.is_ascii_alphanumeric() || "-._:".contains(c)) {
-            return Err(wrong("invalid host name"));
-        }
-        Ok(Self { host, port })
-    }
-
-    /// Where it leads now: a container that was started anew may have another address under its name.
-    pub async fn resolve(&self) -> Vec<SocketAddr> {
-        let found = tokio::time::timeout(
-            Duration::from_secs(4),
-            tokio::net::lookup_host((self.host.as_str(), self.port)),
-        )
-        .await;
-        found.into_iter().flatten().flatten().collect()
-    }
-
-    /// Whether a person who writes this means it.
-    pub fn is_called(&self, name: &str) -> bool {
-        self.host == name || self.to_string() == name
-    }
-}
-
-/// What of Garage's configuration file matters here.
-#[derive(Debug, Default, Deserialize)]
-struct Config {
-    rpc_timeout_msec: Option<u64>,
-    #[serde(default)]
-    admin: Admin,
-}
-
-#[expect(clippy::struct_field_names, reason = "these are Garage's own names")]
-#[derive(Debug, Default, Deserialize)]
-struct Admin {
-    api_bind_addr: Option<String>,
-    admin_token: Option<String>,
-    admin_token_file: Option<PathBuf>,
-    metrics_token: Option<String>,
-    metrics_token_file: Option<PathBuf>,
-}
-
-impl Admin {
-    /// The Admin API of the machine whose configuration this is.
-    fn own(&self) -> Option<SocketAddr> {
-        let bound: SocketAddr = self.api_bind_addr.as_deref()?.parse().ok()?;
-        let ip = if bound.ip().is_unspecified() { IpAddr::from([127, 0, 0, 1]) } else { bound.ip() };
-        Some(SocketAddr::new(ip, bound.port()))
-    }
+    pub(crate) admin_origin: Origin,
+    /// The origin of the metrics token, or why it could not be read.
+    pub(crate) metrics_origin: Option<Result<Origin, String>>,
+    /// The node of the configuration file.
+    pub(crate) own: Option<Address>,
+    /// The admin and metrics tokens of the configuration file, which a flag or a variable may have overridden.
+    pub(crate) own_tokens: [Option<Secret>; 2],
+    /// Tokens to try at single addresses that refuse the admin token.
+    pub(crate) spare: Vec<(Address, Secret)>,
+    /// What in the configuration file may keep nodes from being reached.
+    pub(crate) note: Option<String>,
+    /// The port of an address that has none.
+    pub(crate) port: u16,
+    pub(crate) discover: bool,
+    /// The discovered nodes.
+    pub(crate) found: BTreeMap<NodeId, Address>,
+    /// The most telling failure of each node that could not be discovered.
+    pub(crate) missed: BTreeMap<NodeId, (Address, Nobody)>,
+    /// The token that opened each node's metrics page.
+    pub(crate) page_tokens: BTreeMap<NodeId, Secret>,
+    ca_file: Option<PathBuf>,
 }
 
 impl Access {
-    /// Puts flags, environment and file together; the first that says something counts. `variable` reads the environment.
+    /// With an admin token and nothing else.
+    pub(crate) fn new(admin: Secret) -> Self {
+        Self {
+            addresses: Vec::new(),
+            admin,
+            metrics: None,
+            rpc_timeout: None,
+            admin_origin: Origin::default(),
+            metrics_origin: None,
+            own: None,
+            own_tokens: [None, None],
+            spare: Vec::new(),
+            note: None,
+            port: PORT,
+            discover: false,
+            found: BTreeMap::new(),
+            missed: BTreeMap::new(),
+            page_tokens: BTreeMap::new(),
+            ca_file: None,
+        }
+    }
+
+    /// Combines flags, environment and file, in that order of precedence. `variable` reads the environment.
     ///
     /// # Errors
     /// What is missing or cannot be read, and how to give it. Never a token.
     pub fn find(flags: &Flags, variable: impl Fn(&str) -> Option<String>) -> Result<Self, Failure> {
-        let config = config(flags.config.as_deref())?;
-        let admin = &config.admin;
-        let own = admin.own();
-        let port = own.map_or(PORT, |own| own.port());
-        let given: Vec<&str> =
-            flags.nodes.iter().map(|text| text.trim()).filter(|text| !text.is_empty()).collect();
+        Self::read(flags, variable, true)
+    }
+
+    /// [`Self::find`], for a command that may have an address of its own.
+    pub(crate) fn read(
+        flags: &Flags,
+        variable: impl Fn(&str) -> Option<String>,
+        needs_address: bool,
+    ) -> Result<Self, Failure> {
+        let config = Config::read(flags.config.as_deref())?;
+        let port = config.own().map_or(PORT, |own| own.port());
+        let (own, note) = (config.own().map(Address::from), config.address_note());
         let mut addresses = Vec::new();
-        for text in given {
+        for text in flags.nodes.iter().map(|text| text.trim()).filter(|text| !text.is_empty()) {
             let address = Address::parse(text, port)?;
             if !addresses.contains(&address) {
                 addresses.push(address);
             }
         }
         if addresses.is_empty() {
-            let own = own.ok_or_else(|| {
-                Failure::usage(format!(
-                    "no nodes given: list the Admin API of each storage node, as in --nodes \
-                     10.0.0.1:{PORT},10.0.0.2:{PORT},10.0.0.3:{PORT}"
-                ))
-            })?;
-            addresses.push(Address { host: own.ip().to_string(), port: own.port() });
+            addresses.extend(own.clone());
         }
-        let token = |file: Option<&Path>, name: &str, in_config: Option<&str>, its_file: Option<&Path>| {
-            let text = match (file, variable(name).filter(|token| !token.trim().is_empty()), in_config) {
-                (Some(file), ..) => Some(read_token(file)?),
-                (None, Some(token), _) => Some(token),
-                (None, None, Some(token)) => Some(token.to_owned()),
-                (None, None, None) => its_file.map(read_token).transpose()?,
-            };
-            Ok(text.map(|text| Secret::new(&text)))
+        if addresses.is_empty() && needs_address {
+            let what = format!("no nodes given: pass the Admin API of a node, as in --nodes 10.0.0.1:{PORT}");
+            return Err(Failure::usage(noted(what, note.as_deref())));
+        }
+
+        let (admin, path) = (&config.admin, config.path.as_deref().unwrap_or_default());
+        let configured = [
+            Token::configured(
+                admin.admin_token.as_deref(),
+                admin.admin_token_file.as_deref(),
+                "admin_token",
+                path,
+            ),
+            Token::configured(
+                admin.metrics_token.as_deref(),
+                admin.metrics_token_file.as_deref(),
+                "metrics_token",
+                path,
+            ),
+        ];
+        let own_tokens = configured.clone().map(|token| Some(token?.ok()?.secret));
+        let given = |file: Option<&Path>, flag: &str, name: &str| {
+            file.map(|file| Token::read(file, &format!("{flag} or {name}_FILE"))).or_else(|| {
+                let text = variable(name).filter(|text| !text.trim().is_empty())?;
+                Some(Ok(Token::new(&text, format!("the variable {name}"))))
+            })
         };
-        let admin_token = token(
-            flags.admin_token_file.as_deref(),
-            "GARAGE_ADMIN_TOKEN",
-            admin.admin_token.as_deref(),
-            admin.admin_token_file.as_deref(),
-        )?;
-        let admin_token = admin_token.ok_or_else(|| {
-            Failure::usage(
-                "no admin token: use --admin-token-file FILE, set GARAGE_ADMIN_TOKEN, or use --config with a Garage configuration \
-                 that has admin_token in its [admin] section",
-            )
-        })?;
-        let metrics = token(
-            flags.metrics_token_file.as_deref(),
-            "GARAGE_METRICS_TOKEN",
-            admin.metrics_token.as_deref(),
-            admin.metrics_token_file.as_deref(),
-        )?;
-        let rpc_timeout = flags.rpc_timeout.or_else(|| config.rpc_timeout_msec.map(Duration::from_millis));
-        Ok(Self { addresses, admin: admin_token, metrics, rpc_timeout })
-    }
-}
-
-fn config(named: Option<&Path>) -> Result<Config, Failure> {
-    let (file, must) = named.map_or((Path::new(CONFIG), false), |file| (file, true));
-    let text = match std::fs::read_to_string(file) {
-        Ok(text) => text,
-        // Nobody spoke of it, and most that run this are not the user whose file it is.
-        Err(_) if !must => return Ok(Config::default()),
-        Err(error) => return Err(Failure::error(format!("{}: {error}", file.display()))),
-    };
-    toml::from_str(&text).map_err(|error| {
-        // The line itself may hold a secret.
-        let line =
-            error.span().map_or(0, |span| text.get(..span.start).unwrap_or_default().lines().count().max(1));
-        Failure::error(format!("{}, line {line}: not a valid Garage configuration", file.display()))
-    })
-}
-
-fn read_token(file: &Path) -> Result<String, Failure> {
-    let text = std::fs::read_to_string(file)
-        .map_err(|error| Failure::error(format!("{}: {error}", file.display())))?;
-    if text.trim().is_empty() {
-        return Err(Failure::error(format!("{}: the token is empty", file.display())));
-    }
-    Ok(text)
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used, clippy::panic)]
-    use super::*;
-
-    fn flags(nodes: &[&str], config: Option<&Path>) -> Flags {
-        Flags {
-            nodes: nodes.iter().map(|&node| node.to_owned()).collect(),
-            config: Some(config.map_or_else(|| PathBuf::from("/dev/null"), Path::to_owned)),
-            ..Flags::default()
-        }
-    }
-
-    fn found(flags: &Flags, environment: &[(&str, &str)]) -> Result<Access, Failure> {
-        Access::find(flags, |name| {
-            environment.iter().find(|(n, _)| *n == name).map(|(_, value)| (*value).to_owned())
+        let [admin, metrics] = configured;
+        let ways = "use --admin-token-file FILE, or set GARAGE_ADMIN_TOKEN";
+        let admin = match given(flags.admin_token_file.as_deref(), "--admin-token-file", "GARAGE_ADMIN_TOKEN")
+            .or(admin)
+        {
+            Some(Ok(token)) => token,
+            Some(Err(why)) => {
+                return Err(Failure::error(format!("the admin token cannot be read: {why}; {ways}")));
+            }
+            None => {
+                let what = format!("no admin token: {ways}, or pass Garage's configuration with --config");
+                let what = noted(what, config.token_note().as_deref());
+                let is_unreachable = own.is_none() && config.path.is_some();
+                return Err(Failure::usage(noted(what, note.as_deref().filter(|_| is_unreachable))));
+            }
+        };
+        let metrics =
+            given(flags.metrics_token_file.as_deref(), "--metrics-token-file", "GARAGE_METRICS_TOKEN")
+                .or(metrics);
+        Ok(Self {
+            addresses,
+            metrics: metrics.as_ref().and_then(|token| Some(token.as_ref().ok()?.secret.clone())),
+            rpc_timeout: flags.rpc_timeout.or_else(|| config.rpc_timeout_msec.map(Duration::from_millis)),
+            admin_origin: admin.origin,
+            metrics_origin: metrics.map(|token| token.map(|token| token.origin)),
+            spare: own.clone().zip(own_tokens[0].clone()).into_iter().collect(),
+            own,
+            own_tokens,
+            note,
+            port,
+            discover: !flags.no_discovery,
+            ca_file: flags.ca_file.clone(),
+            ..Self::new(admin.secret)
         })
     }
 
-    #[test]
-    fn an_address_is_read_as_people_write_it() {
-        for (text, means) in [
-            ("10.0.0.1", "10.0.0.1:3903"),
-            ("10.0.0.1:13903", "10.0.0.1:13903"),
-            ("http://node-1.example:3903/", "node-1.example:3903"),
-            ("node-1", "node-1:3903"),
-            ("fd00::1", "[fd00::1]:3903"),
-            ("[fd00::1]", "[fd00::1]:3903"),
-            ("[fd00::1]:13903", "[fd00::1]:13903"),
-        ] {
-            assert_eq!(Address::parse(text, PORT).unwrap().to_string(), means, "{text}");
-        }
-        for text in ["", "https://node-1", "node-1:port", "node 1", "node-1/admin", "user@node-1"] {
-            let failure = Address::parse(text, PORT).unwrap_err();
-            assert_eq!(failure.code, crate::code::USAGE, "{text}");
-            assert!(failure.what.contains("10.0.0.1:3903"), "{}", failure.what);
-        }
+    /// The HTTP client. The CA file is read only if an address uses HTTPS.
+    pub(crate) fn http(&self) -> Result<Http, Failure> {
+        let http = Http::new(Deadlines::default()).map_err(|error| Failure::error(error.to_string()))?;
+        let Some(file) = self.ca_file.as_ref().filter(|_| self.addresses.iter().any(Address::is_https))
+        else {
+            return Ok(http);
+        };
+        let failed =
+            |why: &dyn std::fmt::Display| Failure::error(format!("--ca-file {}: {why}", file.display()));
+        http.with_ca(&std::fs::read(file).map_err(|why| failed(&why))?).map_err(|why| failed(&why))
     }
 
-    #[test]
-    fn garages_own_file_gives_tokens_port_and_timeout_and_is_overruled() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("garage.toml");
-        let text = "metadata_dir = \"/m\"\nrpc_timeout_msec = 600000\n[s3_api]\ns3_region = \"garage\"\n\
-                    [admin]\napi_bind_addr = \"[::]:13903\"\nadmin_token = \"from-file\"\n";
-        std::fs::write(&file, text).unwrap();
-        let access = found(&flags(&[], Some(&file)), &[]).unwrap();
-        assert_eq!(access.addresses.iter().map(ToString::to_string).collect::<Vec<_>>(), ["127.0.0.1:13903"]);
-        assert_eq!(access.admin, Secret::new("from-file"));
-        assert_eq!((access.metrics, access.rpc_timeout), (None, Some(Duration::from_secs(600))));
-        let access =
-            found(&flags(&["a", "b:1", "a"], Some(&file)), &[("GARAGE_ADMIN_TOKEN", "mine")]).unwrap();
-        assert_eq!(access.addresses.iter().map(ToString::to_string).collect::<Vec<_>>(), ["a:13903", "b:1"]);
-        assert_eq!(access.admin, Secret::new("mine"));
+    /// Whether the administrator named this address, by `--nodes` or `--config`.
+    pub(crate) fn is_given(&self, address: &str) -> bool {
+        self.addresses.iter().chain(&self.own).any(|given| given.to_string() == address)
     }
+}
 
-    #[test]
-    fn what_is_missing_is_said_with_how_to_give_it_and_no_secret_is_shown() {
-        let said = |flags: &Flags, environment: &[(&str, &str)]| found(flags, environment).unwrap_err().what;
-        assert!(said(&flags(&[], None), &[]).contains("--nodes"));
-        assert!(said(&flags(&["a"], None), &[]).contains("--admin-token-file"));
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("garage.toml");
-        std::fs::write(&file, "[admin]\nadmin_token = \"very-secret\n").unwrap();
-        let what = said(&flags(&["a"], Some(&file)), &[]);
-        assert!(what.contains("line 2") && !what.contains("secret"), "{what}");
-        assert!(said(&flags(&["a"], Some(&folder.path().join("none"))), &[]).contains("none"));
+/// A message with a further sentence, if there is one.
+pub(crate) fn noted(what: String, note: Option<&str>) -> String {
+    match note {
+        Some(note) => format!("{what}. Note: {note}"),
+        None => what,
     }
 }

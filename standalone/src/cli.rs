@@ -1,5 +1,6 @@
 //! The arguments of the standalone commands.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -15,7 +16,7 @@ use crate::access::Flags;
 /// verify, or the layout changed; 6 not verified, because a storage node was not queried.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  garage-holdfast verify --nodes 10.0.0.1,10.0.0.2,10.0.0.3
+  garage-holdfast verify --nodes 10.0.0.1
   garage-holdfast verify --nodes a,b,c --admin-token-file token --timeout 12h -o json")]
 pub struct Verify {
     /// Where, and with which token.
@@ -47,7 +48,7 @@ pub struct Verify {
 /// Changes nothing in Garage. Exit codes: 0 all checks passed; 3 a check failed; 1 read error.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  garage-holdfast status --nodes 10.0.0.1,10.0.0.2,10.0.0.3
+  garage-holdfast status --nodes 10.0.0.1
   garage-holdfast status --nodes a,b,c --config /etc/garage.toml -o json")]
 pub struct Status {
     /// Where, and with which token.
@@ -55,7 +56,44 @@ pub struct Status {
     pub flags: Flags,
     /// Output format [default: text]
     #[arg(short = 'o', long, value_enum)]
-    pub output: Option<Output>,
+    pub output: Option<StatusOutput>,
+}
+
+/// Bring a node back after its disk was replaced, and verify the cluster
+///
+/// Works out what happened to the node and says what to do by hand. If the node has a new identity, the command gives it the role
+/// of the old one. It then speeds up the refill, restores Garage's settings and runs a proof. After Ctrl-C or a crash, run the same
+/// command to resume.
+/// Exit codes: 0 refilled and verified; 1 read or write error; 2 invalid command line; 3 an administrator must act; 4 timeout; 5
+/// nothing to refill, or the layout changed; 6 a storage node cannot be queried.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  garage-holdfast replace 10.0.0.2 --nodes 10.0.0.1
+  garage-holdfast replace b --nodes a --old-identity 3f2a9c1e5b7d4086 --yes --timeout 2d")]
+pub struct Replace {
+    /// Admin API of the node whose disk is replaced, as HOST, HOST:PORT or an https:// URL
+    pub address: String,
+    /// Where, and with which token.
+    #[command(flatten)]
+    pub flags: Flags,
+    /// Do not ask for confirmation
+    #[arg(short = 'y', long)]
+    pub yes: bool,
+    /// Check the preconditions and show the plan, but change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Replace only this identity: all 64 hexadecimal digits, or the 16 that `status` shows [default: the storage node that is down]
+    #[arg(long, value_name = "ID", value_parser = crate::replace::case::identity)]
+    pub old_identity: Option<String>,
+    /// Maximum time to wait, such as 90s, 30m or 12h [default: no limit]
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub timeout: Option<Duration>,
+    /// File that contains the admin_token of the node at ADDRESS, if it refuses the cluster's token
+    #[arg(long, value_name = "FILE")]
+    pub node_token_file: Option<PathBuf>,
+    /// Run although the layout has an operator's tags, if no operator manages this cluster any more
+    #[arg(long)]
+    pub ignore_operator_tags: bool,
 }
 
 /// Check whether a node can be stopped without interrupting clients
@@ -64,7 +102,7 @@ pub struct Status {
 /// nothing in it. Exit codes: 0 yes; 3 no; 1 read error.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
-  garage-holdfast may-stop 10.0.0.2 --nodes 10.0.0.1,10.0.0.2,10.0.0.3
+  garage-holdfast may-stop 10.0.0.2 --nodes 10.0.0.1
   garage-holdfast may-stop b --nodes a,b,c --wait 1h && ssh b systemctl restart garage")]
 pub struct MayStop {
     /// The node to stop: its identity or a prefix of it, its hostname, or its address
@@ -78,6 +116,15 @@ pub struct MayStop {
     /// Output format [default: text]
     #[arg(short = 'o', long, value_enum)]
     pub output: Option<Output>,
+}
+
+/// `status -o`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum StatusOutput {
+    /// One JSON object
+    Json,
+    /// Prometheus text, for the node exporter's textfile collector
+    Prometheus,
 }
 
 /// `-o`.

@@ -6,10 +6,13 @@ use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::node::Refill;
 use holdfast_crds::status::{Redundancy, Time};
 use holdfast_reconciler::proof::{Condition, PreviousCondition};
+use holdfast_terminal::progress::Fetched;
 use serde::{Deserialize, Serialize};
 
+use crate::replace::Replacing;
 use crate::run::Run;
 use crate::{Failure, code};
 
@@ -37,6 +40,15 @@ pub struct Record {
     /// The proof, as a GarageCluster has it in `status.redundancy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redundancy: Option<Redundancy>,
+    /// The blocks that each node has fetched since the proof or the replacement began.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) fetched: BTreeMap<NodeId, Fetched>,
+    /// The unfinished replacement.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) replacing: Option<Replacing>,
+    /// The worker settings that may be raised, with the values to restore.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) speeds: BTreeMap<NodeId, Refill>,
 }
 
 /// The condition `FullyReplicated`, as it was said last.

@@ -1,4 +1,4 @@
-//! Standalone commands for a Garage cluster without Kubernetes: `garage-holdfast verify`, `status` and `may-stop`.
+//! Standalone commands for a Garage cluster without Kubernetes: `garage-holdfast verify`, `replace`, `status` and `may-stop`.
 //!
 //! They use the operator's proof, [`holdfast_reconciler::proof`], with other inputs and other storage. Each step of a proof has
 //! four parts:
@@ -7,15 +7,23 @@
 //! 2. Decide with `proof::step`. The queried nodes take the place of the GarageNodes (`session`).
 //! 3. Save the result before any action. A state file takes the place of the status (`evidence`).
 //! 4. Start at most one repair (`session`).
+//!
+//! Each command begins by finding the nodes (`discovery`). `causes` explains why one cannot be queried.
 
 pub mod access;
 pub mod backlog;
+mod causes;
 pub mod cli;
+mod discovery;
 pub mod evidence;
+mod fetched;
 pub mod look;
 pub mod may_stop;
+pub mod replace;
 pub mod run;
+mod scopes;
 pub mod session;
+mod speed;
 pub mod status;
 pub mod verify;
 mod watch;
@@ -23,8 +31,10 @@ mod watch;
 use std::io::Write as _;
 use std::process::ExitCode;
 
+use holdfast_crds::status::Time;
 use holdfast_reconciler::proof::Timings;
 pub use holdfast_terminal::{code, nodes, screen, style};
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::screen::Screen;
 use crate::style::Style;
@@ -64,7 +74,7 @@ pub fn verify(args: &cli::Verify, timings: &Timings) -> ExitCode {
     finish(async {
         let mut screen = Screen::new();
         let ended = tokio::select! {
-            ended = verify::run(args, timings, variable, &mut screen) => ended,
+            ended = Box::pin(verify::run(args, timings, variable, &mut screen)) => ended,
             _ = tokio::signal::ctrl_c() => {
                 let what = "interrupted: a running repair continues in Garage; run the same command to resume the proof";
                 Err((Failure::with(code::INTERRUPTED, what), None))
@@ -78,7 +88,7 @@ pub fn verify(args: &cli::Verify, timings: &Timings) -> ExitCode {
         match (args.output, &outcome) {
             (Some(cli::Output::Json), Some(outcome)) => print(&json(outcome.as_ref())?)?,
             (None, Some(outcome)) if failure.is_none() => {
-                print(&format!("{}: {}\n", outcome.reason, outcome.message))?;
+                print(&outcome.text())?;
             }
             _ => {}
         }
@@ -86,12 +96,40 @@ pub fn verify(args: &cli::Verify, timings: &Timings) -> ExitCode {
     })
 }
 
+/// `replace`.
+pub fn replace(args: &cli::Replace, timings: &Timings) -> ExitCode {
+    finish(async {
+        // A stopped service restores the worker settings too. SIGHUP keeps its disposition, so that `nohup` works.
+        let listen = |kind| {
+            signal(kind).map_err(|error| Failure::error(format!("signals cannot be handled: {error}")))
+        };
+        let (mut interrupt, mut terminate) =
+            (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+        let stop = async {
+            tokio::select! {
+                _ = interrupt.recv() => {}
+                _ = terminate.recv() => {}
+            }
+        };
+        let mut screen = Screen::new();
+        let ended = Box::pin(replace::run(args, timings, variable, &mut screen, stop)).await;
+        screen.clear();
+        print(&ended?)
+    })
+}
+
 /// `status`.
 pub fn status(args: &cli::Status) -> ExitCode {
     finish(async {
-        let overview = status::run(args, variable).await?;
+        let overview = status::run(args, variable).await;
+        let metrics = |overview| status::prometheus::text(overview, Time::new(jiff::Timestamp::now()));
+        if overview.is_err() && args.output == Some(cli::StatusOutput::Prometheus) {
+            print(&metrics(None))?;
+        }
+        let overview = overview?;
         let text = match args.output {
-            Some(cli::Output::Json) => json(&overview)?,
+            Some(cli::StatusOutput::Json) => json(&overview)?,
+            Some(cli::StatusOutput::Prometheus) => metrics(Some(&overview)),
             None => overview.text(Style::of_stdout()),
         };
         print(&text)?;

@@ -1,17 +1,20 @@
 //! One observation of all nodes: which node answers at each address, what Garage reports, and which process answered.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::time::Instant;
 
 use futures::future::join_all;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
-use holdfast_reconciler::garage::{Client, Error, Http, NodeInfo, StatusKind};
+use holdfast_crds::status::Time;
+use holdfast_reconciler::garage::{Client, Error, Http, NodeInfo, Secret};
 use holdfast_reconciler::observe::{Ask, Endpoint, GarageView, Limits, NotObserved, Silence, observe_garage};
 use jiff::Timestamp;
 
 use crate::access::{Access, Address};
 use crate::backlog::Backlog;
 use crate::run;
+use crate::scopes::is_denied;
 
 /// A node that answered at an address of its own.
 #[derive(Debug, Clone)]
@@ -35,6 +38,20 @@ pub enum Nobody {
     TokenRefused,
     /// It answers, but knows no Admin API v2: Garage 1, or something else.
     NotGarage2,
+    /// It accepts the token, but not for `GetNodeInfo`.
+    LacksScope,
+    /// Another node than the expected one answers.
+    Other(NodeId),
+}
+
+impl From<Error> for Nobody {
+    fn from(error: Error) -> Self {
+        match error {
+            _ if is_denied(error) => Self::TokenRefused,
+            Error::Status { code: 400..=499, .. } | Error::Malformed => Self::NotGarage2,
+            _ => Self::Silent(error),
+        }
+    }
 }
 
 impl std::fmt::Display for Nobody {
@@ -46,6 +63,8 @@ impl std::fmt::Display for Nobody {
                 f.write_str("the admin token was refused, or this is not the Admin API's port")
             }
             Self::NotGarage2 => f.write_str("no Admin API v2: Garage 2.0.0 or newer is required"),
+            Self::LacksScope => f.write_str("the admin token lacks the scope GetNodeInfo"),
+            Self::Other(id) => write!(f, "node {} answers there", id.short()),
         }
     }
 }
@@ -67,40 +86,58 @@ pub struct Look {
     pub factor: Option<u32>,
     /// What the clocks of the nodes' machines showed, in the middle of them.
     pub clock: Option<Timestamp>,
+    /// When the observation began.
+    pub(crate) begun: (Instant, Time),
+    /// Nodes that refused every token for their metrics page.
+    pub(crate) closed: BTreeSet<NodeId>,
+    /// Nodes whose metrics page opened only with another token than the first. This observation lacks their counters.
+    pub(crate) reopened: BTreeMap<NodeId, Secret>,
+}
+
+impl Look {
+    /// `http`, set up to reach the nodes of this observation that are behind a proxy.
+    pub(crate) fn http(&self, http: &Http) -> Http {
+        routed(http, &self.met)
+    }
+
+    pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
+        self.met.values().map(|met| met.endpoint.clone()).collect()
+    }
 }
 
 /// Looks once. `known` is the highest layout version on record; `listed`: what is decided now rests on each node's own list of
 /// blocks in error (O20).
 pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, listed: bool) -> Look {
+    let begun = (Instant::now(), Time::new(Timestamp::now()));
+    let given = access.addresses.iter().map(|address| (address, None));
+    let found = access.found.iter().map(|(id, address)| (address, Some(*id)));
     let places =
-        join_all(access.addresses.iter().map(|address| async move { (address, address.resolve().await) }))
-            .await;
-    let asked = places.iter().flat_map(|(address, found)| found.iter().map(move |place| (*address, *place)));
-    let answers = join_all(
-        asked.map(|(address, place)| async move { (address, place, meet(http, access, place).await) }),
-    )
-    .await;
+        given.chain(found).map(|(address, id)| async move { (address, id, address.resolve().await) });
+    let places = join_all(places).await;
+    let asked =
+        places.iter().flat_map(|(address, id, found)| found.iter().map(move |place| (*address, *id, *place)));
+    let answers =
+        join_all(asked.map(|(address, id, place)| async move {
+            (address, id, meet(http, access, address, place).await)
+        }))
+        .await;
     let mut met = BTreeMap::new();
     let mut nobody: Vec<(Address, Nobody)> = places
         .iter()
-        .filter(|(_, found)| found.is_empty())
-        .map(|(address, _)| ((*address).clone(), Nobody::NoSuchName))
+        .filter(|(_, id, found)| id.is_none() && found.is_empty())
+        .map(|(address, ..)| ((*address).clone(), Nobody::NoSuchName))
         .collect();
     let mut clocks = Vec::new();
-    for (given, place, answer) in answers {
-        match answer {
-            Ok((info, clock)) => {
+    for (given, expected, answer) in answers {
+        match (answer, expected) {
+            (Ok((one, clock)), _) if expected.is_none_or(|id| id == one.info.node_id) => {
                 clocks.extend(clock);
-                let endpoint = Endpoint {
-                    address: place,
-                    node: Some(info.node_id),
-                    admin: access.admin.clone(),
-                    metrics: access.metrics.clone(),
-                };
                 // By two addresses or two families of them it is still one node.
-                met.entry(info.node_id).or_insert(Met { given: given.clone(), endpoint, info });
+                met.entry(one.info.node_id).or_insert(one);
             }
-            Err(why) => nobody.push((given.clone(), why)),
+            (Err(why), None) => nobody.push((given.clone(), why)),
+            // A discovered address is not the administrator's mistake. Its node counts as not queried.
+            _ => {}
         }
     }
     // A name that led to a node at one of its places is somebody.
@@ -109,6 +146,7 @@ pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, li
     clocks.sort_unstable();
     let clock = clocks.get(clocks.len() / 2).copied();
 
+    let http = &routed(http, &met);
     let endpoints: Vec<Endpoint> = met.values().map(|one| one.endpoint.clone()).collect();
     let ask =
         Ask { peer_views: true, metrics: true, rpc_timeouts: true, block_errors: listed, databases: true };
@@ -118,11 +156,23 @@ pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, li
     }
     // After everything else was read: a process that still has its mark was there all the time.
     let pages =
-        join_all(met.iter().map(|(id, one)| async move { (*id, page(http, &one.endpoint).await) })).await;
+        join_all(met.iter().map(|(id, one)| async move { (*id, one, page(http, access, one).await) })).await;
     let mut marks = BTreeMap::new();
     let mut backlogs = BTreeMap::new();
     let mut factor = None;
-    for (id, page) in pages {
+    let (mut closed, mut reopened) = (BTreeSet::new(), BTreeMap::new());
+    for (id, one, page) in pages {
+        let page = match page {
+            Ok((page, token)) if one.endpoint.metrics.as_ref() == Some(token) => Some(page),
+            Ok((_, token)) => {
+                reopened.insert(id, token.clone());
+                None
+            }
+            Err(error) => {
+                closed.extend(is_denied(error).then_some(id));
+                None
+            }
+        };
         let mark = page.as_deref().and_then(run::mark);
         backlogs.extend(page.as_deref().and_then(Backlog::read).map(|backlog| (id, backlog)));
         factor = factor.or_else(|| run::replication_factor(page.as_deref()?));
@@ -137,7 +187,7 @@ pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, li
             (None, None) => {}
         }
     }
-    Look { met, nobody, garage, marks, backlogs, factor, clock }
+    Look { met, nobody, garage, marks, backlogs, factor, clock, begun, closed, reopened }
 }
 
 /// A look on which a command's answer rests: once more where somebody answered and the rest came too late, as from machines
@@ -153,31 +203,74 @@ pub async fn whole_look(http: &Http, access: &Access, listed: bool) -> Look {
     seen
 }
 
-async fn meet(
+/// Asks who answers at one place of an address, and for its clock.
+pub(crate) async fn meet(
     http: &Http,
     access: &Access,
+    given: &Address,
     place: SocketAddr,
-) -> Result<(NodeInfo, Option<Timestamp>), Nobody> {
-    let client = Client::new(http, place, access.admin.clone());
-    let (info, clock) = tokio::join!(client.own_info(), client.clock());
-    match info {
-        Ok(info) => Ok((info, clock.ok().flatten())),
-        Err(Error::Status { kind: StatusKind::AccessDenied, .. } | Error::BadToken) => {
-            Err(Nobody::TokenRefused)
+) -> Result<(Met, Option<Timestamp>), Nobody> {
+    let url = given.url().cloned();
+    let client = |token: &Secret| match &url {
+        Some(url) => Client::at(http, url.clone(), token.clone()),
+        None => Client::new(http, place, token.clone()),
+    };
+    let first = client(&access.admin);
+    let (mut info, clock) = tokio::join!(first.own_info(), first.clock());
+    let mut admin = &access.admin;
+    for (_, token) in
+        access.spare.iter().filter(|(address, token)| address == given && *token != access.admin)
+    {
+        if info.as_ref().is_err_and(|error| is_denied(*error)) {
+            (info, admin) = (client(token).own_info().await, token);
         }
-        Err(Error::Status { code: 400..=499, .. } | Error::Malformed) => Err(Nobody::NotGarage2),
-        Err(error) => Err(Nobody::Silent(error)),
     }
+    let info = match info.map_err(Nobody::from) {
+        Err(Nobody::TokenRefused)
+            if access.admin_origin.scoped
+                && (first.health().await.is_ok() || first.status().await.is_ok()) =>
+        {
+            Err(Nobody::LacksScope)
+        }
+        info => info,
+    }?;
+    // An open page ignores the token.
+    let metrics = access.page_tokens.get(&info.node_id).or(access.metrics.as_ref()).unwrap_or(&access.admin);
+    let endpoint = Endpoint {
+        address: place,
+        node: Some(info.node_id),
+        admin: admin.clone(),
+        metrics: Some(metrics.clone()),
+    };
+    Ok((Met { given: given.clone(), endpoint, info }, clock.ok().flatten()))
 }
 
-/// The metrics page of a process, with a mark on it.
-async fn page(http: &Http, endpoint: &Endpoint) -> Option<String> {
-    let client = Client::new(http, endpoint.address, endpoint.admin.clone());
-    let page = client.metrics_page(endpoint.metrics.as_ref()).await.ok()?;
-    if run::mark(&page).is_some() {
-        return Some(page);
+/// The metrics page of a process, with a mark on it, and the token that opened it.
+async fn page<'a>(http: &Http, access: &'a Access, met: &'a Met) -> Result<(String, &'a Secret), Error> {
+    let client = http.client(&met.endpoint);
+    let own = access.own_tokens[1].as_ref().filter(|_| access.spare.iter().any(|(at, _)| *at == met.given));
+    let mut tried = Vec::new();
+    let mut refusal = Error::BadToken;
+    let others = [access.metrics.as_ref(), Some(&access.admin), own];
+    for token in met.endpoint.metrics.iter().chain(others.into_iter().flatten()) {
+        if tried.contains(&token) {
+            continue;
+        }
+        tried.push(token);
+        match client.metrics_page(Some(token)).await {
+            Ok(page) if run::mark(&page).is_some() => return Ok((page, token)),
+            Ok(_) => {
+                // A refusal is counted like an answer, and the next page tells whether it was.
+                let _ = client.first_worker().await;
+                return Ok((client.metrics_page(Some(token)).await?, token));
+            }
+            Err(error) if is_denied(error) => refusal = error,
+            Err(error) => return Err(error),
+        }
     }
-    // A refusal is counted like an answer, and the next page tells whether it was.
-    let _ = client.first_worker().await;
-    client.metrics_page(endpoint.metrics.as_ref()).await.ok()
+    Err(refusal)
+}
+
+fn routed(http: &Http, met: &BTreeMap<NodeId, Met>) -> Http {
+    http.with_urls(met.iter().filter_map(|(id, met)| Some((*id, met.given.url()?.clone()))).collect())
 }

@@ -4,7 +4,7 @@
 //! a proof does.
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::Time;
 use holdfast_reconciler::clock::Clock;
 use holdfast_reconciler::disruption::faults::{self, Fault};
-use holdfast_reconciler::garage::{Deadlines, Http};
+use holdfast_reconciler::garage::Http;
 use holdfast_reconciler::observe::{Core, judge};
 use holdfast_reconciler::proof::{Timings, Workers};
 use jiff::Timestamp;
@@ -22,13 +22,15 @@ use serde::Serialize;
 use crate::access::Access;
 use crate::backlog::{self, Behind, HandOver};
 use crate::cli::MayStop;
+use crate::discovery::survey;
 use crate::evidence::{Record, place};
 use crate::look::{Look, whole_look};
+use crate::scopes::Needs;
 use crate::session::{doubt, is_young, remember};
 use crate::status::verified_at;
-use crate::verify::{answered, names};
+use crate::verify::{names, reached};
 use crate::watch::{Caught, Seen, Watch};
-use crate::{Failure, code};
+use crate::{Failure, causes, code};
 
 /// Between two observations of one check.
 const EVERY: Duration = Duration::from_secs(2);
@@ -58,12 +60,12 @@ pub async fn run(
     timings: &Timings,
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<Answer, Failure> {
-    let access = Access::find(&args.flags, &variable)?;
-    let http = Http::new(Deadlines::default()).map_err(|error| Failure::error(error.to_string()))?;
+    let mut access = Access::find(&args.flags, &variable)?;
+    let http = access.http()?;
     let begun = Instant::now();
     let (mut watch, mut said) = (None, String::new());
     loop {
-        let answer = check(args, &http, &access, timings, &mut watch, &variable).await;
+        let answer = check(args, &http, &mut access, timings, &mut watch, &variable).await;
         let why = match &answer {
             Ok(answer) if !answer.may_stop => &answer.reason,
             Err(failure) if failure.code == code::ERROR => &failure.what,
@@ -82,11 +84,14 @@ pub async fn run(
 async fn check(
     args: &MayStop,
     http: &Http,
-    access: &Access,
+    access: &mut Access,
     timings: &Timings,
     watch: &mut Option<Watch>,
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<Answer, Failure> {
+    let first = Box::pin(survey(http, access, Needs::Read)).await?;
+    let access = &*access;
+    reached(access, &first)?;
     let now = || Time::new(Timestamp::now());
     let (begun, mut clock) = (now(), Clock::default());
     let (mut record, mut window) = (Record::new(), Window::default());
@@ -98,7 +103,7 @@ async fn check(
         let last = is_over(&record);
         let (started, moment) = (Timestamp::now(), Instant::now());
         let look = whole_look(http, access, last).await;
-        let core = answered(&look)?;
+        let core = reached(access, &look)?;
         let node = named(&args.node, &look, core)?;
         remember(&mut record, &look, now());
         // A node that keeps restarting may be the one that is to stop.
@@ -347,6 +352,7 @@ fn has_spare(seen: &Seen<'_>) -> Result<(), Refusal> {
         Some(_) => {
             no("replication_factor is 2: writes fail while one of the two copies is unavailable".to_owned())
         }
+        None if !seen.look.closed.is_empty() => no(format!("each node {}", causes::closed_page(seen.access))),
         None => no("no node reports the replication factor on its metrics page: check --metrics-token-file"
             .to_owned()),
     }
@@ -364,15 +370,21 @@ fn are_connected(
         if !judge::is_seen_up(&look.garage, core, *id) {
             return no(format!("node {name} is down: two nodes would be down at once"));
         }
-        if !look.met.contains_key(id) && !look.nobody.is_empty() {
+        if let Some((at, why)) =
+            causes::silent(seen.access, look).first().filter(|_| !look.met.contains_key(id))
+        {
             return no(format!(
-                "node {name} did not answer at its own address: two nodes may be down at once"
+                "node {name} did not answer at its own address: two nodes may be down at once ({at}: {why})"
             ));
         }
         if !look.met.contains_key(id) {
             return no(format!(
-                "node {name} was not queried directly and may be cut off: add its address to --nodes"
+                "node {name} was not queried directly and may be cut off: {}",
+                causes::unasked(seen.access, look, *id)
             ));
+        }
+        if look.closed.contains(id) {
+            return no(format!("node {name} {}", causes::closed_page(seen.access)));
         }
         if !look.marks.contains_key(id) {
             return no(format!(

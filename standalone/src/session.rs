@@ -8,17 +8,16 @@ use holdfast_reconciler::act::{Action, CallFailure, Endpoints, GarageCalls as _}
 use holdfast_reconciler::clock::{Clock, TOLERANCE};
 use holdfast_reconciler::garage::Http;
 use holdfast_reconciler::last_check::may_launch;
-use holdfast_reconciler::observe::judge;
+use holdfast_reconciler::observe::{Core, judge};
 use holdfast_reconciler::proof::{
     self, Busy, Condition, LaunchOutcome, Member, PodFacts, Settings, Site, Timings, after_launch,
 };
 use jiff::Timestamp;
 
-use crate::Failure;
-use crate::access::Access;
-use crate::evidence::{Record, Said, Store};
+use crate::access::{Access, Flags};
+use crate::evidence::{Record, Said, Store, place};
 use crate::look::{Look, look};
-use crate::run;
+use crate::{Failure, code, discovery, fetched, run};
 
 /// A proof at work.
 #[derive(Debug)]
@@ -51,6 +50,36 @@ pub struct Passed {
 }
 
 impl Session {
+    /// Locks and reads the state file of the cluster that `core` describes.
+    pub(crate) fn open(
+        flags: &Flags,
+        http: Http,
+        access: Access,
+        settings: Settings,
+        core: &Core,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Self, Failure> {
+        let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
+        let path = flags.state.clone().map_or_else(|| place(&storage, variable), Ok)?;
+        let (store, record) = Store::open(&path)?;
+        let record = record.unwrap_or_else(Record::new);
+        if !record.is_about(storage) {
+            let why = format!(
+                "{} belongs to another cluster: remove it, or choose another file with --state",
+                path.display()
+            );
+            return Err(Failure::with(code::ACT, why));
+        }
+        Ok(Self { http, access, settings, store, record, clock: Clock::default(), accepted_loss: None })
+    }
+
+    /// Changes the record, and saves it before it counts.
+    pub(crate) fn update(&mut self, change: impl FnOnce(&mut Record)) -> Result<(), Failure> {
+        let mut next = self.record.clone();
+        change(&mut next);
+        self.keep(next)
+    }
+
     /// Looks, and decides nothing: the nodes are to be known for some seconds first.
     pub async fn meet(&mut self) {
         let (now, moment) = (Timestamp::now(), Instant::now());
@@ -70,6 +99,7 @@ impl Session {
         let look = look(&self.http, &self.access, known(&self.record), listed).await;
         let mut next = self.record.clone();
         remember(&mut next, &look, Time::new(Timestamp::now()));
+        fetched::count(&mut next.fetched, &look);
         let doubt = doubt(&mut self.clock, moment, now, look.clock);
         let site =
             Site { accepted_loss: self.accepted_loss.clone(), ..site(&next, &look, &self.access, doubt) };
@@ -83,6 +113,7 @@ impl Session {
         for action in &step.actions {
             self.act(action, &look).await?;
         }
+        Box::pin(discovery::learn(&self.http, &mut self.access, &look, discovery::has_storage_role)).await;
         Ok(Passed { look, condition, acted })
     }
 
@@ -97,9 +128,9 @@ impl Session {
 
     async fn act(&mut self, action: &Action, look: &Look) -> Result<(), Failure> {
         let Action::LaunchRepair { node, kind } = action else { return Ok(()) };
-        let running: Vec<_> = look.met.values().map(|met| met.endpoint.clone()).collect();
-        let outcome = if may_launch(&self.http, &running, &look.garage, action).await {
-            match Endpoints::new(self.http.clone(), running).launch_repair(*node, *kind).await {
+        let (http, running) = (look.http(&self.http), look.endpoints());
+        let outcome = if may_launch(&http, &running, &look.garage, action).await {
+            match Endpoints::new(http, running).launch_repair(*node, *kind).await {
                 Ok(()) => LaunchOutcome::Accepted,
                 Err(CallFailure::NotExecuted(_)) => LaunchOutcome::NotExecuted,
                 Err(CallFailure::Unknown(_)) => LaunchOutcome::Unknown,
@@ -153,13 +184,19 @@ pub fn remember(record: &mut Record, look: &Look, now: Time) {
         let known = |id: &NodeId| core.layout.roles.contains_key(id) || look.met.contains_key(id);
         record.asked.retain(|id, _| known(id));
         record.runs.retain(|id, _| known(id));
+        record.fetched.retain(|id, _| known(id));
     }
 }
 
 /// What the proof needs to know that Kubernetes tells elsewhere (P30, P31).
 pub fn site(record: &Record, look: &Look, access: &Access, clock: Option<&'static str>) -> Site {
-    let is_asked = |given: &String| access.addresses.iter().any(|address| address.to_string() == *given);
-    let asked = record.asked.iter().filter(|(_, given)| is_asked(given)).map(|(id, _)| *id);
+    // A discovered node stays a member while it is down.
+    let is_discovered = |id: NodeId| {
+        access.discover
+            && look.garage.core.as_ref().map_or(true, |core| discovery::has_storage_role(core, id))
+    };
+    let asked = record.asked.iter().filter(|(id, given)| access.is_given(given) || is_discovered(**id));
+    let asked = asked.map(|(id, _)| *id);
     let asked: Vec<NodeId> = asked.collect();
     let run = |id: &NodeId| {
         let run = record.runs.get(id)?;

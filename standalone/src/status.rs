@@ -1,30 +1,30 @@
 //! `garage-holdfast status`: what each node reports about itself and its peers. It changes nothing in Garage.
 
+pub(crate) mod prometheus;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::time::Instant;
 
 use holdfast_crds::explain::Urgency;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{Phase, Time};
 use holdfast_reconciler::clock::Clock;
 use holdfast_reconciler::disruption::faults::{self, Fault};
-use holdfast_reconciler::garage::{Deadlines, Http, Version};
+use holdfast_reconciler::garage::Version;
 use holdfast_reconciler::observe::{Core, judge};
 use holdfast_reconciler::proof::{self, Settings, Timings, Workers};
-use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::Failure;
 use crate::access::Access;
-use crate::backlog;
-use crate::cli;
+use crate::discovery::{revisit, survey};
 use crate::evidence::{Record, place};
-use crate::look::{Look, whole_look};
+use crate::look::Look;
+use crate::scopes::Needs;
 use crate::session::{doubt, remember, site};
 use crate::style::{Cell, Style, columns};
-use crate::verify::{answered, names, operated};
+use crate::verify::{names, operated, reached};
 use crate::watch::{Caught, Seen, Watch};
+use crate::{Failure, backlog, causes, cli, speed};
 
 /// A cluster at one moment.
 #[derive(Debug, Serialize)]
@@ -87,6 +87,8 @@ pub struct Node {
 /// One thing that was looked at.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Check {
+    /// Its name, for programs. Several failures may share one.
+    pub name: &'static str,
     /// It is as it should be.
     pub ok: bool,
     /// In words.
@@ -95,9 +97,13 @@ pub struct Check {
 
 /// What a proof is worth.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Proof {
     /// It stands.
     pub stands: bool,
+    /// When a proof last succeeded, whether or not it is still valid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verified_at: Option<Time>,
     /// In words.
     pub what: String,
 }
@@ -107,18 +113,20 @@ pub struct Proof {
 /// # Errors
 /// That no node answers, or which file cannot be read.
 pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) -> Result<Overview, Failure> {
-    let access = Access::find(&args.flags, &variable)?;
-    let http = Http::new(Deadlines::default()).map_err(|error| Failure::error(error.to_string()))?;
-    let now = Time::new(Timestamp::now());
-    let moment = Instant::now();
-    let seen = whole_look(&http, &access, false).await;
-    let core = answered(&seen)?;
+    let mut access = Access::find(&args.flags, &variable)?;
+    let http = access.http()?;
+    let seen = Box::pin(survey(&http, &mut access, Needs::Read)).await?;
+    let (moment, now) = seen.begun;
+    let core = reached(&access, &seen)?;
     let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
     let path = args.flags.state.clone().map_or_else(|| place(&storage, &variable), Ok);
     let path = path.as_deref().map_err(|failure| failure.what.as_str());
     // Without a place for it there was no proof either.
     let record = path.map_or(Ok(None), Record::read)?;
     let record = record.filter(|record| record.is_about(storage.iter().copied()));
+    if let Some(record) = &record {
+        revisit(&http, &mut access, core, &record.asked).await;
+    }
     let doubt = doubt(&mut Clock::default(), moment, now.timestamp(), seen.clock);
     let proof = stands(record.clone(), &seen, core, &access, doubt, now);
     let timings = Timings::default();
@@ -134,11 +142,15 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
     let mut known = record.unwrap_or_else(Record::new);
     remember(&mut known, &seen, now);
     let names = names(&known, &seen);
+    let mut checks = checks(&observed, advice.as_deref(), &names);
+    let unfinished = known.replacing.iter().map(crate::replace::Replacing::unfinished);
+    let unfinished: Vec<String> = unfinished.chain(known.speeds.values().map(speed::left_raised)).collect();
+    checks.extend(check("replacement", "no replacement is unfinished", unfinished));
     Ok(Overview {
         layout_version: core.layout.version.0,
         replication_factor: seen.factor,
         nodes: nodes(&seen, core, &names),
-        checks: checks(&observed, advice.as_deref(), &names),
+        checks,
         proof,
     })
 }
@@ -152,7 +164,9 @@ fn stands(
     doubt: Option<&'static str>,
     now: Time,
 ) -> Proof {
-    let not = |what: String| Proof { stands: false, what };
+    let verified_at =
+        record.as_ref().and_then(|record| record.redundancy.as_ref()?.verification.as_ref()?.verified_at);
+    let not = |what: String| Proof { stands: false, verified_at, what };
     let Some(mut record) = record.filter(|record| record.redundancy.is_some()) else {
         let none = || "no proof is recorded on this machine: run `garage-holdfast verify`".to_owned();
         return not(operated(core).unwrap_or_else(none));
@@ -169,15 +183,14 @@ fn stands(
     let step = proof::step(&site, &look.garage, record.redundancy.as_ref(), now, &Settings::default());
     let Some(condition) = step.condition else { return not("the cluster has no storage".to_owned()) };
     let stands = condition.status == holdfast_crds::conditions::ConditionStatus::True;
-    let at = record.redundancy.and_then(|r| r.verification?.verified_at);
-    let when = at.map(|at| {
+    let when = verified_at.map(|at| {
         if stands {
             format!(" (at {at}; only a new proof detects data lost since then)")
         } else {
             format!(" (last verified at {at})")
         }
     });
-    Proof { stands, what: condition.message + &when.unwrap_or_default() }
+    Proof { stands, verified_at, what: condition.message + &when.unwrap_or_default() }
 }
 
 /// When the proof in this record ended, if it is about this cluster and still valid.
@@ -224,6 +237,14 @@ fn nodes(look: &Look, core: &Core, names: &BTreeMap<NodeId, String>) -> Vec<Node
     ids.into_iter().map(one).collect()
 }
 
+/// One line if all is well, or else one for each thing that is wrong.
+fn check(name: &'static str, well: &str, wrong: Vec<String>) -> Vec<Check> {
+    if wrong.is_empty() {
+        return vec![Check { name, ok: true, what: well.to_owned() }];
+    }
+    wrong.into_iter().map(|what| Check { name, ok: false, what }).collect()
+}
+
 /// What is right and what is wrong, in the order in which an administrator would fix it. `catching_up` is the next step while nodes
 /// that may lack data have not caught up.
 pub(crate) fn checks(
@@ -231,29 +252,31 @@ pub(crate) fn checks(
     catching_up: Option<&str>,
     names: &BTreeMap<NodeId, String>,
 ) -> Vec<Check> {
-    let Seen { look, core, .. } = *seen;
+    let Seen { look, core, access, .. } = *seen;
     let call =
         |id: NodeId| names.get(&id).map_or_else(|| id.short(), |name| format!("{name} ({})", id.short()));
     let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
     let mut all: Vec<Check> = Vec::new();
-    // One line where all is well, else one for each thing that is not.
-    let mut check = |well: &str, wrong: Vec<String>| {
-        if wrong.is_empty() {
-            all.push(Check { ok: true, what: well.to_owned() });
-        }
-        all.extend(wrong.into_iter().map(|what| Check { ok: false, what }));
-    };
-    let silent = look.nobody.iter().map(|(address, why)| format!("no node answers at {address}: {why}"));
-    let unasked = storage.iter().filter(|id| !look.met.contains_key(id));
-    let unasked = unasked.map(|id| {
+    let mut check = |name, well: &str, wrong: Vec<String>| all.extend(check(name, well, wrong));
+    let silent =
+        causes::silent(access, look).into_iter().map(|(at, why)| format!("no node answers at {at}: {why}"));
+    let unasked = storage.iter().filter(|id| !look.met.contains_key(id)).map(|id| {
         let at = core.nodes.get(id).and_then(|node| node.addr).map(|addr| format!(" at {}", addr.ip()));
-        format!(
-            "storage node {}{} was not queried directly: add its address to --nodes",
-            call(*id),
-            at.unwrap_or_default()
-        )
+        let why = if judge::is_up(core, *id) {
+            causes::unasked(access, look, *id)
+        } else {
+            "it is down".to_owned()
+        };
+        format!("storage node {}{} was not queried directly: {why}", call(*id), at.unwrap_or_default())
     });
-    check("every storage node was queried directly", silent.chain(unasked).collect());
+    let closed: Vec<String> = storage.intersection(&look.closed).map(|id| call(*id)).collect();
+    let closed =
+        (!closed.is_empty()).then(|| format!("node {} {}", closed.join(", "), causes::closed_page(access)));
+    check(
+        "queried",
+        "every storage node was queried directly",
+        silent.chain(unasked).chain(closed).collect(),
+    );
     let found = seen.facts(None, |facts| {
         let of =
             |id: &NodeId| faults::all(facts, *id).into_iter().map(|fault| (*id, fault)).collect::<Vec<_>>();
@@ -264,12 +287,18 @@ pub(crate) fn checks(
             Ok(found) => found
                 .iter()
                 .filter(|(_, fault)| is(fault))
-                .map(|(id, fault)| format!("node {} {fault}", call(*id)))
+                .map(|(id, fault)| match fault {
+                    Fault::Down => {
+                        format!("node {} {fault}: {}", call(*id), causes::down(access, look, core, *id))
+                    }
+                    _ => format!("node {} {fault}", call(*id)),
+                })
                 .collect(),
             Err(what) => vec![format!("the state of the nodes is not known: no answer from {what}")],
         }
     };
-    let asked: BTreeSet<NodeId> = storage.iter().copied().filter(|id| look.met.contains_key(id)).collect();
+    let is_asked = |id: &NodeId| look.met.contains_key(id) && !look.closed.contains(id);
+    let asked: BTreeSet<NodeId> = storage.iter().copied().filter(is_asked).collect();
     let views = look.garage.peer_views.as_ref();
     let mut missed = judge::peers_missed(views, asked.iter().copied(), &storage);
     if missed.is_empty() {
@@ -277,34 +306,40 @@ pub(crate) fn checks(
     }
     let mut apart = faults(|fault| matches!(fault, Fault::Down | Fault::JustStarted));
     apart.extend(missed.iter().map(ToString::to_string));
-    check("all storage nodes are up and connected", apart);
+    check("connected", "all storage nodes are up and connected", apart);
     let unsettled = judge::settled(core).err();
-    check("the layout is settled", unsettled.iter().map(|why| judge::way_to_settle(core, why)).collect());
+    check(
+        "layout",
+        "the layout is settled",
+        unsettled.iter().map(|why| judge::way_to_settle(core, why)).collect(),
+    );
     let leaving = backlog::leaving(look, core);
-    let idle = look.met.keys().filter(|id| !core.layout.roles.contains_key(id) && !leaving.contains_key(id));
+    let listed = look.met.iter().filter(|(_, met)| access.is_given(&met.given.to_string())).map(|(id, _)| id);
+    let idle = listed.filter(|id| !core.layout.roles.contains_key(id) && !leaving.contains_key(id));
     let idle = idle.map(|id| {
         format!(
-            "node {} has no role in the layout: assign it one, or remove its address from --nodes",
+            "node {} has no role in the layout: if it replaces a node, run `garage-holdfast replace`; otherwise assign it one, or remove its address from --nodes",
             call(*id)
         )
     });
     let leaving = leaving.iter().filter(|(id, _)| judge::is_seen_up(&look.garage, core, **id));
     let leaving = leaving.map(|(id, left)| format!("keep node {} running: it {left}", call(*id)));
-    check("every node has a role and no data to hand over", leaving.chain(idle).collect());
+    check("roles", "every node has a role and no data to hand over", leaving.chain(idle).collect());
     check(
+        "space",
         "all storage nodes have free space",
         faults(|fault| matches!(fault, Fault::Full(_) | Fault::SpaceUnknown(_))),
     );
-    check("all metadata databases work", faults(|fault| matches!(fault, Fault::Database(_))));
+    check("databases", "all metadata databases work", faults(|fault| matches!(fault, Fault::Database(_))));
     let lacking = faults(|fault| matches!(fault, Fault::LacksBlocks(_) | Fault::Silent));
-    check("no storage node reports a missing block", lacking);
+    check("blocks", "no storage node reports a missing block", lacking);
     let behind = catching_up.into_iter().flat_map(|advice| {
         backlog::behind(look, core, None)
             .into_iter()
             .map(move |(id, sign)| format!("node {} {sign}: {advice}", call(id)))
     });
-    check("no storage node is being refilled or has missed writes", behind.collect());
-    check("the clocks agree", seen.clock.iter().map(|&why| why.to_owned()).collect());
+    check("caught_up", "no storage node is being refilled or has missed writes", behind.collect());
+    check("clocks", "the clocks agree", seen.clock.iter().map(|&why| why.to_owned()).collect());
     all.dedup();
     all
 }
@@ -374,7 +409,7 @@ impl Overview {
 }
 
 /// A size as people say it.
-fn bytes(n: u64) -> String {
+pub(crate) fn bytes(n: u64) -> String {
     const UNITS: [&str; 5] = ["B", "kB", "MB", "GB", "TB"];
     let mut unit = 0;
     let mut whole = n;

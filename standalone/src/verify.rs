@@ -1,29 +1,32 @@
 //! `garage-holdfast verify`: runs a proof from start to finish.
 
+mod open;
+
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use holdfast_crds::conditions::{ConditionStatus, FullyReplicatedReason as Reason};
-use holdfast_crds::ids::{NodeId, is_dns_label, is_dns_subdomain};
-use holdfast_crds::names::{annotation, tag};
+use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{DeferReason, Phase, Time};
-use holdfast_reconciler::clock::Clock;
-use holdfast_reconciler::garage::{Deadlines, Http};
-use holdfast_reconciler::observe::{Core, GarageView, Partition, judge};
-use holdfast_reconciler::pace::{ACTIVE, AFTER_ACTION};
+use holdfast_reconciler::observe::judge;
 use holdfast_reconciler::proof::{self, Condition, Settings, Timings};
+use holdfast_reconciler::requeue::{ACTIVE, AFTER_ACTION};
+use holdfast_terminal::progress::{self, Progress};
 use jiff::Timestamp;
 use serde::Serialize;
 
+use self::open::open;
+pub use self::open::{answered, operated};
+pub(crate) use self::open::{reached, refuse_closed, refuse_operated, unasked};
 use crate::access::Access;
 use crate::cli::Verify;
-use crate::evidence::{Record, Store, place};
-use crate::look::{Look, whole_look};
+use crate::evidence::Record;
+use crate::look::Look;
 use crate::nodes::{Member, Node, State, nodes};
 use crate::screen::{self, Screen};
-use crate::session::{Passed, Session, doubt, has_launched, is_unfinished, is_young, remember, site};
+use crate::session::{Passed, Session, has_launched, is_unfinished, is_young};
 use crate::style::span;
-use crate::{Failure, code};
+use crate::{Failure, code, fetched};
 
 /// A bad end must stand this long.
 const SURE: Duration = Duration::from_secs(8);
@@ -47,6 +50,18 @@ pub struct Outcome {
     pub state: String,
     /// The storage nodes.
     pub nodes: Vec<Node>,
+    /// The missing blocks that each node fetched during the proof.
+    pub fetched_blocks: BTreeMap<NodeId, u64>,
+}
+
+impl Outcome {
+    /// The result, and a final line with what was repaired.
+    pub fn text(&self) -> String {
+        let named = |node: &'_ Node| Some((node.member.clone()?, *self.fetched_blocks.get(&node.node_id?)?));
+        let fetched: Vec<(String, u64)> = self.nodes.iter().filter_map(named).collect();
+        let repaired = progress::repaired(fetched.iter().map(|(name, blocks)| (name.as_str(), *blocks)));
+        format!("{}: {}\n{repaired}\n", self.reason, self.message)
+    }
 }
 
 /// What a pass means for whoever waits.
@@ -69,35 +84,70 @@ pub async fn run(
     screen: &mut Screen,
 ) -> Result<Outcome, (Failure, Option<Box<Outcome>>)> {
     let begun = Instant::now();
-    let left = |args: &Verify| args.timeout.map(|timeout| timeout.saturating_sub(begun.elapsed()));
+    let left = || args.timeout.map(|timeout| timeout.saturating_sub(begun.elapsed()));
     let alone = |failure| (failure, None);
-    // At least two looks within the shortest wait that ends with one.
-    let every = Duration::from_secs((timings.clean_gap / 2).max(1).unsigned_abs()).min(ACTIVE);
-    let access = Access::find(&args.flags, &variable).map_err(alone)?;
-    let http = Http::new(Deadlines::default()).map_err(|error| alone(Failure::error(error.to_string())))?;
+    let mut access = Access::find(&args.flags, &variable).map_err(alone)?;
+    let http = access.http().map_err(alone)?;
     let settings = Settings { timings: timings.clone() };
     let mut session = loop {
-        match open(args, &access, &http, &settings, &variable).await {
+        match Box::pin(open(args, &mut access, &http, &settings, &variable, screen)).await {
             Ok(session) => break session,
             Err(failure)
                 if args.keep_waiting
                     && failure.code == code::ACT
-                    && left(args).is_none_or(|left| !left.is_zero()) =>
+                    && left().is_none_or(|left| !left.is_zero()) =>
             {
                 screen.show(format!("waiting: {}\n", failure.what));
-                tokio::time::sleep(left(args).map_or(every, |left| left.min(every))).await;
+                tokio::time::sleep(left().map_or(every(timings), |left| left.min(every(timings)))).await;
             }
             Err(failure) => return Err(alone(failure)),
         }
     };
     let goes_on = continues(args, &session.record);
-    if !goes_on && has_expired(&session.record) {
+    if !goes_on {
+        session.record.fetched.clear();
+    }
+    screen.say(Some(introduction(&session, goes_on, true)));
+    let wish = Wish { goes_on, begun, timeout: args.timeout, keep_waiting: args.keep_waiting, sure: SURE };
+    let outcome = prove(&mut session, wish, screen, async |_, _, _| Ok(())).await?;
+    // The proof was the last step of any replacement.
+    session.update(|record| record.replacing = None).map_err(alone)?;
+    Ok(outcome)
+}
+
+/// How a proof is run.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Wish {
+    /// Whether it continues the proof in the state file.
+    pub goes_on: bool,
+    /// When the command began.
+    pub begun: Instant,
+    pub timeout: Option<Duration>,
+    pub keep_waiting: bool,
+    /// How long a bad end must last.
+    pub sure: Duration,
+}
+
+/// The pause between two observations: at least two fit into the shortest wait that ends with one.
+fn every(timings: &Timings) -> Duration {
+    Duration::from_secs((timings.clean_gap / 2).max(1).unsigned_abs()).min(ACTIVE)
+}
+
+/// Runs the proof to its end, and calls `after_each` after each step.
+pub(crate) async fn prove(
+    session: &mut Session,
+    wish: Wish,
+    screen: &mut Screen,
+    mut after_each: impl AsyncFnMut(&mut Session, &Look, &mut Screen) -> Result<(), Failure>,
+) -> Result<Outcome, (Failure, Option<Box<Outcome>>)> {
+    let left = || wish.timeout.map(|timeout| timeout.saturating_sub(wish.begun.elapsed()));
+    let alone = |failure| (failure, None);
+    let timings = &session.settings.timings.clone();
+    if !wish.goes_on && has_expired(&session.record) {
         screen.say(Some(
             "The unfinished proof made no progress for more than a day, so it starts again.".to_owned(),
         ));
     }
-    screen.say(Some(introduction(&session, timings, goes_on)));
-
     // A node counts as up some seconds after its start, and nobody knows when that was.
     while is_young(&session.record, timings, Time::new(Timestamp::now())) {
         screen.show(format!(
@@ -105,22 +155,23 @@ pub async fn run(
             timings.settled_start + 1
         ));
         tokio::time::sleep(AFTER_ACTION).await;
-        session.meet().await;
+        Box::pin(session.meet()).await;
     }
-    if !goes_on {
+    if !wish.goes_on {
         session.record.request = Some(Timestamp::now().to_string());
     }
 
     let mut bad: Option<(Verdict, Instant)> = None;
-    let mut answered = Instant::now();
+    let (mut answered, mut progress) = (Instant::now(), Progress::default());
     loop {
         let (previous, looked) = (session.record.redundancy.clone(), Time::new(Timestamp::now()));
-        let passed = session.pass().await.map_err(alone)?;
-        let verdict = judge_pass(&passed.condition, &session.record, args.keep_waiting);
+        let passed = Box::pin(session.pass()).await.map_err(alone)?;
+        after_each(session, &passed.look, screen).await.map_err(alone)?;
+        let verdict = judge_pass(&passed.condition, &session.record, wish.keep_waiting);
         if passed.condition.reason != Reason::NotObserved {
             answered = Instant::now();
         }
-        let outcome = outcome(&session, &passed);
+        let outcome = outcome(session, &passed);
         match &verdict {
             Verdict::Proven => return Ok(outcome),
             Verdict::Ends(code) => {
@@ -128,176 +179,63 @@ pub async fn run(
                     .as_ref()
                     .filter(|(before, _)| *before == verdict)
                     .map_or_else(Instant::now, |(_, at)| *at);
-                if since.elapsed() >= SURE {
+                if since.elapsed() >= wish.sure {
                     return Err((Failure::with(*code, outcome.message.clone()), Some(Box::new(outcome))));
                 }
                 bad = Some((verdict, since));
             }
             Verdict::Waiting => bad = None,
         }
-        show(screen, &session, &outcome);
-        if args.timeout.is_none() && answered.elapsed() > AWAY {
+        let samples =
+            fetched::samples(&passed.look, &session.record.fetched, &names(&session.record, &passed.look));
+        progress.observe(looked.as_second(), &samples);
+        let picture = picture(screen, session, &outcome);
+        progress.show(screen, picture, looked.as_second());
+        if wish.timeout.is_none() && answered.elapsed() > AWAY {
             return Err((Failure::error(outcome.message.clone()), Some(Box::new(outcome))));
         }
-        if left(args).is_some_and(|left| left.is_zero()) {
-            let waited = span(i64::try_from(begun.elapsed().as_secs()).unwrap_or(i64::MAX));
+        if left().is_some_and(|left| left.is_zero()) {
+            let waited = span(i64::try_from(wish.begun.elapsed().as_secs()).unwrap_or(i64::MAX));
             return Err((
                 Failure::with(code::TIMEOUT, format!("not proven after {waited}: {}", outcome.message)),
                 Some(Box::new(outcome)),
             ));
         }
-        let pause = if passed.acted { AFTER_ACTION.min(every) } else { every };
+        let pause = if passed.acted { AFTER_ACTION.min(every(timings)) } else { every(timings) };
         let due = proof::next_look(previous.as_ref(), session.record.redundancy.as_ref(), looked, timings);
         let pause = due.map_or(pause, |due| due.min(pause));
-        tokio::time::sleep(left(args).map_or(pause, |left| left.min(pause))).await;
+        tokio::time::sleep(left().map_or(pause, |left| left.min(pause))).await;
     }
 }
 
 /// Whether this run continues the proof in the state file.
 fn continues(args: &Verify, record: &Record) -> bool {
-    !args.again && is_unfinished(record) && !has_expired(record)
+    !args.again && is_resumable(record)
+}
+
+pub(crate) fn is_resumable(record: &Record) -> bool {
+    is_unfinished(record) && !has_expired(record)
 }
 
 fn has_expired(record: &Record) -> bool {
     record.redundancy.as_ref().is_some_and(|status| proof::has_expired(status, Time::new(Timestamp::now())))
 }
 
-fn show(screen: &mut Screen, session: &Session, outcome: &Outcome) {
+fn picture(screen: &Screen, session: &Session, outcome: &Outcome) -> String {
     let phase = session.record.redundancy.as_ref().and_then(|r| r.verification.as_ref());
     let phase = phase.map(|v| (v.phase, v.phase_started_at));
     let title = format!("{}: {}", outcome.reason, outcome.message);
-    let text = screen::picture(&title, phase, &outcome.nodes, screen.style, screen.live, Timestamp::now());
-    screen.show(text);
+    screen::picture(&title, phase, &outcome.nodes, screen.style, screen.live, Timestamp::now())
 }
 
-/// The first look: what must be so before anything is launched, and the file of this cluster.
-async fn open(
-    args: &Verify,
-    access: &Access,
-    http: &Http,
-    settings: &Settings,
-    variable: &impl Fn(&str) -> Option<String>,
-) -> Result<Session, Failure> {
-    let look = whole_look(http, access, false).await;
-    let core = answered(&look)?;
-    let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
-    if let Some(why) = nothing_to_prove(&storage) {
-        return Err(Failure::with(code::NOTHING, why.to_owned()));
-    }
-    if let Some(why) = operated(core).filter(|_| !args.ignore_operator_tags) {
-        let why = format!("{why}; if no operator manages it any more, add --ignore-operator-tags");
-        return Err(Failure::with(code::ACT, why));
-    }
-    let path = args.flags.state.clone().map_or_else(|| place(&storage, variable), Ok)?;
-    let (store, record) = Store::open(&path)?;
-    let record = record.unwrap_or_else(Record::new);
-    if !record.is_about(storage.iter().copied()) {
-        return Err(Failure::with(
-            code::ACT,
-            format!(
-                "{} belongs to another cluster: remove it, or choose another file with --state",
-                path.display()
-            ),
-        ));
-    }
-    let mut session = Session {
-        http: http.clone(),
-        access: access.clone(),
-        settings: settings.clone(),
-        store,
-        record,
-        clock: Clock::default(),
-        accepted_loss: args.accept_metadata_loss.clone(),
+/// What a proof is about to do, and with `gentler` how to reduce its load.
+pub(crate) fn introduction(session: &Session, goes_on: bool, gentler: bool) -> String {
+    let (record, timings) = (&session.record, &session.settings.timings);
+    let gentler = if gentler {
+        " To reduce disk load, run `garage worker set -a resync-tranquility 4` (the default is 2)."
+    } else {
+        ""
     };
-    if !continues(args, &session.record)
-        && let Some(why) = unready(&look, core, access, settings)
-    {
-        return Err(Failure::with(code::ACT, format!("{why}; no repair was started")));
-    }
-    // Who is known for some seconds counts as up, also when this run ends before that. And a file that cannot be written is
-    // said now, not ten seconds later.
-    remember(&mut session.record, &look, Time::new(Timestamp::now()));
-    session.store.write(&session.record)?;
-    Ok(session)
-}
-
-/// Garage's answer, or why there is none, by the addresses.
-///
-/// # Errors
-/// Who did not answer, and why.
-pub fn answered(look: &Look) -> Result<&Core, Failure> {
-    if look.met.is_empty() {
-        let why: Vec<String> = look.nobody.iter().map(|(address, why)| format!("{address}: {why}")).collect();
-        return Err(Failure::error(format!("no node answers ({})", why.join("; "))));
-    }
-    look.garage.core.as_ref().map_err(|why| Failure::error(format!("Garage did not answer: {}", why.what)))
-}
-
-fn nothing_to_prove(storage: &[NodeId]) -> Option<&'static str> {
-    match storage {
-        [] => Some("the cluster has no storage node in its layout, so there is nothing to verify"),
-        [_] => Some("the cluster has only one storage node, so there is no redundancy to verify"),
-        _ => None,
-    }
-}
-
-/// An operator looks after this cluster: two that launch repairs would take each other's for their own.
-pub fn operated(core: &Core) -> Option<String> {
-    let mut storage = core.layout.roles.values().filter(|role| role.is_storage());
-    let (name, namespace) = storage.find_map(|role| operator_of(&role.tags))?;
-    Some(format!(
-        "a Kubernetes operator manages this cluster: use `kubectl holdfast verify -n {namespace} {name}`, which sets the \
-         annotation {} on the GarageCluster",
-        annotation::cluster::VERIFY_REDUNDANCY
-    ))
-}
-
-/// The name and namespace in an operator's tags (P41). Both are valid Kubernetes names, which are safe in a shell command.
-fn operator_of(tags: &[String]) -> Option<(&str, &str)> {
-    tags.iter().find(|text| text.starts_with(tag::CLUSTER_UID))?;
-    let mut named = tags.iter().filter_map(|text| text.strip_prefix(tag::CLUSTER)?.split_once('/'));
-    named.find(|(name, namespace)| is_dns_subdomain(name) && is_dns_label(namespace))
-}
-
-/// Why a new proof could not begin, in one sentence.
-fn unready(look: &Look, core: &Core, access: &Access, settings: &Settings) -> Option<String> {
-    if let Some((address, why)) = look.nobody.first() {
-        return Some(format!(
-            "no node answers at {address} ({why}): start that node, or remove its address from --nodes"
-        ));
-    }
-    if let Some(id) = judge::storage_nodes(core).find(|id| !judge::is_up(core, *id)) {
-        return Some(format!("storage node {} is down: start it first", id.short()));
-    }
-    // What the proof itself would say: nobody is young to it, and it has nothing that it could launch.
-    let mut record = Record { request: Some("try".to_owned()), ..Record::new() };
-    let now = Time::new(Timestamp::now());
-    remember(&mut record, look, now.plus_seconds(-settings.timings.settled_start - 60));
-    let doubt = doubt(&mut Clock::default(), Instant::now(), now.timestamp(), look.clock);
-    let garage = with_disks(&look.garage);
-    let step = proof::step(&site(&record, look, access, doubt), &garage, None, now, settings);
-    step.condition
-        .filter(|c| matches!(c.reason, Reason::PreconditionsNotMet | Reason::NotObserved))
-        .map(|c| c.message)
-}
-
-/// A node tells of its disks up to 10 s after its start. They are looked at for longer than that before anything is launched, and
-/// what is still not known then is said then.
-fn with_disks(garage: &GarageView) -> GarageView {
-    let mut garage = garage.clone();
-    // They are judged against the state file once the proof runs, and would hide a precondition here.
-    garage.databases.clear();
-    let enough = Partition { available: u64::MAX, total: u64::MAX };
-    for node in garage.core.iter_mut().flat_map(|core| core.nodes.values_mut()) {
-        node.data_partition.get_or_insert(enough);
-        node.metadata_partition.get_or_insert(enough);
-    }
-    garage
-}
-
-/// What it is about to do, and how to make it gentler.
-fn introduction(session: &Session, timings: &Timings, goes_on: bool) -> String {
-    let record = &session.record;
     let begins = if goes_on { "Resuming the unfinished proof. " } else { "" };
     let timeout = session
         .access
@@ -308,7 +246,7 @@ fn introduction(session: &Session, timings: &Timings, goes_on: bool) -> String {
     format!(
         "{begins}The nodes run Garage's `tables` and `blocks` repairs, one node at a time: each compares its tables with its \
          peers and fetches the blocks that it lacks. A quiet period follows, in which no block may be missing. This takes at least {}.\n\
-         Clients are still served. To reduce disk load, run `garage worker set -a resync-tranquility 4` (the default is 2).\n\
+         Clients are still served.{gentler}\n\
          The proof assumes an rpc_timeout_msec of at most {timeout} s on every node. If yours is longer, set --rpc-timeout, or \
          the proof may miss lost blocks.\n\
          Progress is saved in {}. After Ctrl-C, run the same command to resume.",
@@ -358,6 +296,7 @@ fn outcome(session: &Session, passed: &Passed) -> Outcome {
             .and_then(|r| r.verification.as_ref()?.oldest_scan_at),
         state: session.store.path().display().to_string(),
         nodes: table(&session.record, &passed.look, silent),
+        fetched_blocks: session.record.fetched.iter().map(|(id, fetched)| (*id, fetched.total)).collect(),
     }
 }
 
@@ -402,26 +341,16 @@ pub fn names(record: &Record, look: &Look) -> BTreeMap<NodeId, String> {
     for (id, given) in &record.asked {
         names.entry(*id).or_insert_with(|| given.clone());
     }
+    // A wiped node shares its hostname with its successor.
+    for (id, name) in hostnames {
+        names.entry(id).or_insert(name);
+    }
     names
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_the_tags_of_an_operator_name_a_cluster() {
-        for (tags, named) in [
-            (&["cluster:site-a/objects", "cluster-uid:1"][..], Some(("site-a", "objects"))),
-            (&["cluster:home/rack-1"], None),
-            (&["cluster:my lab/rack 1; echo hello"], None),
-            (&["cluster:my lab/rack 1; echo hello", "cluster-uid:1"], None),
-            (&["cluster:--all/objects", "cluster-uid:1"], None),
-        ] {
-            let tags: Vec<String> = tags.iter().map(|tag| (*tag).to_owned()).collect();
-            assert_eq!(operator_of(&tags), named, "{tags:?}");
-        }
-    }
 
     #[test]
     fn the_announced_minimum_includes_no_pause() {

@@ -1,9 +1,11 @@
-//! `verify`, `status` and `may-stop` on real Garage processes, without Kubernetes.
+//! `verify`, `replace`, `status` and `may-stop` on real Garage processes, without Kubernetes.
 //!
 //! This binary is also the program under test. Given a command name, it acts as `garage-holdfast` with short waits, which the
 //! released program does not offer.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
+#[path = "alone/access.rs"]
+mod access;
 #[path = "alone/calls.rs"]
 mod calls;
 #[path = "../../standalone/src/bin/holdfast-try/garages.rs"]
@@ -14,6 +16,8 @@ mod long_queue;
 mod lost_metadata;
 #[path = "alone/refused.rs"]
 mod refused;
+#[path = "alone/replacing.rs"]
+mod replacing;
 #[path = "alone/sizes.rs"]
 mod sizes;
 #[path = "alone/stopping.rs"]
@@ -47,14 +51,19 @@ const OBJECTS: u64 = 30;
 #[derive(clap::Parser)]
 enum Program {
     Verify(holdfast_alone::cli::Verify),
+    Replace(holdfast_alone::cli::Replace),
     Status(holdfast_alone::cli::Status),
     MayStop(holdfast_alone::cli::MayStop),
 }
 
 fn main() -> ExitCode {
-    if std::env::args().nth(1).is_some_and(|word| ["verify", "status", "may-stop"].contains(&word.as_str())) {
+    if std::env::args()
+        .nth(1)
+        .is_some_and(|word| ["verify", "replace", "status", "may-stop"].contains(&word.as_str()))
+    {
         return match Program::parse() {
             Program::Verify(args) => holdfast_alone::verify(&args, &Timings::short()),
+            Program::Replace(args) => holdfast_alone::replace(&args, &Timings::short()),
             Program::Status(args) => holdfast_alone::status(&args),
             Program::MayStop(args) => holdfast_alone::may_stop(&args, &Timings::short()),
         };
@@ -73,6 +82,9 @@ fn main() -> ExitCode {
         };
     }
     let mut trials = trials![
+        replacing::a_dead_node_is_replaced_with_one_command,
+        replacing::a_node_that_keeps_its_identity_is_verified_and_then_refilled,
+        access::one_address_is_enough_and_each_access_problem_names_its_cause,
         lost_blocks_come_back_on_two_nodes,
         lost_metadata::block_files_survive_a_change_of_the_database_engine,
         refused::bad_input_gets_one_clear_sentence_and_launches_nothing,
@@ -84,6 +96,13 @@ fn main() -> ExitCode {
     // Minutes each: `make soak` runs them.
     let long = trials![
         calls::a_program_that_is_killed_at_every_call_goes_on_and_ends_proven,
+        calls::a_replacement_that_is_killed_at_every_call_resumes,
+        calls::a_replacement_that_is_killed_at_every_call_resumes_on_the_oldest_garage,
+        replacing::each_case_is_handled_on_the_oldest_garage,
+        replacing::one_of_four_nodes_is_replaced_with_a_scoped_token,
+        replacing::nothing_is_replaced_while_a_second_node_is_down_or_with_a_disk_that_has_a_past,
+        replacing::with_two_copies_the_administrator_moves_the_role,
+        access::access_problems_name_their_cause_on_the_oldest_garage,
         a_garage_that_restarts_or_hangs_in_the_middle_is_noticed_and_the_proof_ends_true,
         three_programs_at_once_leave_each_other_alone,
         with_an_address_too_few_nothing_is_proven_and_the_node_is_named,
@@ -171,13 +190,45 @@ impl Ground {
     }
 }
 
-/// This program as the product, with nothing of the environment but the token.
-fn program(name: &str, nodes: &str, state: &Path) -> Command {
+/// This program as `garage-holdfast`, with an empty environment.
+fn bare(name: &str) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args([name, "--nodes", nodes, "--config", "/dev/null", "--state"]).arg(state);
-    command.env_clear().env("GARAGE_ADMIN_TOKEN", TOKEN);
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.arg(name).env_clear().stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
+}
+
+/// The same with addresses, a state file and the token.
+fn program(name: &str, nodes: &str, state: &Path) -> Command {
+    let mut command = bare(name);
+    command.args(["--nodes", nodes, "--config", "/dev/null", "--state"]).arg(state);
+    command.env("GARAGE_ADMIN_TOKEN", TOKEN);
+    command
+}
+
+/// Runs a command, and checks its exit code and that its output has these words. On an overloaded machine Garage answers late and
+/// the command fails closed; only then is it repeated.
+pub async fn says(mut command: Command, code: i32, words: &[&str]) -> Result<String, Error> {
+    let mut tries = 5;
+    loop {
+        let (ended, said, log) = end(command.spawn()?).await?;
+        let all = log + &said;
+        if ended == Some(code) && words.iter().all(|word| all.contains(word)) {
+            return Ok(all);
+        }
+        tries -= 1;
+        let is_late = is_late(&all);
+        if ended == Some(0) || tries == 0 || !is_late {
+            return Err(
+                format!("{command:?} ended with {ended:?}, not with {code} and {words:?}:\n{all}").into()
+            );
+        }
+    }
+}
+
+/// Whether a command ended because Garage answered late.
+pub fn is_late(output: &str) -> bool {
+    let mut errors = output.lines().filter(|line| line.starts_with("error: ") || line.starts_with("NO  "));
+    errors.any(|line| stopping::LATE.iter().any(|late| line.contains(late)))
 }
 
 pub fn evidence(path: &Path) -> Value {
@@ -231,6 +282,7 @@ async fn refilled(version: &str, count: usize) -> Result<Ground, Error> {
     let whole =
         format!("Verified: Full redundancy verified on layout version 1 for all {count} storage nodes");
     assert!(said.starts_with(&whole), "{said}");
+    assert!(said.lines().last().is_some_and(|line| line.starts_with("Repaired: ")), "{said}");
     assert!(
         log.contains("resync-tranquility") && log.contains("state.json") && log.contains("blocks"),
         "{log}"
@@ -348,10 +400,17 @@ async fn with_an_address_too_few_nothing_is_proven_and_the_node_is_named() -> Re
     let nodes = &ground.garages.nodes;
     let two = format!("{},{}", nodes[0].admin, nodes[1].admin);
     let mut command = program("verify", &two, &ground.state("state.json"));
-    let program = command.args(["-o", "json", "--rpc-timeout"]).arg(format!("{RPC_TIMEOUT}s")).spawn()?;
+    let program = command
+        .args(["--no-discovery", "-o", "json", "--rpc-timeout"])
+        .arg(format!("{RPC_TIMEOUT}s"))
+        .spawn()?;
     let (code, said, log) = end(program).await?;
     assert_eq!(code, Some(6), "{said}{log}");
     let unasked = nodes[2].id.short();
+    assert!(
+        log.starts_with(&format!("warning: redundancy cannot be verified, because storage node {unasked}")),
+        "{log}"
+    );
     assert!(log.contains(&format!("not proven: {unasked} could not be queried directly")), "{log}");
     let outcome: Value = serde_json::from_str(&said)?;
     assert_eq!(
@@ -399,7 +458,7 @@ async fn a_node_may_stop_only_while_the_others_carry_the_cluster() -> Result<(),
     let ask = |node: &str, nodes: &str| {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(["may-stop", node, "--nodes", nodes, "--config", "/dev/null", "--state"]).arg(&state);
-        command.env_clear().env("GARAGE_ADMIN_TOKEN", TOKEN);
+        command.arg("--no-discovery").env_clear().env("GARAGE_ADMIN_TOKEN", TOKEN);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()
     };
     let all = ground.garages.addresses();

@@ -5,6 +5,8 @@
 //! resync settings on that member and restores them afterwards. It saves the previous values in the GarageNode's status
 //! first.
 
+pub mod single;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::{NodeId, Pair};
@@ -43,6 +45,24 @@ const FAILS: u64 = 100;
 /// RPC timeouts later.
 const REPLACED: i64 = 700;
 const SOON: SignedDuration = SignedDuration::from_secs(5);
+
+/// What the administrator asked for.
+trait Policy {
+    /// The highest speed.
+    fn speed(&self) -> RefillSpeed;
+    /// Whether the administrator sets this worker variable.
+    fn fixes(&self, variable: &str) -> bool;
+}
+
+impl Policy for Site {
+    fn speed(&self) -> RefillSpeed {
+        self.refill_speed
+    }
+
+    fn fixes(&self, variable: &str) -> bool {
+        self.worker_variables.contains_key(variable)
+    }
+}
 
 /// What the members still have to look for.
 struct Checks<'a> {
@@ -266,18 +286,18 @@ pub(crate) fn plan(
 
 /// What is written down before anything is changed. `None`: there is nothing to change.
 fn begin(
-    site: &Site,
+    site: &impl Policy,
     id: NodeId,
     variables: &BTreeMap<String, String>,
     clients: Clients,
     now: Time,
 ) -> Option<Refill> {
-    if site.refill_speed == RefillSpeed::Off {
+    if site.speed() == RefillSpeed::Off {
         return None;
     }
     let changed = |name: &str| {
         // R21: what the spec names is set by it alone.
-        let before = variables.get(name).filter(|_| !site.worker_variables.contains_key(name))?;
+        let before = variables.get(name).filter(|_| !site.fixes(name))?;
         let mut set = [RefillSpeed::Fast, RefillSpeed::Slow].map(|speed| value(speed, name, before)).to_vec();
         set.retain(|value| value != before);
         set.dedup();
@@ -288,7 +308,7 @@ fn begin(
     (!worker_variables.is_empty()).then(|| Refill {
         node_id: id,
         since: now,
-        speed: site.refill_speed,
+        speed: site.speed(),
         speed_since: now,
         request_millis: millis(clients.ever.mean().filter(|_| clients.ever.answered >= ENOUGH)),
         worker_variables,
@@ -297,7 +317,7 @@ fn begin(
 
 /// What the status says next, and which variables are set now: only to what it says already. `None`: all is as it was.
 fn go_on(
-    site: &Site,
+    site: &impl Policy,
     mut refill: Refill,
     variables: &BTreeMap<String, String>,
     whole: bool,
@@ -306,12 +326,12 @@ fn go_on(
 ) -> (Option<Refill>, Vec<(String, String)>) {
     // A value that is neither the one before nor ours is somebody's, and so is one that the spec names by now.
     refill.worker_variables.retain(|changed| {
-        !site.worker_variables.contains_key(changed.name.as_str())
+        !site.fixes(changed.name.as_str())
             && variables.get(&changed.name).is_some_and(|value| changed.is_ours(value))
     });
-    let ends = whole || site.refill_speed == RefillSpeed::Off;
+    let ends = whole || site.speed() == RefillSpeed::Off;
     if !ends {
-        follow_clients(&mut refill, site.refill_speed, clients, now);
+        follow_clients(&mut refill, site.speed(), clients, now);
     }
     let speed = if ends { RefillSpeed::Off } else { refill.speed };
     let mut set = Vec::new();

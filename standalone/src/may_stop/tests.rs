@@ -16,9 +16,9 @@ use crate::look::Met;
 use crate::status::checks;
 use crate::watch::Waits;
 
-type Change = fn(&mut Look);
+pub(crate) type Change = fn(&mut Look);
 
-fn id(byte: u8) -> NodeId {
+pub(crate) fn id(byte: u8) -> NodeId {
     NodeId::from_bytes([byte; 32])
 }
 
@@ -127,14 +127,17 @@ fn whole() -> Look {
         backlogs: ids.iter().map(backlog).collect(),
         factor: Some(3),
         clock: None,
+        begun: (Instant::now(), at(0)),
+        closed: BTreeSet::new(),
+        reopened: BTreeMap::new(),
     }
 }
 
-fn core(look: &mut Look) -> &mut Core {
+pub(crate) fn core(look: &mut Look) -> &mut Core {
     look.garage.core.as_mut().unwrap()
 }
 
-fn backlog(look: &mut Look, node: u8) -> &mut Backlog {
+pub(crate) fn backlog(look: &mut Look, node: u8) -> &mut Backlog {
     look.backlogs.get_mut(&id(node)).unwrap()
 }
 
@@ -154,7 +157,7 @@ fn unask(look: &mut Look, node: u8) {
     look.garage.peer_views.as_mut().unwrap().remove(&id(node));
 }
 
-fn kill(look: &mut Look, node: u8) {
+pub(crate) fn kill(look: &mut Look, node: u8) {
     unask(look, node);
     core(look).nodes.get_mut(&id(node)).unwrap().is_up = false;
     look.garage.workers.insert(id(node), Err(Silence::NotConnected));
@@ -163,7 +166,7 @@ fn kill(look: &mut Look, node: u8) {
     }
 }
 
-fn changed(change: Change) -> Look {
+pub(crate) fn changed(change: Change) -> Look {
     let mut look = whole();
     change(&mut look);
     look
@@ -174,7 +177,7 @@ fn at(second: i64) -> Time {
 }
 
 fn seen<T>(look: &Look, second: i64, with: impl FnOnce(&Seen<'_>) -> T) -> T {
-    let access = Access { addresses: Vec::new(), admin: Secret::new("a"), metrics: None, rpc_timeout: None };
+    let access = Access::new(Secret::new("a"));
     let core = look.garage.core.as_ref().unwrap();
     with(&Seen { look, core, access: &access, timings: &Timings::default(), clock: None, now: at(second) })
 }

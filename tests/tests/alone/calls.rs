@@ -10,8 +10,10 @@ use nix::unistd::Pid;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::garages::{Error, RPC_TIMEOUT};
-use crate::{Ground, OBJECTS, end, program};
+use crate::garages::{Disks, Error, RPC_TIMEOUT};
+use crate::replacing::{fail, is_replaced, variables};
+use crate::stopping::until;
+use crate::{Ground, OBJECTS, end, is_late, program, says};
 
 /// What is in a request of each kind that comes once in a proof or seldom, in their order.
 const SELDOM: [&str; 4] =
@@ -108,6 +110,79 @@ pub async fn a_program_that_is_killed_at_every_call_goes_on_and_ends_proven() ->
     );
     assert_eq!(ground.load.verify().await? as u64, OBJECTS);
     Ok(())
+}
+
+pub async fn a_replacement_that_is_killed_at_every_call_resumes() -> Result<(), Error> {
+    killed_replacement(assets::GARAGE).await
+}
+
+pub async fn a_replacement_that_is_killed_at_every_call_resumes_on_the_oldest_garage() -> Result<(), Error> {
+    killed_replacement(assets::OLDEST_GARAGE).await
+}
+
+async fn killed_replacement(version: &str) -> Result<(), Error> {
+    let mut ground = Ground::new(version, 3).await?;
+    let old = fail(&mut ground, 2).await?;
+    let role = ground.garages.client(0).layout().await?.roles[&old].clone();
+    ground.garages.nodes[2].wipe(Disks::Both)?;
+    ground.garages.begin(2).await?;
+    let trap = Arc::new(Trap::default());
+    let mut nodes = Vec::new();
+    for node in &ground.garages.nodes {
+        nodes.push(listen(node.admin, trap.clone()).await?.to_string());
+    }
+    let command = |name: &str, args: &[&str]| {
+        let mut command = program(name, &nodes.join(","), &ground.state("state.json"));
+        command.args(args).args(["--no-discovery", "--rpc-timeout"]).arg(format!("{RPC_TIMEOUT}s"));
+        command
+    };
+    let mut kills = 0;
+    let mut kill_at = async |calls: &[&'static str], args: &[&str]| -> Result<(), Error> {
+        for (&call, after) in calls.iter().flat_map(|call| [(call, false), (call, true)]) {
+            let skip = if OFTEN.contains(&call) { kills % 2 } else { 0 };
+            for tries in 1.. {
+                *trap.death.lock().unwrap() = Some(Death { call, skip, after });
+                let running = command("replace", args).spawn()?;
+                trap.victim.store(running.id(), Ordering::SeqCst);
+                let (code, said, log) = end(running).await?;
+                if code.is_none() {
+                    break;
+                }
+                assert!(tries < 5 && is_late(&log), "{call} did not come: {said}{log}");
+            }
+            kills += 1;
+        }
+        Ok(())
+    };
+    // Once the plan is saved, the command does not ask again.
+    let (first, again) = ([nodes[2].as_str(), "--yes"], [nodes[2].as_str()]);
+    kill_at(&["/v2/GetWorkerInfo", "/v2/ConnectClusterNodes", "/v2/UpdateClusterLayout"], &first).await?;
+    kill_at(&["/v2/PreviewClusterLayoutChanges", "/v2/ApplyClusterLayout"], &again).await?;
+    kill_at(&OFTEN, &again).await?;
+    says(command("status", &[]), 3, &["is not finished", "one more failure"]).await?;
+    kill_at(
+        &["/v2/ClusterLayoutSkipDeadNodes", SELDOM[1], "/v2/GetWorkerVariable", "/v2/SetWorkerVariable"],
+        &again,
+    )
+    .await?;
+
+    let usual = variables(&ground, 0).await?;
+    assert_ne!(variables(&ground, 2).await?, usual);
+    says(command("status", &[]), 3, &["may still be raised", "garage worker set resync-worker-count 1"])
+        .await?;
+    let running = command("replace", &again).spawn()?;
+    until("the refill is fast", async || Ok(variables(&ground, 2).await?["resync-tranquility"] == "0"))
+        .await?;
+    kill(Pid::from_raw(running.id().cast_signed()), Signal::SIGINT)?;
+    let (code, _, log) = end(running).await?;
+    assert!(code == Some(130) && log.contains("are restored") && log.contains("is not finished"), "{log}");
+    assert_eq!(variables(&ground, 2).await?, usual);
+
+    // The last of these restores a setting.
+    kill_at(&[SELDOM[2], "\"value\":\"1\""], &again).await?;
+    says(command("replace", &again), 0, &["Resuming the replacement", "Replaced: "]).await?;
+    assert_eq!(ground.garages.nodes[2].blocks()?.len() as u64, OBJECTS);
+    is_replaced(&ground, 2, old, &role).await
 }
 
 /// Passes connections on, of which each has one request.

@@ -22,6 +22,17 @@ const RPC_TIMEOUT: u64 = 30;
 const WITHIN: Duration = Duration::from_secs(240);
 const PACE: Pace = Pace { object_size: OBJECT, pause: Duration::from_millis(300), writers: 1 };
 
+/// What a command says when Garage answered late.
+pub const LATE: [&str; 7] = [
+    "no answer",
+    "did not answer",
+    "does not show",
+    "does not report",
+    "did not report",
+    "not known",
+    "no node reports",
+];
+
 /// A cluster without objects. Clients use the first two nodes.
 async fn cluster(count: usize) -> Result<Ground, Error> {
     let folder = tempfile::tempdir()?;
@@ -35,15 +46,6 @@ async fn cluster(count: usize) -> Result<Ground, Error> {
 /// Runs a command, and checks its exit code and that its output has these words. On an overloaded machine Garage answers late and the
 /// command fails closed; only then is it repeated.
 async fn says(ground: &Ground, args: &[&str], code: i32, words: &[&str]) -> Result<String, Error> {
-    const LATE: [&str; 7] = [
-        "no answer",
-        "did not answer",
-        "does not show",
-        "does not report",
-        "did not report",
-        "not known",
-        "no node reports",
-    ];
     let mut tries = 5;
     loop {
         let mut command = program(args[0], &ground.garages.addresses(), &ground.state("state.json"));
@@ -62,7 +64,7 @@ async fn says(ground: &Ground, args: &[&str], code: i32, words: &[&str]) -> Resu
     }
 }
 
-async fn until(what: &str, holds: impl AsyncFn() -> Result<bool, Error>) -> Result<(), Error> {
+pub async fn until(what: &str, holds: impl AsyncFn() -> Result<bool, Error>) -> Result<(), Error> {
     let begun = Instant::now();
     while !holds().await? {
         if begun.elapsed() > WITHIN {

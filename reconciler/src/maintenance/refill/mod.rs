@@ -10,6 +10,7 @@ mod facts;
 mod pins;
 mod preconditions;
 mod successor;
+pub mod swap;
 
 use std::time::Duration;
 

@@ -36,6 +36,15 @@ pub struct Garage {
     process: Option<Child>,
 }
 
+/// The disks that a node loses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Disks {
+    /// It keeps its identity.
+    Data,
+    /// It gets a new identity.
+    Both,
+}
+
 /// A cluster; it ends with this value.
 #[derive(Debug)]
 pub struct Garages {
@@ -95,8 +104,8 @@ impl Garages {
         all.join(",")
     }
 
-    /// Starts a node, and learns who it is.
-    pub async fn begin(&mut self, n: usize) -> Result<(), Error> {
+    /// Starts a node's process.
+    pub fn spawn(&mut self, n: usize) -> io::Result<()> {
         let node = &mut self.nodes[n];
         let log = File::options().create(true).append(true).open(node.folder.join("garage.log"))?;
         // It must not outlive whoever started it, however that ends.
@@ -112,6 +121,12 @@ impl Garages {
             .stderr(log)
             .spawn()?;
         node.process = Some(process);
+        Ok(())
+    }
+
+    /// Starts a node, and learns who it is.
+    pub async fn begin(&mut self, n: usize) -> Result<(), Error> {
+        self.spawn(n)?;
         let client = self.client(n);
         let begun = Instant::now();
         loop {
@@ -177,6 +192,19 @@ impl Garage {
             process.wait()?;
         }
         Ok(())
+    }
+
+    /// Gives a stopped node empty disks, as the manual says.
+    pub fn wipe(&self, disks: Disks) -> io::Result<()> {
+        let empty = |name| {
+            fs::remove_dir_all(self.folder.join(name)).and_then(|()| fs::create_dir(self.folder.join(name)))
+        };
+        empty("data")?;
+        if disks == Disks::Data {
+            fs::remove_file(self.folder.join("meta/data_layout"))
+        } else {
+            empty("meta")
+        }
     }
 
     /// The files of its blocks.

@@ -1,5 +1,5 @@
-//! `make try`: three local Garage processes, a disk that silently loses its blocks, and `verify` repairing it. It uses the short
-//! waits of the tests, which the released commands do not offer.
+//! `make try`: three local Garage processes, a disk that silently loses its blocks, `verify` repairing it, and `replace` after a
+//! node has lost both disks. It uses the short waits of the tests, which the released commands do not offer.
 
 mod garages;
 mod objects;
@@ -12,17 +12,17 @@ use clap::Parser;
 use holdfast_alone::access::Flags;
 use holdfast_alone::screen::Screen;
 use holdfast_alone::style::{Style, span};
-use holdfast_alone::{cli, may_stop, status, verify};
+use holdfast_alone::{cli, may_stop, replace, status, verify};
 use holdfast_reconciler::proof::Timings;
 
-use garages::{Error, Garage, Garages, RPC_TIMEOUT, TOKEN};
+use garages::{Disks, Error, Garage, Garages, RPC_TIMEOUT, TOKEN};
 use objects::Objects;
 
 const OBJECTS: usize = 60;
 /// How long Garage may take to check the new blocks, on a busy machine.
 const CHECKED_WITHIN: Duration = Duration::from_secs(300);
 
-/// Detects and repairs lost blocks on three local Garage processes.
+/// Repairs lost blocks and replaces a node, on three local Garage processes.
 #[derive(Debug, Parser)]
 struct Arguments {
     /// The `garage` binary to run
@@ -52,7 +52,7 @@ async fn play(arguments: &Arguments) -> Result<(), Error> {
     let folder = tempfile::tempdir()?;
 
     step(1, &format!("Start three Garage nodes and write {OBJECTS} objects"));
-    let garages = Garages::start(&arguments.garage, folder.path(), 3).await?;
+    let mut garages = Garages::start(&arguments.garage, folder.path(), 3).await?;
     let processes: Vec<String> =
         garages.nodes.iter().filter_map(Garage::pid).map(|pid| pid.to_string()).collect();
     println!(
@@ -62,9 +62,10 @@ async fn play(arguments: &Arguments) -> Result<(), Error> {
     );
     let objects = Objects::create(&garages).await?;
     objects.write(OBJECTS).await?;
-    let nodes = garages.addresses();
+    println!("Their Admin APIs are at {}. One address is enough.", garages.addresses());
+    let nodes = garages.nodes[0].admin.to_string();
     let flags = Flags {
-        nodes: garages.nodes.iter().map(|node| node.admin.to_string()).collect(),
+        nodes: vec![nodes.clone()],
         config: Some("/dev/null".into()),
         rpc_timeout: Some(Duration::from_secs(RPC_TIMEOUT)),
         state: Some(folder.path().join("state.json")),
@@ -102,10 +103,23 @@ async fn play(arguments: &Arguments) -> Result<(), Error> {
     }
 
     step(4, "Ask whether that node may be stopped now");
-    let stop = cli::MayStop { node: victim.id.short(), flags, wait: None, output: None };
+    let stop = cli::MayStop { node: victim.id.short(), flags: flags.clone(), wait: None, output: None };
     command(&format!("may-stop {}", stop.node), &nodes);
     let answer = may_stop::run(&stop, &timings, variable).await.map_err(|failure| failure.what)?;
     println!("{}: {}", if answer.may_stop { "yes" } else { "no" }, answer.reason);
+
+    step(5, "Destroy both disks of that node, start it on empty ones, and replace it");
+    let address = victim.admin.to_string();
+    garages.nodes[2].kill()?;
+    garages.nodes[2].wipe(Disks::Both)?;
+    garages.begin(2).await?;
+    command(&format!("replace {address} --yes"), &nodes);
+    replace_node(address, flags, &timings).await?;
+    let back = garages.nodes[2].blocks()?.len();
+    println!("{back} of {} block files are on the new disk.", blocks.len());
+    if back < blocks.len() {
+        return Err("the replacement did not restore every block".into());
+    }
 
     let intact = objects.read(OBJECTS).await?;
     let took = span(begun.elapsed().as_secs().cast_signed());
@@ -152,12 +166,30 @@ async fn prove(flags: &Flags, timings: &Timings) -> Result<(), Error> {
     let ended = verify::run(&args, timings, variable, &mut screen).await;
     screen.clear();
     let outcome = ended.map_err(|(failure, _)| failure.what)?;
-    println!("{}: {}", outcome.reason, outcome.message);
+    print!("{}", outcome.text());
+    Ok(())
+}
+
+async fn replace_node(address: String, flags: Flags, timings: &Timings) -> Result<(), Error> {
+    let args = cli::Replace {
+        address,
+        flags,
+        yes: true,
+        dry_run: false,
+        old_identity: None,
+        timeout: None,
+        node_token_file: None,
+        ignore_operator_tags: false,
+    };
+    let mut screen = Screen::new();
+    let ended = Box::pin(replace::run(&args, timings, variable, &mut screen, std::future::pending())).await;
+    screen.clear();
+    print!("{}", ended.map_err(|failure| failure.what)?);
     Ok(())
 }
 
 fn step(number: u8, what: &str) {
-    println!("\n{}", Style::of_stdout().heading(&format!("[{number}/4] {what}")));
+    println!("\n{}", Style::of_stdout().heading(&format!("[{number}/5] {what}")));
 }
 
 /// Shows the command that an administrator would type.

@@ -1,0 +1,39 @@
+//! The blocks that each node has fetched during a proof or a replacement, across restarts of Garage and of the command. Pure.
+
+use std::collections::BTreeMap;
+
+use holdfast_crds::ids::NodeId;
+use holdfast_reconciler::observe::judge;
+use holdfast_reconciler::proof::Workers;
+use holdfast_terminal::progress::{Fetched, Sample};
+
+use crate::look::Look;
+
+/// Adds an observation to the counts.
+pub(crate) fn count(fetched: &mut BTreeMap<NodeId, Fetched>, look: &Look) {
+    for (id, backlog) in &look.backlogs {
+        fetched.entry(*id).or_insert(Fetched::starting_at(backlog.fetched)).add(backlog.fetched);
+    }
+}
+
+/// The storage nodes that reported their queues.
+pub(crate) fn samples(
+    look: &Look,
+    fetched: &BTreeMap<NodeId, Fetched>,
+    names: &BTreeMap<NodeId, String>,
+) -> Vec<Sample> {
+    let sample = |id: NodeId| {
+        let backlog = look.backlogs.get(&id)?;
+        let workers = Workers::read(look.garage.workers.get(&id)?.as_ref().ok()?)?;
+        let deferred = workers.resync.deferred.flatten().map_or(0, i64::unsigned_abs);
+        Some(Sample {
+            id,
+            name: names.get(&id).cloned().unwrap_or_else(|| id.short()),
+            fetched: fetched.get(&id).map(|fetched| fetched.total),
+            queued: backlog.queued.saturating_add(deferred).saturating_sub(backlog.errors),
+            idle: workers.resync.idle == Some(true),
+            syncing: workers.tables.is_none_or(|tables| tables.queue != Some(0)),
+        })
+    };
+    look.garage.core.iter().flat_map(judge::storage_nodes).filter_map(sample).collect()
+}

@@ -1,0 +1,414 @@
+//! `garage-holdfast replace`: brings a node back after a disk was replaced, and proves the cluster (R26 to R29).
+//!
+//! `target` finds the process and the cluster, and `case` works out what happened. After one confirmation the plan is saved in the
+//! state file. `swap` then moves the role if the identity is new, and the proof of `verify` refills the node.
+
+pub(crate) mod case;
+mod swap;
+mod target;
+mod text;
+
+use std::io::Write as _;
+use std::pin::pin;
+use std::time::{Duration, Instant};
+
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::status::Time;
+use holdfast_reconciler::maintenance::refill::swap::Intent;
+use holdfast_reconciler::observe::{Core, judge};
+use holdfast_reconciler::proof::{Settings, Timings};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use self::case::Case;
+use self::target::Target;
+use crate::cli::Replace;
+use crate::look::Look;
+use crate::screen::Screen;
+use crate::session::{Session, remember};
+use crate::speed::{self, Speed};
+use crate::style::span;
+use crate::verify::{self, Wish};
+use crate::{Failure, causes, code, fetched};
+
+/// An unmet precondition of the proof must last this long. The nodes need some seconds after a layout change.
+const SURE: Duration = Duration::from_secs(60);
+
+/// A replacement that was confirmed and has not ended, as the state file holds it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Replacing {
+    pub address: String,
+    /// The identity that is refilled.
+    node: NodeId,
+    case: Case,
+    /// The layout change, until it has settled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    swap: Option<Intent>,
+    /// Whether the proof in the state file belongs to this replacement.
+    proving: bool,
+}
+
+impl Replacing {
+    /// Whether only this command can bring it to an end.
+    pub(crate) const fn changes_layout(&self) -> bool {
+        self.swap.is_some()
+    }
+
+    pub(crate) fn unfinished(&self) -> String {
+        let risk = if self.changes_layout() {
+            ". Until its layout has settled, one more failure may stop the cluster"
+        } else {
+            ""
+        };
+        format!(
+            "the replacement of {} is not finished: run `garage-holdfast replace {}` again{risk}",
+            self.address,
+            causes::quoted(&self.address)
+        )
+    }
+}
+
+/// One run of the command.
+struct Job<'a> {
+    args: &'a Replace,
+    session: Session,
+    screen: &'a mut Screen,
+    target: Target,
+    factor: usize,
+    /// Whether this run has said that it connected the new process.
+    connected: bool,
+}
+
+/// Runs the command until it ends, `--timeout` expires or `stop` completes. Returns the text for standard output.
+///
+/// # Errors
+/// Whatever ends it before the node is refilled and the cluster is proven. Raised worker settings are restored first.
+pub async fn run(
+    args: &Replace,
+    timings: &Timings,
+    variable: impl Fn(&str) -> Option<String>,
+    screen: &mut Screen,
+    stop: impl Future<Output = ()>,
+) -> Result<String, Failure> {
+    let mut ended = pin!(async {
+        let Some(timeout) = args.timeout else {
+            stop.await;
+            return Failure::with(code::INTERRUPTED, "interrupted");
+        };
+        match tokio::time::timeout(timeout, stop).await {
+            Ok(()) => Failure::with(code::INTERRUPTED, "interrupted"),
+            Err(_) => Failure::with(
+                code::TIMEOUT,
+                format!("timed out after {}", span(timeout.as_secs().cast_signed())),
+            ),
+        }
+    });
+    let (mut job, look) = tokio::select! {
+        opened = Box::pin(Job::open(args, timings, variable, screen)) => opened?,
+        failure = &mut ended => return Err(Failure { what: format!("{}; this run changed nothing", failure.what), ..failure }),
+    };
+    let mut result = tokio::select! {
+        result = Box::pin(job.work(&look)) => result,
+        failure = &mut ended => Err(failure),
+    };
+    if let Err(failure) = &mut result {
+        match &job.session.record.replacing {
+            Some(replacing) if !args.dry_run => {
+                failure.what = format!("{}\nNote: {}", failure.what, replacing.unfinished());
+            }
+            None if [code::INTERRUPTED, code::TIMEOUT].contains(&failure.code) => {
+                failure.what.push_str("; the layout was not changed");
+            }
+            _ => {}
+        }
+    }
+    if !args.dry_run
+        && let Some(warning) = Box::pin(speed::restore(&mut job.session, job.screen)).await
+    {
+        job.screen.say(Some(format!("warning: {warning}")));
+        return result.and_then(|text| Err(Failure::with(code::ACT, format!("{text}But {warning}"))));
+    }
+    result
+}
+
+impl<'a> Job<'a> {
+    async fn open(
+        args: &'a Replace,
+        timings: &Timings,
+        variable: impl Fn(&str) -> Option<String>,
+        screen: &'a mut Screen,
+    ) -> Result<(Self, Look), Failure> {
+        let (http, access, target, look) = target::find(args, &variable).await?;
+        let core = verify::reached(&access, &look)?;
+        if core.layout.roles.is_empty() {
+            let silent =
+                causes::silent(&access, &look).into_iter().map(|(at, why)| format!(" ({at}: {why})"));
+            return Err(Failure::usage(format!(
+                "node {} at {} is not connected to a cluster: add one of the other nodes with --nodes{}",
+                target.node.short(),
+                target.address,
+                silent.collect::<String>()
+            )));
+        }
+        verify::refuse_operated(
+            core,
+            args.ignore_operator_tags,
+            "replace the disk with `kubectl holdfast` instead",
+        )?;
+        let settings = Settings { timings: timings.clone() };
+        let session = Session::open(&args.flags, http, access, settings, core, variable)?;
+        let factor = look.factor.map_or(0, |factor| factor as usize);
+        Ok((Self { args, session, screen, target, factor, connected: false }, look))
+    }
+
+    async fn work(&mut self, look: &Look) -> Result<String, Failure> {
+        let core = verify::reached(&self.session.access, look)?;
+        let resumed = self.resumed(core)?;
+        let classify = || {
+            case::classify(
+                self.target.node,
+                self.args.old_identity.as_deref(),
+                look,
+                core,
+                &self.session.record,
+            )
+        };
+        let case = resumed.as_ref().map_or_else(classify, |replacing| Ok(replacing.case))?;
+        self.check_access(look, core, case)?;
+        let replacing = match resumed {
+            Some(replacing) if self.args.dry_run => {
+                return Ok(format!("Dry run: {}.\n", replacing.unfinished()));
+            }
+            Some(replacing) => {
+                self.screen.say(Some(format!("Resuming the replacement of {}.", replacing.address)));
+                replacing
+            }
+            None => {
+                let (plan, swap) = self.plan(look, core, case).await?;
+                if self.args.dry_run {
+                    return Ok(format!("{plan}\nDry run: nothing was changed.\n"));
+                }
+                self.screen.say(Some(plan));
+                if !self.args.yes {
+                    confirm().await?;
+                }
+                self.begin(look, case, swap)?
+            }
+        };
+        if let Some(intent) = replacing.swap {
+            self.settle(intent).await?;
+        }
+        self.refill(case, replacing.proving).await
+    }
+
+    /// The saved replacement, if this run continues it.
+    fn resumed(&self, core: &Core) -> Result<Option<Replacing>, Failure> {
+        let Some(saved) = &self.session.record.replacing else { return Ok(None) };
+        let is_here = saved.node == self.target.node;
+        if let Some(intent) = &saved.swap {
+            let old = intent.replacement.old_node_id;
+            // The old disk or a third one may have taken the place of the new one, while no layout was applied.
+            let is_void = core.layout.roles.contains_key(&old) && judge::settled(core).is_ok();
+            if !is_here && is_void {
+                return Ok(None);
+            }
+            if !is_here && saved.address != self.target.address.to_string() {
+                return Err(Failure::with(code::ACT, "another node is being replaced"));
+            }
+        } else if !is_here {
+            return Ok(None);
+        }
+        if let (Case::NewIdentity(old) | Case::Swapped(old), Some(name)) =
+            (saved.case, &self.args.old_identity)
+            && !case::is_named(old, name)
+        {
+            let why = format!(
+                "--old-identity is {name}, but the identity that is being replaced is {}",
+                old.short()
+            );
+            return Err(Failure::with(code::ACT, why));
+        }
+        Ok(Some(saved.clone()))
+    }
+
+    /// Refuses before any change if a node that the swap or the proof needs cannot be queried.
+    fn check_access(&self, look: &Look, core: &Core, case: Case) -> Result<(), Failure> {
+        let access = &self.session.access;
+        let old = match case {
+            Case::NewIdentity(old) => Some(old),
+            _ => None,
+        };
+        // A token of the whole cluster opens the new node's page once that node has its role.
+        let opens_later = old.is_some() && access.admin_origin.scoped && look.closed.len() == 1;
+        let spared = Some(self.target.node).filter(|_| opens_later);
+        verify::refuse_closed(access, look, core, old.and(Some(self.target.node)), spared)?;
+        if let Some(why) = verify::unasked(access, look, core, old) {
+            return Err(Failure::with(code::UNASKED, why));
+        }
+        match self.factor {
+            0 => Err(Failure::error(
+                "no node reports the replication factor on its metrics page; run the same command again",
+            )),
+            1 => Err(Failure::with(code::ACT, text::ONLY_COPY)),
+            _ => Ok(()),
+        }
+    }
+
+    /// What the command will do, once its preconditions hold.
+    async fn plan(
+        &mut self,
+        look: &Look,
+        core: &Core,
+        case: Case,
+    ) -> Result<(String, Option<Intent>), Failure> {
+        let Target { address, node, hostname, sizes, .. } = self.target.clone();
+        let refused = |why: String| Err(Failure::with(code::ACT, why));
+        let old = match case {
+            Case::NewIdentity(old) => old,
+            Case::Swapped(old) => {
+                return Ok((text::plan(&address, node, case), Some(Intent::adopted(old, node))));
+            }
+            Case::Running | Case::Restarted | Case::Emptied => {
+                // The node itself may have started a moment ago, and its peers reconnect within 30 s.
+                let down = judge::storage_nodes(core)
+                    .find(|id| !judge::is_up(core, *id) && !look.met.contains_key(id));
+                if let Some(id) = down {
+                    let way_on = causes::down(&self.session.access, look, core, id);
+                    return refused(format!(
+                        "do not stop or wipe node {}: storage node {} is down: {way_on}",
+                        node.short(),
+                        id.short()
+                    ));
+                }
+                return Ok((text::plan(&address, node, case), None));
+            }
+        };
+        match sizes {
+            Some(sizes) if !case::has_a_past(sizes) => {}
+            Some(_) => {
+                return refused(format!(
+                    "node {} at {address} has no role, but has metadata from an earlier one, which could bring deleted objects \
+                     back: stop it, empty its metadata_dir and start it again",
+                    node.short()
+                ));
+            }
+            None => {
+                return refused(format!(
+                    "node {} does not report whether its metadata is empty; run the same command again",
+                    node.short()
+                ));
+            }
+        }
+        let last = self.session.record.asked.get(&old).cloned();
+        let known_as = text::known_as(core, old, last.as_deref());
+        let hostnames =
+            [core.nodes.get(&old).and_then(|state| state.hostname.as_deref()), hostname.as_deref()];
+        let is_elsewhere = case::is_elsewhere(hostnames, last.as_deref(), &address.to_string());
+        if is_elsewhere && self.args.yes && self.args.old_identity.is_none() {
+            return refused(format!(
+                "storage node {known_as} is down, but it ran on another machine than {address} and may only be rebooting. If it is \
+                 permanently gone, add --old-identity {}",
+                old.short()
+            ));
+        }
+        let (intent, role, seen) = self.prepare(old).await?;
+        let mut plan =
+            text::swap_plan(&address, node, &known_as, &role, seen.garage.core.as_ref().unwrap_or(core));
+        if is_elsewhere {
+            plan.push_str(
+                "\nThe old identity ran on another machine. Continue only if it is permanently gone.",
+            );
+        }
+        if intent.is_none() {
+            plan.push_str("\nThe new node is not connected yet. A real run connects it first, and then checks its disks.");
+        }
+        Ok((plan, intent))
+    }
+
+    /// Saves the plan. From here on, the same command resumes without asking.
+    fn begin(&mut self, look: &Look, case: Case, swap: Option<Intent>) -> Result<Replacing, Failure> {
+        let replacing = Replacing {
+            address: self.target.address.to_string(),
+            node: self.target.node,
+            case,
+            swap,
+            proving: false,
+        };
+        self.session.update(|record| {
+            record.replacing = Some(replacing.clone());
+            remember(record, look, Time::new(Timestamp::now()));
+            record.fetched.clear();
+            fetched::count(&mut record.fetched, look);
+        })?;
+        Ok(replacing)
+    }
+
+    /// Proves the cluster, which makes the node fetch its blocks, and controls its speed meanwhile.
+    async fn refill(&mut self, case: Case, proving: bool) -> Result<String, Failure> {
+        let node =
+            self.session.record.replacing.as_ref().map_or(self.target.node, |replacing| replacing.node);
+        let goes_on = proving && verify::is_resumable(&self.session.record);
+        self.screen.say(Some(verify::introduction(&self.session, goes_on, false)));
+        let (mut speed, mut blocks, mut rpc) = (Speed::new(node), 0, self.target.rpc);
+        let after_each = async |session: &mut Session, seen: &Look, screen: &mut Screen| {
+            session.update(|record| {
+                record.replacing.iter_mut().for_each(|replacing| replacing.proving = true);
+            })?;
+            blocks = seen.backlogs.get(&node).map_or(blocks, |backlog| backlog.sizes.blocks);
+            rpc = rpc.or_else(|| seen.garage.core.as_ref().ok()?.nodes.get(&node)?.addr);
+            let proof = session.record.redundancy.as_ref().and_then(|status| status.verification.as_ref());
+            let is_scanned = proof
+                .is_some_and(|proof| !proof.phase.is_active() || proof.completed_node_ids.contains(&node));
+            speed.step(session, seen, case.is_empty() && !is_scanned, screen).await
+        };
+        let wish = Wish { goes_on, begun: Instant::now(), timeout: None, keep_waiting: false, sure: SURE };
+        let proven = verify::prove(&mut self.session, wish, self.screen, after_each).await;
+        let outcome = proven.map_err(|(failure, _)| match case {
+            Case::Running if failure.code == code::ACT => Failure {
+                what: format!(
+                    "{}\nIf the failing disk itself prevents the proof, stop Garage on that node, keep its disk unchanged, and run \
+                     this command again for the next steps.",
+                    failure.what
+                ),
+                ..failure
+            },
+            _ => failure,
+        })?;
+        let fetched = self.session.record.fetched.get(&node).map_or(0, |fetched| fetched.total);
+        self.session.update(|record| record.replacing = None)?;
+        let (address, result) = (&self.target.address, outcome.text());
+        if case.is_empty() || fetched > blocks / 2 {
+            return Ok(format!("{result}{}\n", text::next(address, node, case, rpc)));
+        }
+        let steps = text::may_replace_now(address, self.factor);
+        if case == Case::Running {
+            return Err(Failure::with(
+                code::ACT,
+                format!("{address} still has its data, so nothing was replaced yet.\n{result}{steps}"),
+            ));
+        }
+        Ok(format!(
+            "{result}{address} has all of its blocks. If its disk is already replaced, you may discard the old one and start on the \
+             next node.\nIf not: {steps}\n"
+        ))
+    }
+}
+
+/// Asks once. The thread that waits for the answer does not keep the process alive after Ctrl-C.
+async fn confirm() -> Result<(), Failure> {
+    eprint!("Continue? [y/N] ");
+    std::io::stderr().flush().map_err(|error| Failure::error(format!("standard error: {error}")))?;
+    let (send, answer) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || send.send(std::io::stdin().lines().next()));
+    match answer.await {
+        Ok(Some(Ok(line))) if ["y", "yes"].contains(&line.trim().to_lowercase().as_str()) => Ok(()),
+        Ok(Some(Ok(_))) => Err(Failure::with(code::ACT, "not confirmed; the layout was not changed")),
+        _ => {
+            eprintln!();
+            Err(Failure::usage(
+                "no answer on standard input: add --yes to continue without asking; the layout was not changed",
+            ))
+        }
+    }
+}

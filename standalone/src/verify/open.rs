@@ -1,0 +1,244 @@
+//! The checks before a proof launches anything.
+
+use std::time::Instant;
+
+use holdfast_crds::conditions::FullyReplicatedReason as Reason;
+use holdfast_crds::ids::{NodeId, is_dns_label, is_dns_subdomain};
+use holdfast_crds::names::{annotation, tag};
+use holdfast_crds::status::Time;
+use holdfast_reconciler::clock::Clock;
+use holdfast_reconciler::garage::Http;
+use holdfast_reconciler::observe::{Core, GarageView, Partition, judge};
+use holdfast_reconciler::proof::{self, Settings};
+use jiff::Timestamp;
+
+use super::continues;
+use crate::access::{Access, noted};
+use crate::cli::Verify;
+use crate::discovery::{revisit, survey};
+use crate::evidence::Record;
+use crate::look::{Look, Nobody};
+use crate::scopes::Needs;
+use crate::screen::Screen;
+use crate::session::{Session, doubt, remember, site};
+use crate::{Failure, causes, code, speed};
+
+/// The first observation, and the state file of this cluster.
+pub(super) async fn open(
+    args: &Verify,
+    access: &mut Access,
+    http: &Http,
+    settings: &Settings,
+    variable: &impl Fn(&str) -> Option<String>,
+    screen: &mut Screen,
+) -> Result<Session, Failure> {
+    let look = survey(http, access, Needs::Repair).await?;
+    let core = reached(access, &look)?;
+    let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
+    if let Some(why) = nothing_to_prove(&storage) {
+        return Err(Failure::with(code::NOTHING, why.to_owned()));
+    }
+    refuse_operated(core, args.ignore_operator_tags, "")?;
+    let mut session =
+        Session::open(&args.flags, http.clone(), access.clone(), settings.clone(), core, variable)?;
+    session.accepted_loss.clone_from(&args.accept_metadata_loss);
+    let left_raised = speed::restore(&mut session, screen).await;
+    screen.say(left_raised.map(|warning| format!("warning: {warning}")));
+    revisit(http, access, core, &session.record.asked).await;
+
+    let refused = |code, why: &str| Failure::with(code, format!("{why}; no repair was started"));
+    refuse_closed(access, &look, core, None, None).map_err(|failure| refused(failure.code, &failure.what))?;
+    let swapping = session.record.replacing.as_ref().filter(|replacing| replacing.changes_layout());
+    if let Some(replacing) = swapping.filter(|_| judge::settled(core).is_err()) {
+        return Err(refused(code::ACT, &replacing.unfinished()));
+    }
+    let is_new = !continues(args, &session.record);
+    if let Some(why) = absent(&look, core, access).filter(|_| is_new) {
+        return Err(refused(code::ACT, &why));
+    }
+    match unasked(access, &look, core, None) {
+        Some(why) if is_new && access.discover => {
+            let why = format!("{why}. To repair only the listed nodes, without a proof, add --no-discovery");
+            return Err(refused(code::UNASKED, &why));
+        }
+        why => screen.say(why.map(|why| format!("warning: redundancy cannot be verified, because {why}"))),
+    }
+    if let Some(why) = unready(&look, access, settings).filter(|_| is_new) {
+        return Err(refused(code::ACT, &why));
+    }
+    // A node that is known for some seconds counts as up, also when this run ends before that. And a file that cannot be written
+    // is reported now, not ten seconds later.
+    remember(&mut session.record, &look, Time::new(Timestamp::now()));
+    session.store.write(&session.record)?;
+    Ok(session)
+}
+
+/// [`answered`], with the cause and the fix for each address.
+pub(crate) fn reached<'a>(access: &Access, look: &'a Look) -> Result<&'a Core, Failure> {
+    if !look.met.is_empty() {
+        return answered(look);
+    }
+    let why: Vec<String> =
+        causes::silent(access, look).into_iter().map(|(at, why)| format!("{at}: {why}")).collect();
+    let is_unreachable = look.nobody.iter().any(|(_, why)| matches!(why, Nobody::Silent(_)));
+    let note = access.note.as_deref().filter(|_| is_unreachable);
+    Err(Failure::error(noted(format!("no node answers ({})", why.join(". ")), note)))
+}
+
+/// Refuses if a storage node, or the node `also`, does not show its metrics page. `spared` need not.
+pub(crate) fn refuse_closed(
+    access: &Access,
+    look: &Look,
+    core: &Core,
+    also: Option<NodeId>,
+    spared: Option<NodeId>,
+) -> Result<(), Failure> {
+    let mut closed =
+        judge::storage_nodes(core).chain(also).filter(|id| look.closed.contains(id) && Some(*id) != spared);
+    let Some((id, met)) = closed.find_map(|id| look.met.get_key_value(&id)) else { return Ok(()) };
+    Err(Failure::with(
+        code::ACT,
+        format!("node {} at {} {}", id.short(), met.given, causes::closed_page(access)),
+    ))
+}
+
+/// The storage nodes other than `except` that are up and were not queried, with the causes.
+pub(crate) fn unasked(access: &Access, look: &Look, core: &Core, except: Option<NodeId>) -> Option<String> {
+    let is_unasked =
+        |id: &NodeId| Some(*id) != except && judge::is_up(core, *id) && !look.met.contains_key(id);
+    let mut all: Vec<String> = judge::storage_nodes(core)
+        .filter(is_unasked)
+        .map(|id| {
+            format!(
+                "storage node {} cannot be queried directly: {}",
+                id.short(),
+                causes::unasked(access, look, id)
+            )
+        })
+        .collect();
+    if all.is_empty() {
+        return None;
+    }
+    all.extend(causes::silent(access, look).into_iter().map(|(at, why)| format!("{at}: {why}")));
+    Some(all.join(". "))
+}
+
+/// P41. `instead` is the next step, if it is not the operator's proof.
+pub(crate) fn refuse_operated(core: &Core, ignore: bool, instead: &str) -> Result<(), Failure> {
+    let Some(why) = operated(core).filter(|_| !ignore) else { return Ok(()) };
+    let why = if instead.is_empty() {
+        why
+    } else {
+        format!("a Kubernetes operator manages this cluster: {instead}")
+    };
+    Err(Failure::with(
+        code::ACT,
+        format!("{why}; if no operator manages it any more, add --ignore-operator-tags"),
+    ))
+}
+
+/// Garage's answer, or why there is none, by the addresses.
+///
+/// # Errors
+/// Who did not answer, and why.
+pub fn answered(look: &Look) -> Result<&Core, Failure> {
+    if look.met.is_empty() {
+        let why: Vec<String> = look.nobody.iter().map(|(address, why)| format!("{address}: {why}")).collect();
+        return Err(Failure::error(format!("no node answers ({})", why.join("; "))));
+    }
+    look.garage.core.as_ref().map_err(|why| Failure::error(format!("Garage did not answer: {}", why.what)))
+}
+
+fn nothing_to_prove(storage: &[NodeId]) -> Option<&'static str> {
+    match storage {
+        [] => Some("the cluster has no storage node in its layout, so there is nothing to verify"),
+        [_] => Some("the cluster has only one storage node, so there is no redundancy to verify"),
+        _ => None,
+    }
+}
+
+/// An operator looks after this cluster: two that launch repairs would take each other's for their own.
+pub fn operated(core: &Core) -> Option<String> {
+    let mut storage = core.layout.roles.values().filter(|role| role.is_storage());
+    let (name, namespace) = storage.find_map(|role| operator_of(&role.tags))?;
+    Some(format!(
+        "a Kubernetes operator manages this cluster: use `kubectl holdfast verify -n {namespace} {name}`, which sets the \
+         annotation {} on the GarageCluster",
+        annotation::cluster::VERIFY_REDUNDANCY
+    ))
+}
+
+/// The name and namespace in an operator's tags (P41). Both are valid Kubernetes names, which are safe in a shell command.
+fn operator_of(tags: &[String]) -> Option<(&str, &str)> {
+    tags.iter().find(|text| text.starts_with(tag::CLUSTER_UID))?;
+    let mut named = tags.iter().filter_map(|text| text.strip_prefix(tag::CLUSTER)?.split_once('/'));
+    named.find(|(name, namespace)| is_dns_subdomain(name) && is_dns_label(namespace))
+}
+
+/// A listed address without a node, or a storage node that is down.
+fn absent(look: &Look, core: &Core, access: &Access) -> Option<String> {
+    let down = judge::storage_nodes(core).find(|id| !judge::is_up(core, *id));
+    if let Some((at, why)) = causes::silent(access, look).first() {
+        let is_silent =
+            look.nobody.first().is_some_and(|(_, why)| matches!(why, Nobody::NoSuchName | Nobody::Silent(_)));
+        return Some(match (is_silent, down) {
+            (false, _) => format!("{at}: {why}"),
+            (true, None) => format!(
+                "no node answers at {at} ({why}): start that node, or remove its address from --nodes"
+            ),
+            (true, Some(id)) => format!(
+                "no node answers at {at} ({why}), and storage node {} is down: {}",
+                id.short(),
+                causes::down(access, look, core, id)
+            ),
+        });
+    }
+    down.map(|id| format!("storage node {} is down: {}", id.short(), causes::down(access, look, core, id)))
+}
+
+/// Why a new proof could not begin, in one sentence.
+fn unready(look: &Look, access: &Access, settings: &Settings) -> Option<String> {
+    // What the proof itself would say: nobody is young to it, and it has nothing that it could launch.
+    let mut record = Record { request: Some("try".to_owned()), ..Record::new() };
+    let now = Time::new(Timestamp::now());
+    remember(&mut record, look, now.plus_seconds(-settings.timings.settled_start - 60));
+    let doubt = doubt(&mut Clock::default(), Instant::now(), now.timestamp(), look.clock);
+    let garage = with_disks(&look.garage);
+    let step = proof::step(&site(&record, look, access, doubt), &garage, None, now, settings);
+    step.condition
+        .filter(|c| matches!(c.reason, Reason::PreconditionsNotMet | Reason::NotObserved))
+        .map(|c| c.message)
+}
+
+/// A node tells of its disks up to 10 s after its start. They are looked at for longer than that before anything is launched, and
+/// what is still not known then is said then.
+fn with_disks(garage: &GarageView) -> GarageView {
+    let mut garage = garage.clone();
+    // They are judged against the state file once the proof runs, and would hide a precondition here.
+    garage.databases.clear();
+    let enough = Partition { available: u64::MAX, total: u64::MAX };
+    for node in garage.core.iter_mut().flat_map(|core| core.nodes.values_mut()) {
+        node.data_partition.get_or_insert(enough);
+        node.metadata_partition.get_or_insert(enough);
+    }
+    garage
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_tags_of_an_operator_name_a_cluster() {
+        for (tags, named) in [
+            (&["cluster:site-a/objects", "cluster-uid:1"][..], Some(("site-a", "objects"))),
+            (&["cluster:home/rack-1"], None),
+            (&["cluster:my lab/rack 1; echo hello"], None),
+            (&["cluster:my lab/rack 1; echo hello", "cluster-uid:1"], None),
+            (&["cluster:--all/objects", "cluster-uid:1"], None),
+        ] {
+            let tags: Vec<String> = tags.iter().map(|tag| (*tag).to_owned()).collect();
+            assert_eq!(operator_of(&tags), named, "{tags:?}");
+        }
+    }
+}
