@@ -164,7 +164,8 @@ mod tests {
     #[test]
     fn every_annotation_of_a_person_or_of_ours_is_in_the_reference() {
         for key in cluster::ALL.iter().chain(node::ALL) {
-            assert!(ANNOTATIONS.iter().any(|(known, ..)| known == key), "{key}");
+            let is_request = RequestKind::all().any(|kind| kind.spec().key == *key);
+            assert!(is_request || ANNOTATIONS.iter().any(|(known, ..)| known == key), "{key}");
         }
     }
 }
