@@ -80,10 +80,11 @@ fuzz: ## Fuzz conversion, annotations, reviews and manifests for SECONDS each (d
 	  cargo +nightly fuzz run $$target -- -max_total_time=$(or $(SECONDS),600) || exit 1; done
 
 # Both packages each time: for one alone every dependency is built again, with other features.
+COMMA := ,
 BENCH := RUSTFLAGS="$${RUSTFLAGS:-} --cfg holdfast_release" cargo bench --locked --package holdfast-crds --package holdfast-reconciler --features holdfast-reconciler/simulation
 
 .PHONY: bench
-bench: ## Measure admission, conversion, proofs, reconciles and refills (see webhook/benches/README.md for the options)
+bench: ## Measure admission, conversion, proofs, reconciles, refills and buckets (see webhook/benches/README.md for the options)
 	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench && image/build.sh "$$out" && \
 	  $(if $(AGAINST),,go test -C tests/peer . && go build -C tests/peer -trimpath -ldflags "-s -w" -o "$$out/peer" . &&) \
 	  "$$out/serving" $(or $(SECONDS),10) --rounds $(or $(ROUNDS),3) --json "$$out/serving.json" \
@@ -100,6 +101,8 @@ bench: ## Measure admission, conversion, proofs, reconciles and refills (see web
 	    --rounds $(or $(ROUNDS),3) --json "$$out/passes.json"
 	@tests/assets.sh bench && cargo build --locked --workspace --bins --test recovery && \
 	  HOLDFAST_PROGRAM=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench/garage-holdfast cargo test --locked --workspace --test recovery -- --nocapture
+	@HOLDFAST_BUCKETS=$(or $(BUCKETS),50$(COMMA)1000) HOLDFAST_PROGRAM=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench/garage-holdfast \
+	  cargo test --locked --workspace --test buckets -- --nocapture
 
 .PHONY: soak
 soak: ## Disrupt a site for MINUTES (default 60, from SEED), then run the long suites and SCHEDULES simulations: about 5 hours

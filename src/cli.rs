@@ -86,6 +86,9 @@ pub struct ServeArgs {
     /// Manage node-local pools. Set to false if another operator of this API group manages them.
     #[arg(long, env = "HOLDFAST_POOLS_MANAGE", default_value_t = true, action = clap::ArgAction::Set)]
     pub pools_manage: bool,
+    /// Manage GarageBuckets, GarageKeys, GarageReferenceGrants and handles [default: the value of --pools-manage]
+    #[arg(long, env = "HOLDFAST_BUCKETS_MANAGE")]
+    pub buckets_manage: Option<bool>,
     /// Garage image tag for new sites whose spec sets no image. Existing sites keep their image.
     #[arg(long, env = "HOLDFAST_GARAGE_TAG", default_value = "v2.5.0")]
     pub garage_tag: String,

@@ -10,6 +10,7 @@ use holdfast_certs::manage::{Expiry, Files, SelfSigned, Trust};
 use holdfast_certs::phase::Policy;
 use holdfast_crds::node::GarageNode;
 use holdfast_reconciler::controllers::Context;
+use holdfast_reconciler::controllers::buckets;
 use holdfast_reconciler::controllers::cluster::{self, Settings};
 use holdfast_reconciler::lease::{Election, Timing};
 use holdfast_reconciler::{caches, site};
@@ -194,6 +195,15 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
             cluster::run_in(context.clone(), namespace.map(str::to_owned), settings.clone(), metrics.clone());
         endless.push(parts.spawn(async move { Err(format!("reconciler: {}", run.await)) }));
     }
+    let bucket_metrics = buckets::Metrics::register(&mut registry);
+    if args.buckets_manage.unwrap_or(args.pools_manage) {
+        let settings = buckets::Settings {
+            namespaces: args.namespaces.clone(),
+            cluster_domain: args.cluster_domain.clone(),
+        };
+        let run = buckets::run(context.clone(), settings, bucket_metrics);
+        endless.push(parts.spawn(async move { Err(format!("buckets and keys: {}", run.await)) }));
+    }
     let given_back = shutdown.clone();
     parts.spawn(
         async move { election.run(given_back.cancelled_owned()).await.map_err(|lost| lost.to_string()) },
@@ -371,6 +381,7 @@ mod tests {
             Server::bind(Config::new(listen), slot, Arc::new(holdfast_webhook::NoLookups), &mut registry)
                 .unwrap();
         let _metrics = cluster::Metrics::register(&mut registry);
+        let _buckets = buckets::Metrics::register(&mut registry);
         let leases: Api<Lease> = Api::namespaced(
             Client::try_from(kube::Config::new("http://127.0.0.1:1".parse().unwrap())).unwrap(),
             "x",

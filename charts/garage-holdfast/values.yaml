@@ -37,6 +37,10 @@ pools:
   # deleting data that was written in the meantime. Set to false if the storage Nodes cannot pull that image.
   postponeLifecycle: true
 
+buckets:
+  # Reconcile GarageBuckets, GarageKeys, GarageReferenceGrants and handles: true or false. Defaults to pools.manage.
+  manage: null
+
 watch:
   # Namespaces to reconcile and to validate requests in. Empty means all. Conversion is always cluster-wide.
   namespaces: []

@@ -144,7 +144,7 @@ pub const OF_THE_FULL_OPERATOR: [&str; 19] = [
 ];
 
 reasons! {
-    /// Condition types. On a GarageCluster but for `Ready`, which a GarageNode has too.
+    /// Condition types of all kinds.
     ConditionType {
         /// Every object is on every node that should hold it. Informational.
         FullyReplicated,
@@ -162,10 +162,102 @@ reasons! {
         Ready,
         /// A partition has lost its quorum (True = bad).
         QuorumAtRisk,
+        /// Whether this operator applies the spec of a GarageBucket or GarageKey.
+        Adopted,
+        /// True means that a deleted GarageBucket is waiting.
+        DeletionBlocked,
+        /// Whether Garage has the lifecycle rules of a GarageBucket.
+        LifecycleConfigured,
+        /// False means that a GarageKey asks for buckets that its namespace may not reach.
+        PermissionsConfigured,
+        /// Whether an object in another namespace uses this GarageReferenceGrant.
+        InUse,
+        /// Whether the operator can manage buckets and keys through a GarageCluster that has only `spec.connectTo`.
+        ManagementHandleReady,
         /// One more storage node may go away without clients losing reads or writes.
         DisruptionAllowed,
         /// Every member runs what the spec asks for.
         StorageRolloutReady,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::Ready`] on a bucket, key or grant.
+    AccessReason {
+        /// True: The bucket matches its GarageBucket.
+        BucketReady,
+        /// True: The key matches its GarageKey, and its Secret is up to date.
+        KeyReady,
+        /// True: The GarageReferenceGrant is valid.
+        GrantPresent,
+        /// False: The GarageCluster of this bucket or key does not exist, or its Admin API gave no reliable answer.
+        ClusterNotReady,
+        /// False: The GarageCluster of this bucket or key is being deleted.
+        ClusterDeleting,
+        /// False: Garage does not accept the imported credentials.
+        ImportKeyRejected,
+        /// False: Another operator left this object, and its spec has changes that are not applied yet.
+        AdoptionPending,
+        /// False: the message shows the error.
+        ReconcileFailed,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::Adopted`].
+    AdoptionReason {
+        /// True: The operator applies the spec and repairs drift.
+        Managed,
+        /// False: Another operator left this object, and Garage or the Secret differs from its spec.
+        DriftFound,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::DeletionBlocked`].
+    DeletionReason {
+        /// True: The bucket still contains data.
+        BucketNotEmpty,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::LifecycleConfigured`].
+    LifecycleReason {
+        /// True: Garage has the rules in the spec.
+        Applied,
+        /// False: Garage did not store the rules.
+        ApplyFailed,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::PermissionsConfigured`].
+    PermissionsReason {
+        /// False: No grant allows a bucket that the key names.
+        BucketScopeDenied,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::InUse`].
+    InUseReason {
+        /// True: The objects in status.inUseBy have references that this grant allows.
+        ActiveReferences,
+        /// False: No object uses this grant.
+        NoReferences,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::ManagementHandleReady`].
+    HandleReason {
+        /// True: The Admin API responds and Garage has a quorum.
+        ReconcileSuccess,
+        /// False: spec.connectTo is incomplete, or its admin token cannot be read.
+        AdminTokenMissing,
+        /// False: The Admin API does not respond, rejects the token, or reports no quorum.
+        AdminUnreachable,
     }
 }
 

@@ -13,7 +13,7 @@ use kube::CustomResourceExt;
 use serde_json::{Map, Value, json};
 
 use crate::names::GROUP;
-use crate::{manifest, node, v1beta1, v1beta2};
+use crate::{buckets, manifest, node, v1beta1, v1beta2};
 
 /// Why a definition could not be built: a defect of this crate, which its tests exclude.
 #[derive(Debug, thiserror::Error)]
@@ -39,12 +39,18 @@ pub struct ConversionService {
 /// Path of the conversion webhook.
 pub const CONVERT_PATH: &str = "/convert";
 
-/// Both definitions. Without a conversion service the GarageCluster has no conversion stanza: server-side apply then leaves
+/// All definitions. Without a conversion service the GarageCluster has no conversion stanza: server-side apply then leaves
 /// alone what is in the cluster, the bundle that was injected there too (strategy `None` beside a bundle is refused by the
 /// API server). In a cluster without one the API server takes `None`: it shows a stored v1beta2 object under the name
 /// v1beta1 unchanged.
 pub fn all(conversion: Option<&ConversionService>) -> Result<Vec<CustomResourceDefinition>, CrdError> {
-    Ok(vec![garage_cluster(conversion)?, garage_node()?])
+    Ok(vec![
+        garage_cluster(conversion)?,
+        garage_node()?,
+        garage_bucket()?,
+        garage_key()?,
+        garage_reference_grant()?,
+    ])
 }
 
 /// The definitions as one YAML stream, as `kubectl apply -f -` takes it.
@@ -181,6 +187,66 @@ pub fn garage_node() -> Result<CustomResourceDefinition, CrdError> {
             }),
         ],
     )
+}
+
+/// `garagebuckets.garage.rajsingh.info`.
+pub fn garage_bucket() -> Result<CustomResourceDefinition, CrdError> {
+    let columns = [
+        column("Cluster", "string", ".spec.clusterRef.name"),
+        column("Alias", "string", ".status.globalAlias"),
+        column("Size", "string", ".status.size"),
+        column("Objects", "integer", ".status.quotaUsage.objectCount"),
+        column("Website", "boolean", ".status.websiteEnabled"),
+        column("Phase", "string", ".status.phase"),
+        wide(condition_column("Adopted", "Adopted", "status")),
+        wide(condition_column("Message", "Ready", "message")),
+        age(),
+    ];
+    let version = stored_v1beta1(&buckets::GarageBucket::crd(), "A bucket in Garage.", &columns)?;
+    definition("GarageBucket", "gb", &[unserved_v1alpha1(), version])
+}
+
+/// `garagekeys.garage.rajsingh.info`.
+pub fn garage_key() -> Result<CustomResourceDefinition, CrdError> {
+    let columns = [
+        column("Cluster", "string", ".spec.clusterRef.name"),
+        column("KeyID", "string", ".status.keyId"),
+        column("AccessKeyID", "string", ".status.accessKeyId"),
+        column("Phase", "string", ".status.phase"),
+        column("ClusterWide", "boolean", ".status.clusterWide"),
+        wide(condition_column("Adopted", "Adopted", "status")),
+        wide(condition_column("Message", "Ready", "message")),
+        age(),
+    ];
+    let version = stored_v1beta1(&buckets::GarageKey::crd(), "An S3 access key and its Secret.", &columns)?;
+    definition("GarageKey", "gk", &[unserved_v1alpha1(), version])
+}
+
+/// `garagereferencegrants.garage.rajsingh.info`.
+pub fn garage_reference_grant() -> Result<CustomResourceDefinition, CrdError> {
+    let columns = [condition_column("InUse", "InUse", "status"), age()];
+    let description = "Allows buckets and keys in other namespaces to refer to objects in this one.";
+    let version = stored_v1beta1(&buckets::GarageReferenceGrant::crd(), description, &columns)?;
+    definition("GarageReferenceGrant", "grg", &[version])
+}
+
+fn stored_v1beta1(
+    derived: &CustomResourceDefinition,
+    description: &str,
+    columns: &[Value],
+) -> Result<Value, CrdError> {
+    Ok(json!({
+        "name": "v1beta1",
+        "served": true,
+        "storage": true,
+        "schema": { "openAPIV3Schema": schema(derived, description, Value::Null)? },
+        "subresources": { "status": {} },
+        "additionalPrinterColumns": columns,
+    }))
+}
+
+fn condition_column(name: &str, condition: &str, field: &str) -> Value {
+    column(name, "string", &format!(".status.conditions[?(@.type==\"{condition}\")].{field}"))
 }
 
 fn definition(kind: &str, short: &str, versions: &[Value]) -> Result<CustomResourceDefinition, CrdError> {

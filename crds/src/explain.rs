@@ -82,6 +82,22 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::Ready => {
             "The overall state of the object. It has the same meaning as with other operators of this API group."
         }
+        ConditionType::Adopted => {
+            "Whether this operator applies the spec of a GarageBucket or GarageKey. It changes nothing for an object that another operator left until Garage matches the spec or you accept the differences."
+        }
+        ConditionType::DeletionBlocked => {
+            "True means that a deleted GarageBucket is waiting. The operator never empties a bucket."
+        }
+        ConditionType::LifecycleConfigured => {
+            "Whether Garage has the lifecycle rules of a GarageBucket. It does not affect `Ready`."
+        }
+        ConditionType::PermissionsConfigured => {
+            "False means that a GarageKey asks for buckets that its namespace may not reach. The condition is not set otherwise."
+        }
+        ConditionType::InUse => "Whether an object in another namespace uses this GarageReferenceGrant.",
+        ConditionType::ManagementHandleReady => {
+            "Whether the operator can manage buckets and keys through a GarageCluster that has only `spec.connectTo`."
+        }
         ConditionType::QuorumAtRisk => "True means that a partition has lost its write quorum.",
         ConditionType::DisruptionAllowed => {
             "Whether one more storage node can be down temporarily, such as for a reboot, without failing client reads or writes. It returns to True automatically after each reboot. This condition does not verify redundancy. Do not wipe a disk based on it."
@@ -370,8 +386,29 @@ table! {
             "The node-local pools are not converged."
             "See NodeLocalPoolsReady.";
         ReconcileFailed False Act
-            "The operator could not reconcile this GarageNode. The message shows the error."
+            "The operator could not reconcile this object. The message shows the error."
             "Fix what the message names.";
+        BucketReady True Good
+            "The bucket matches its GarageBucket."
+            "Nothing.";
+        KeyReady True Good
+            "The key matches its GarageKey, and its Secret is up to date."
+            "Nothing.";
+        GrantPresent True Good
+            "The GarageReferenceGrant is valid."
+            "Nothing.";
+        ClusterNotReady False Waiting
+            "The GarageCluster of this bucket or key does not exist, or its Admin API gave no reliable answer. Existing buckets and keys keep working."
+            "Check the GarageCluster that the message names. The operator retries automatically.";
+        ClusterDeleting False Waiting
+            "The GarageCluster of this bucket or key is being deleted."
+            "Delete this object too. Garage is not called.";
+        ImportKeyRejected False Act
+            "Garage does not accept the imported credentials."
+            "Create another GarageKey with other credentials.";
+        AdoptionPending False Act
+            "Another operator left this object, and its spec has changes that are not applied yet."
+            "See the Adopted condition.";
         NodeReady True Good
             "This GarageNode has a role, and Garage reports it as up."
             "Nothing.";
@@ -381,6 +418,51 @@ table! {
         NodeDisconnected False Waiting
             "Garage does not report this GarageNode as up."
             "Check its Pod, its Node and the network.";
+    }
+    Adopted {
+        Managed True Good
+            "The operator applies the spec and repairs drift."
+            "Nothing.";
+        DriftFound False Act
+            "Another operator left this object, and Garage or the Secret differs from its spec. The message lists the changes that the operator would make."
+            "Change the spec to match, or set the annotation garage.rajsingh.info/accept-drift=true.";
+    }
+    DeletionBlocked {
+        BucketNotEmpty True Act
+            "The bucket still contains data. It stays available through S3."
+            "Empty the bucket, or set spec.deletionPolicy: Retain to keep it in Garage.";
+    }
+    LifecycleConfigured {
+        Applied True Good
+            "Garage has the rules in the spec."
+            "Nothing.";
+        ApplyFailed False Act
+            "Garage did not store the rules."
+            "Upgrade Garage to 2.3.0 or newer, or correct the rules.";
+    }
+    PermissionsConfigured {
+        BucketScopeDenied False Act
+            "No grant allows a bucket that the key names. The key has no permissions on that bucket."
+            "Remove the entry, or extend the GarageReferenceGrant as the message says.";
+    }
+    InUse {
+        ActiveReferences True Good
+            "The objects in status.inUseBy have references that this grant allows."
+            "Nothing.";
+        NoReferences False Good
+            "No object uses this grant."
+            "Nothing.";
+    }
+    ManagementHandleReady {
+        ReconcileSuccess True Good
+            "The Admin API responds and Garage has a quorum."
+            "Nothing.";
+        AdminTokenMissing False Act
+            "spec.connectTo is incomplete, or its admin token cannot be read."
+            "Fix the field or the Secret that the message names.";
+        AdminUnreachable False Waiting
+            "The Admin API does not respond, rejects the token, or reports no quorum."
+            "Check the URL, the token and the Garage cluster.";
     }
     QuorumAtRisk {
         PartitionsBelowQuorum True Act
@@ -443,6 +525,10 @@ mod tests {
     #![allow(clippy::panic)]
     use super::*;
     use crate::conditions::{
+        AccessReason, AdoptionReason, DeletionReason, HandleReason, InUseReason, LifecycleReason,
+        PermissionsReason,
+    };
+    use crate::conditions::{
         AnotherControllerReason, DisruptionReason, FullyReplicatedReason, IdentityReplacedReason,
         NodeReadyReason, OutOfServiceReason, PoolsReason, QuorumReason, ReadyReason, RolloutReason,
         StatusPrunedReason,
@@ -462,7 +548,13 @@ mod tests {
             NodeLocalPoolsReady: PoolsReason;
             AnotherController: AnotherControllerReason;
             StatusPruned: StatusPrunedReason;
-            Ready: ReadyReason, NodeReadyReason;
+            Ready: ReadyReason, NodeReadyReason, AccessReason;
+            Adopted: AdoptionReason;
+            DeletionBlocked: DeletionReason;
+            LifecycleConfigured: LifecycleReason;
+            PermissionsConfigured: PermissionsReason;
+            InUse: InUseReason;
+            ManagementHandleReady: HandleReason;
             QuorumAtRisk: QuorumReason;
             DisruptionAllowed: DisruptionReason;
             StorageRolloutReady: RolloutReason;

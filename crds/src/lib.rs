@@ -2,6 +2,7 @@
 //!
 //! No I/O, no clock, no client. The webhook and the reconciler share it, so that a rule exists once.
 
+pub mod buckets;
 pub mod claims;
 pub mod cluster_status;
 mod compat;

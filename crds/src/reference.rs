@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 
 use serde_json::Value;
 
+use crate::buckets::names as buckets;
 use crate::conditions::ConditionType;
 use crate::crd::{self, CrdError};
 use crate::explain::{TABLE, condition_meaning};
@@ -73,6 +74,36 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
         "any value except `false`",
         "GarageNode. Another operator has suspended work on the member. The value may be the name of an operation.",
     ),
+    (
+        buckets::ACCEPT_DRIFT,
+        "`true`",
+        "GarageBucket, GarageKey. Applies the spec of an object that another operator left, although Garage differs from it.",
+    ),
+    (
+        buckets::CLEANUP_UPLOADS,
+        "any value",
+        "GarageBucket. Removes incomplete multipart uploads once. The operator then removes the annotation.",
+    ),
+    (
+        buckets::CLEANUP_OLDER_THAN,
+        "a duration, such as `48h`",
+        "GarageBucket. The minimum age of those uploads. Defaults to 24 hours, also if the value is invalid.",
+    ),
+    (
+        buckets::REPLACEMENT_NONCE,
+        "a UUID",
+        "GarageKey. Set by the operator: changes the derived credentials after Garage has deleted the previous ones.",
+    ),
+    (
+        buckets::RESOLVED_IMPORT,
+        "an access key ID",
+        "GarageKey. Set by the operator: the key that it imported.",
+    ),
+    (
+        buckets::TEMPLATE_KEYS,
+        "JSON",
+        "Generated Secret. Set by the operator: the labels and annotations that came from `secretTemplate`.",
+    ),
 ];
 
 /// The chart's `files/validated-annotations.yaml`: the annotations whose changes the API server sends to the webhook.
@@ -114,16 +145,25 @@ pub fn page() -> Result<String, CrdError> {
     }
     let cluster = serde_json::to_value(crd::garage_cluster(None)?)?;
     let node = serde_json::to_value(crd::garage_node()?)?;
+    let bucket = serde_json::to_value(crd::garage_bucket()?)?;
+    let key = serde_json::to_value(crd::garage_key()?)?;
+    let grant = serde_json::to_value(crd::garage_reference_grant()?)?;
     for (title, definition, version, path) in [
         ("GarageCluster `status`", &cluster, 2, "status"),
         ("GarageNode `status`", &node, 1, "status"),
         ("GarageCluster `spec`, v1beta2", &cluster, 2, "spec"),
+        ("GarageBucket `spec`", &bucket, 1, "spec"),
+        ("GarageBucket `status`", &bucket, 1, "status"),
+        ("GarageKey `spec`", &key, 1, "spec"),
+        ("GarageKey `status`", &key, 1, "status"),
+        ("GarageReferenceGrant `spec`", &grant, 0, "spec"),
+        ("GarageReferenceGrant `status`", &grant, 0, "status"),
     ] {
         let _ = writeln!(out, "\n## Fields: {title}\n\n| field | type | meaning |\n| --- | --- | --- |");
         let pointer = format!("/spec/versions/{version}/schema/openAPIV3Schema/properties/{path}");
         if let Some(schema) = definition.pointer(&pointer) {
             // The whole of status is ours; of a spec the first levels are enough to find one's way.
-            fields(&mut out, path, schema, if path == "status" { 5 } else { 2 });
+            fields(&mut out, path, schema, if path == "spec" && version == 2 { 2 } else { 5 });
         }
     }
     Ok(out)

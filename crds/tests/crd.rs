@@ -162,7 +162,7 @@ fn an_object_written_for_the_full_operator_is_stored_whole() {
 #[test]
 fn status_has_no_default() {
     every_schema(&mut |path, schema| {
-        if path.contains(".status") {
+        if path.contains("\".status") {
             assert!(
                 schema.get("default").is_none(),
                 "{path}: the API server would write {}",
@@ -304,7 +304,7 @@ fn versions_are_served_and_stored_as_in_an_existing_cluster() {
             })
             .collect()
     };
-    let [cluster, node] = crds().try_into().unwrap();
+    let [cluster, node, bucket, key, grant] = crds().try_into().unwrap();
     assert_eq!(
         of(&cluster),
         [
@@ -317,6 +317,7 @@ fn versions_are_served_and_stored_as_in_an_existing_cluster() {
         of(&node),
         [("v1alpha1".to_owned(), false, false, false), ("v1beta1".to_owned(), true, true, false)]
     );
+    assert_eq!((of(&bucket), of(&key), of(&grant)), (of(&node), of(&node), of(&node)[1..].to_vec()));
     assert_eq!(cluster["metadata"]["name"], "garageclusters.garage.rajsingh.info");
     assert_eq!(node["metadata"]["name"], "garagenodes.garage.rajsingh.info");
     let scale =

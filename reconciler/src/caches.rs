@@ -367,7 +367,7 @@ where
 }
 
 /// What a person can do about a failing watch, without the server's raw text.
-fn explain(error: &watcher::Error) -> &'static str {
+pub(crate) fn explain(error: &watcher::Error) -> &'static str {
     let source = match error {
         watcher::Error::InitialListFailed(e)
         | watcher::Error::WatchStartFailed(e)

@@ -38,6 +38,7 @@
 
 pub mod act;
 mod backend;
+mod buckets;
 pub mod caches;
 pub mod clock;
 mod cluster_facts;

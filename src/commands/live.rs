@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use holdfast_crds::buckets::{Catalog, GarageBucket, GarageKey, Needs};
 use holdfast_crds::lint::Live;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::v1beta2::GarageCluster;
@@ -81,6 +82,22 @@ impl Live for Cluster {
 
     fn node(&self, namespace: &str, name: &str) -> Fact<Option<String>> {
         self.json::<GarageNode>(namespace, name)
+    }
+
+    fn stored(&self, kind: &str, namespace: &str, name: &str) -> Fact<Option<String>> {
+        match kind {
+            "GarageBucket" => self.json::<GarageBucket>(namespace, name),
+            "GarageKey" => self.json::<GarageKey>(namespace, name),
+            _ => Fact::Known(None),
+        }
+    }
+
+    fn catalog(&self, needs: &Needs) -> Fact<Catalog> {
+        match self.read(holdfast_webhook::read_catalog(&self.client, &[], needs)) {
+            Fact::Known(Some(catalog)) => Fact::Known(catalog),
+            Fact::Known(None) => Fact::Unknown(Cow::Borrowed("the CRDs are not installed")),
+            Fact::Unknown(why) => Fact::Unknown(why),
+        }
     }
 
     fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<Member>> {

@@ -104,6 +104,19 @@ impl Store {
         Ok(store)
     }
 
+    /// An existing bucket, with an existing key.
+    pub fn with_key(name: &str, id: &str, secret: &str, endpoint: SocketAddr) -> Self {
+        Self {
+            name: name.to_owned(),
+            credentials: Credentials::new(id, secret),
+            endpoints: Mutex::new(vec![endpoint]),
+            next: AtomicUsize::new(0),
+            asked_again: AtomicU64::new(0),
+            reconnects: false,
+            http: reqwest::Client::new(),
+        }
+    }
+
     /// The same bucket through a Service. Each request makes a new connection, so that the Service routes each one, and a failed
     /// connection is retried as S3 clients do.
     pub fn through_service(self, service: SocketAddr) -> Result<Self> {

@@ -48,6 +48,8 @@ pub enum Fault {
     CutAfterProcessed,
     /// Garage does not hear of the call; an answer with this status and an empty body.
     Status(u16),
+    /// Garage does not hear of the call; an error of its own form, with this status and code.
+    Refusal(u16, &'static str),
     /// Garage's answer, changed.
     Change(Arc<dyn Fn(&mut Value) + Send + Sync>),
     /// Garage's answer is replaced by this text.
@@ -349,6 +351,13 @@ async fn answer(request: Request<Incoming>, pod: PodNet, port: u16, state: Arc<M
         Some(Fault::Hang) => std::future::pending().await,
         Some(Fault::Status(status)) => {
             let mut response = Response::new(Full::default());
+            *response.status_mut() =
+                StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+            return Ok(response);
+        }
+        Some(Fault::Refusal(status, code)) => {
+            let mut response =
+                Response::new(Full::from(serde_json::json!({"code": code, "message": ""}).to_string()));
             *response.status_mut() =
                 StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
             return Ok(response);

@@ -25,6 +25,14 @@ impl Permission {
     pub fn new(group: &str, resource: &str, verb: &str) -> Self {
         Self { group: group.to_owned(), resource: resource.to_owned(), verb: verb.to_owned() }
     }
+
+    /// Whether only buckets and keys need it. The suite `buckets` checks that these are used.
+    pub fn is_for_buckets(&self) -> bool {
+        ["garagebuckets", "garagekeys", "garagereferencegrants"]
+            .iter()
+            .any(|kind| self.resource.starts_with(kind))
+            || (self.resource == "secrets" && self.verb == "delete")
+    }
 }
 
 impl fmt::Display for Permission {

@@ -71,10 +71,7 @@ fn the_webhooks_see_nothing_of_the_control_planes_own_and_never_hold_it_up() {
                 assert_eq!(rule["apiGroups"], serde_json::json!(["garage.rajsingh.info"]));
                 for resource in rule["resources"].as_array().unwrap() {
                     let resource = resource.as_str().unwrap();
-                    assert!(
-                        resource.starts_with("garageclusters") || resource.starts_with("garagenodes"),
-                        "{resource}"
-                    );
+                    assert!(resource.starts_with("garage"), "{resource}");
                 }
             }
         }
@@ -101,9 +98,9 @@ fn with_namespaces_of_its_own_the_webhooks_judge_what_is_in_them_and_nothing_els
     };
     let never = (json!("NotIn"), json!(["kube-system", "holdfast-system"]));
     let Some(everywhere) = judged(&[]) else { return };
-    assert_eq!(everywhere, vec![vec![never.clone()]; 2]);
+    assert_eq!(everywhere, vec![vec![never.clone()]; 3]);
     let own = judged(&["watch.namespaces=[\"a\", \"b\"]"]).unwrap();
-    assert_eq!(own, vec![vec![never, (json!("In"), json!(["a", "b"]))]; 2]);
+    assert_eq!(own, vec![vec![never, (json!("In"), json!(["a", "b"]))]; 3]);
 }
 
 /// The serving certificate was its own CA: at its renewal both bundles had the new one alone, while the Pods served the
@@ -144,7 +141,7 @@ fn the_definitions_are_kept_on_uninstall_and_absent_when_another_owns_them() {
     let Some(rendered) = helm(&[]) else { return };
     let documents = rendered.unwrap();
     let crds = of_kind(&documents, "CustomResourceDefinition");
-    assert_eq!(crds.len(), 2);
+    assert_eq!(crds.len(), 5);
     for crd in crds {
         assert_eq!(crd["metadata"]["annotations"]["helm.sh/resource-policy"], "keep");
     }
@@ -171,7 +168,7 @@ fn a_copy_of_the_chart_without_its_links_is_whole_and_one_without_definitions_is
     let folder = tempfile::tempdir().unwrap();
     copy(&chart(), folder.path());
     let Some(documents) = template_of(folder.path(), &[]).unwrap() else { return };
-    assert_eq!(of_kind(&documents, "CustomResourceDefinition").len(), 2);
+    assert_eq!(of_kind(&documents, "CustomResourceDefinition").len(), 5);
     std::fs::remove_dir_all(folder.path().join("files/crds")).unwrap();
     let refused = template_of(folder.path(), &[]).unwrap_err().to_string();
     assert!(refused.contains("has no files/crds"), "{refused}");
@@ -183,7 +180,7 @@ fn a_packed_chart_has_its_definitions_and_says_what_it_is() {
     let folder = tempfile::tempdir().unwrap();
     let Some(archive) = package(folder.path()).unwrap() else { return };
     let documents = template_of(&archive, &[]).unwrap().unwrap();
-    assert_eq!(of_kind(&documents, "CustomResourceDefinition").len(), 2);
+    assert_eq!(of_kind(&documents, "CustomResourceDefinition").len(), 5);
     let output = std::process::Command::new("tar").arg("-tzf").arg(&archive).output().unwrap();
     let files = String::from_utf8(output.stdout).unwrap();
     assert!(files.lines().any(|file| file.split('/').nth(1) == Some("README.md")), "{files}");
@@ -282,9 +279,38 @@ fn the_roles_permit_to_watch_exactly_what_the_caches_watch_with_and_without_the_
                 })
             })
             .collect();
-        let watched: BTreeSet<String> =
+        let mut watched: BTreeSet<String> =
             caches::watched(manage).iter().map(|kind| format!("{}/{}", kind.group, kind.resource)).collect();
+        if manage {
+            let kinds = ["garagebuckets", "garagekeys", "garagereferencegrants"];
+            watched.extend(kinds.map(|kind| format!("garage.rajsingh.info/{kind}")));
+            watched.extend(["/namespaces", "/secrets"].map(str::to_owned));
+        }
         assert_eq!(permitted, watched, "{set:?}");
+    }
+}
+
+#[test]
+fn buckets_are_managed_with_the_pools_unless_their_own_value_says_otherwise() {
+    for (set, is_managed, flag) in [
+        (&[][..], true, None),
+        (&["buckets=null"], true, None),
+        (&["pools.manage=false"], false, None),
+        (&["buckets.manage=false"], false, Some("--buckets-manage=false")),
+        (&["pools.manage=false", "buckets.manage=true"], true, Some("--buckets-manage=true")),
+    ] {
+        let Some(rendered) = helm(set) else { return };
+        let documents = rendered.unwrap();
+        for kind in ["CustomResourceDefinition", "ClusterRole", "ValidatingWebhookConfiguration"] {
+            assert_eq!(
+                json!(of_kind(&documents, kind)).to_string().contains("garagekeys"),
+                is_managed,
+                "{set:?}: {kind}"
+            );
+        }
+        let args = &of_kind(&documents, "Deployment")[0]["spec"]["template"]["spec"]["containers"][0]["args"];
+        let mut args = args.as_array().unwrap().iter().filter_map(Value::as_str);
+        assert_eq!(args.find(|arg| arg.starts_with("--buckets")), flag, "{set:?}");
     }
 }
 

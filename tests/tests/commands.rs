@@ -405,7 +405,7 @@ fn crds_merge_leaves_the_words_of_another_operator_words_for_kubectl() {
 #[test]
 fn crds_prints_no_conversion_unless_it_is_told_the_service() {
     let without = text(&run(&["crds"], "").stdout);
-    assert_eq!(without.matches("kind: CustomResourceDefinition").count(), 2);
+    assert_eq!(without.matches("kind: CustomResourceDefinition").count(), 5);
     assert!(!without.contains("\n  conversion:"), "what is in the cluster is left alone");
     let with = text(&run(&["crds", "--conversion-service", "ns/svc"], "").stdout);
     assert!(with.contains("strategy: Webhook") && !with.contains("caBundle"), "the bundle is injected");

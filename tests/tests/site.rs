@@ -75,7 +75,7 @@ async fn the_chart_installs_and_two_replicas_serve(bed: Arc<Bed>) -> TestResult 
 async fn the_crds_are_accepted_without_a_warning(bed: Arc<Bed>) -> TestResult {
     let crds = bed.product(&["crds"]).await?;
     let (said, warned) = bed.kubectl_said(&["apply", "--server-side", "-f", "-"], Some(&crds)).await?;
-    assert_eq!(said.matches("serverside-applied").count(), 2, "{said}");
+    assert_eq!(said.matches("serverside-applied").count(), 5, "{said}");
     assert_eq!(warned, "");
     the_schema_refuses_a_status_that_cannot_be(&bed).await?;
     // Helm takes over nothing that it did not install.

@@ -30,6 +30,7 @@
 //!   `charts/garage-holdfast/templates/webhooks.yaml` selects the changes that are sent.
 //! - [`NODE_PATH`]: `garagenodes` and `garagenodes/status`, `CREATE` and `UPDATE`, `apiVersions: [v1beta1]`; its
 //!   match condition is in the same file.
+//! - [`BUCKETS_PATH`]: `garagebuckets`, `garagekeys` and `garagereferencegrants`, `CREATE` and `UPDATE`, `apiVersions: [v1beta1]`.
 //! - [`CONVERT_PATH`]: the conversion stanza of the GarageCluster CRD, review version `v1`.
 //! - If only some namespaces are watched ([`KubeLookups::only_in`]): a `namespaceSelector` for them.
 //! - `failurePolicy: Fail`, `timeoutSeconds: 5`, `sideEffects: None`, `admissionReviewVersions: [v1]`.
@@ -38,6 +39,7 @@
 
 mod admission;
 mod body;
+mod buckets;
 mod cert;
 mod compat;
 mod config;
@@ -54,6 +56,7 @@ mod spans;
 mod uid;
 
 pub use admission::NoLookups;
+pub use buckets::{BUCKETS_PATH, read_catalog};
 pub use cert::CertSlot;
 pub use config::Config;
 pub use limits::{Place, Places};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt};
+use holdfast_crds::buckets::{Catalog, Needs};
 use holdfast_crds::ids::{Quoted, is_dns_label, is_dns_subdomain};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::validate::{ClusterView, Fact, Member, Parent};
@@ -24,6 +25,11 @@ pub trait Lookups: Send + Sync + 'static {
     /// Whether another operator runs the members.
     fn is_unmanaged(&self) -> bool {
         false
+    }
+
+    /// The buckets, keys and grants that validating an object's references needs, as the API server has them now.
+    fn catalog<'a>(&'a self, _needs: &'a Needs) -> BoxFuture<'a, Fact<Catalog>> {
+        Box::pin(std::future::ready(Fact::default()))
     }
 }
 
@@ -153,6 +159,20 @@ impl KubeLookups {
 impl Lookups for KubeLookups {
     fn is_unmanaged(&self) -> bool {
         self.unmanaged
+    }
+
+    fn catalog<'a>(&'a self, needs: &'a Needs) -> BoxFuture<'a, Fact<Catalog>> {
+        if let Some(why) = needs.grants.iter().find_map(|namespace| self.unwatched(namespace)) {
+            return Box::pin(std::future::ready(Fact::Unknown(why)));
+        }
+        let (client, namespaces, needs) = (self.client.clone(), self.namespaces.clone(), needs.clone());
+        let read = self.runtime.spawn(async move { crate::read_catalog(&client, &namespaces, &needs).await });
+        let read = tokio::time::timeout(self.deadline, tokio_util::task::AbortOnDropHandle::new(read));
+        read.map(|read| match read {
+            Ok(Ok(Ok(catalog))) => Fact::Known(catalog),
+            _ => Fact::Unknown(Cow::Borrowed("the grants could not be read from the API server")),
+        })
+        .boxed()
     }
 
     fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<Member>> {

@@ -21,7 +21,7 @@ use crate::conversion::Unanswered;
 use crate::limits::Share;
 use crate::metrics::{RequestLabels, RouteLabel, VerdictLabels};
 use crate::server::Shared;
-use crate::{admission, conversion, spans};
+use crate::{admission, buckets, conversion, spans};
 
 /// Path of the conversion route.
 pub const CONVERT_PATH: &str = "/convert";
@@ -34,6 +34,7 @@ pub const NODE_PATH: &str = "/validate-garage-rajsingh-info-v1beta1-garagenode";
 enum Route {
     Convert,
     Validate(Kind),
+    Buckets,
 }
 
 impl Route {
@@ -42,6 +43,7 @@ impl Route {
             CONVERT_PATH => Some(Self::Convert),
             CLUSTER_PATH => Some(Self::Validate(Kind::GarageCluster)),
             NODE_PATH => Some(Self::Validate(Kind::GarageNode)),
+            buckets::BUCKETS_PATH => Some(Self::Buckets),
             _ => None,
         }
     }
@@ -51,6 +53,7 @@ impl Route {
             Self::Convert => "convert",
             Self::Validate(Kind::GarageCluster) => "garagecluster",
             Self::Validate(Kind::GarageNode) => "garagenode",
+            Self::Buckets => "buckets",
         }
     }
 }
@@ -216,7 +219,7 @@ async fn serve(
     let _place = shared.requests.take(peer).ok_or(Refused::Overload("requests"))?;
     let config = &shared.config;
     let (limit, budget, deadline): (usize, _, Duration) = match route {
-        Route::Validate(_) => {
+        Route::Validate(_) | Route::Buckets => {
             (config.admission_body_limit, &shared.admission_budget, config.admission_deadline)
         }
         Route::Convert => {
@@ -237,6 +240,12 @@ async fn serve(
             Route::Validate(kind) => {
                 let (text, result) = validate(kind, &body, shared, span).await?;
                 Ok(Answer { text, result, share })
+            }
+            Route::Buckets => {
+                let (text, labels) = buckets::answer(&body, &*shared.lookups).await.ok_or(Refused::NoUid)?;
+                span.record("verdict", labels.verdict).record("rule", labels.rule);
+                shared.metrics.verdicts.get_or_create(&labels).inc();
+                Ok(Answer { text, result: labels.verdict, share })
             }
             Route::Convert => convert(body, share, shared, span).await,
         }

@@ -34,3 +34,9 @@ matchExpressions:
     values: {{- toYaml . | nindent 6 }}
   {{- end }}
 {{- end -}}
+
+{{- /* Non-empty if the operator manages buckets and keys. `helm upgrade --reuse-values` may pass no `buckets` at all. */}}
+{{- define "holdfast.buckets" -}}
+{{- $manage := (default dict .Values.buckets).manage -}}
+{{- if kindIs "bool" $manage | ternary $manage .Values.pools.manage -}}true{{- end -}}
+{{- end -}}

@@ -46,6 +46,9 @@ spec:
           args:
             - serve
             - --pools-manage={{ .Values.pools.manage }}
+            {{- if ne (include "holdfast.buckets" . | empty | not) .Values.pools.manage }}
+            - --buckets-manage={{ not .Values.pools.manage }}
+            {{- end }}
             {{- with .Values.pools.garageTag }}
             - --garage-tag={{ . }}
             {{- end }}

@@ -51,6 +51,12 @@ rules:
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get, list, watch, patch]
+  {{- if include "holdfast.buckets" . }}
+  # A GarageReferenceGrant can select namespaces by label.
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [list, watch]
+  {{- end }}
   {{- if eq .Values.certs.source "self-signed" }}
   - apiGroups: [admissionregistration.k8s.io]
     resources: [validatingwebhookconfigurations]
@@ -133,6 +139,26 @@ rules:
     verbs: [list, watch, create, update]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
+    verbs: [list, watch, create, update, delete]
+  {{- end }}
+  {{- if include "holdfast.buckets" . }}
+  # patch: the finalizer, and annotations.
+  - apiGroups: [garage.rajsingh.info]
+    resources: [garagebuckets, garagekeys]
+    verbs: [get, list, watch, patch]
+  - apiGroups: [garage.rajsingh.info]
+    resources: [garagereferencegrants]
+    verbs: [list, watch]
+  - apiGroups: [garage.rajsingh.info]
+    resources: [garagebuckets/status, garagekeys/status, garagereferencegrants/status]
+    verbs: [patch]
+  # Needed to set owner references on generated Secrets, if the API server enforces this permission.
+  - apiGroups: [garage.rajsingh.info]
+    resources: [garagekeys/finalizers]
+    verbs: [update]
+  # The Secrets of keys. The operator lists and watches only the metadata of those that it generated.
+  - apiGroups: [""]
+    resources: [secrets]
     verbs: [list, watch, create, update, delete]
   {{- end }}
   # list: when a member's Pod is missing, only an Event says why the API server rejected it.

@@ -93,6 +93,30 @@ webhooks:
           : (object.metadata.?annotations[?{{ $pin }}] != oldObject.metadata.?annotations[?{{ $pin }}]
           || ({{ .Values.pools.manage }} && object.?spec.?storage != oldObject.?spec.?storage)
           || object.?status.?nodeId != oldObject.?status.?nodeId)
+  {{- if include "holdfast.buckets" . }}
+  - name: buckets.holdfast.garage.rajsingh.info
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    failurePolicy: {{ .Values.webhooks.failurePolicy }}
+    timeoutSeconds: 5
+    matchPolicy: Equivalent
+    clientConfig:
+      service:
+        name: {{ $name }}
+        namespace: {{ .Release.Namespace }}
+        path: /validate-garage-rajsingh-info-v1beta1-buckets
+        port: 443
+    namespaceSelector: {{- include "holdfast.judged" . | nindent 6 }}
+    rules:
+      - apiGroups: [garage.rajsingh.info]
+        apiVersions: [v1beta1]
+        operations: [CREATE, UPDATE]
+        resources: [garagebuckets, garagekeys, garagereferencegrants]
+        scope: Namespaced
+    matchConditions:
+      - name: touches-the-spec
+        expression: request.operation == 'CREATE' || object.?spec != oldObject.?spec
+  {{- end }}
 {{- if eq .Values.certs.source "cert-manager" }}
 {{- if not .Values.certs.certManager.issuerRef.name }}
 {{- /* A CA that outlives the serving certificate. A self-signed serving certificate would be a new CA at each renewal. The API

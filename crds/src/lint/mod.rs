@@ -3,6 +3,7 @@
 //! [`crate::validate`] decides, with the same rules as the webhook. A [`Live`] provides the cluster's state. [`Offline`]
 //! provides none, and the report then lists what was not checked.
 
+mod buckets;
 mod cel;
 mod cluster;
 mod node;
@@ -16,6 +17,7 @@ pub use report::{Finding, Report, Severity, Unchecked};
 
 use serde_json::Value;
 
+use crate::buckets::{Catalog, Needs, Object};
 use crate::ids::Quoted;
 use crate::manifest::{Data, Node, Position, has_placeholder, objects, read};
 use crate::names::{GROUP, PREFIX, meant_kind};
@@ -30,6 +32,14 @@ pub trait Live {
     fn node(&self, namespace: &str, name: &str) -> Fact<Option<String>>;
     /// Pool members of a GarageCluster.
     fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<Member>>;
+    /// JSON of the stored GarageBucket or GarageKey; `None` if there is none.
+    fn stored(&self, _kind: &str, _namespace: &str, _name: &str) -> Fact<Option<String>> {
+        Fact::default()
+    }
+    /// The buckets, keys and grants that validating an object's references needs.
+    fn catalog(&self, _needs: &Needs) -> Fact<Catalog> {
+        Fact::default()
+    }
     /// Where an object goes that names no namespace, as kubectl has it; `None`: nobody can tell.
     fn default_namespace(&self) -> Option<&str> {
         None
@@ -52,7 +62,7 @@ impl Live for Offline {
     }
 }
 
-/// Judges every GarageCluster and GarageNode of a YAML or JSON stream. `file` is only shown.
+/// Validates every object of this API group in a YAML or JSON stream. `file` is only shown.
 pub fn lint(file: &str, text: &str, live: &dyn Live) -> Report {
     let mut report = Report::default();
     for document in read(text).1 {
@@ -238,6 +248,7 @@ impl<'s> Subject<'s> {
     }
 
     fn judge(mut self) {
+        buckets::warn_if_unsupported(&mut self);
         let api_version = self.text(&["apiVersion"]);
         let at = self.object.get(&["apiVersion"]).map_or(self.object.at, |n| n.at);
         let Some(version) = api_version.strip_prefix(GROUP).and_then(|v| v.strip_prefix('/')) else {
@@ -247,10 +258,12 @@ impl<'s> Subject<'s> {
         self.report.objects += 1;
         let known: &[&str] = match self.text(&["kind"]) {
             "GarageCluster" => &["v1beta1", "v1beta2"],
-            "GarageNode" => &["v1beta1"],
+            "GarageNode" | "GarageBucket" | "GarageKey" | "GarageReferenceGrant" => &["v1beta1"],
             // Another operator of this group may have kinds of its own.
             kind => {
-                if let Some(meant) = meant_kind(kind) {
+                let is_near =
+                    |known: &&str| strsim::levenshtein(&known.to_lowercase(), &kind.to_lowercase()) <= 2;
+                if let Some(meant) = meant_kind(kind).or_else(|| Object::KINDS.into_iter().find(is_near)) {
                     let message = format!("{} is unknown; did you mean {meant}?", Quoted(kind));
                     self.add(at, Severity::Warning, "unknown kind", message);
                 }
@@ -280,6 +293,8 @@ impl<'s> Subject<'s> {
             let requests: Vec<_> = RequestKind::validated().map(RequestKind::key).collect();
             self.misspelled(crate::names::annotation::cluster::ALL, &requests);
             cluster::judge(&mut self);
+        } else if Object::KINDS.contains(&kind) {
+            buckets::judge(&mut self, kind);
         } else {
             self.misspelled(crate::names::annotation::node::ALL, crate::names::annotation::node::ALL);
             node::judge(&mut self);
@@ -291,7 +306,11 @@ impl<'s> Subject<'s> {
         let kind = self.text(&["kind"]);
         let group = api_version.split('/').next().unwrap_or_default();
         let is_near = group.eq_ignore_ascii_case(GROUP) || strsim::levenshtein(group, GROUP) <= 2;
-        if is_near && (matches!(kind, "GarageCluster" | "GarageNode") || meant_kind(kind).is_some()) {
+        if is_near
+            && (matches!(kind, "GarageCluster" | "GarageNode")
+                || Object::KINDS.contains(&kind)
+                || meant_kind(kind).is_some())
+        {
             let message = format!("{} is unknown; did you mean {GROUP}?", Quoted(group));
             self.add(at, Severity::Warning, "unknown group", message);
         }

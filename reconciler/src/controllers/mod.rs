@@ -3,6 +3,7 @@
 //! All of them get the same [`Context`] from `src/serve.rs`. A controller never imports another controller.
 
 mod admin;
+pub mod buckets;
 pub mod cluster;
 mod context;
 

@@ -629,6 +629,10 @@ fn status_kind(status: StatusCode, body: &[u8]) -> StatusKind {
     match wire::error_code(body).as_deref() {
         Some("AccessDenied") => StatusKind::AccessDenied,
         Some("InvalidRequest") => StatusKind::InvalidRequest,
+        Some("NoSuchBucket") => StatusKind::NoSuchBucket,
+        Some("NoSuchAccessKey") => StatusKind::NoSuchAccessKey,
+        Some("BucketNotEmpty") => StatusKind::BucketNotEmpty,
+        Some("KeyAlreadyExists") => StatusKind::KeyAlreadyExists,
         Some("InternalError") => StatusKind::InternalError,
         _ if status == StatusCode::FORBIDDEN || status == StatusCode::UNAUTHORIZED => {
             StatusKind::AccessDenied

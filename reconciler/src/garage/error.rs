@@ -65,6 +65,14 @@ pub enum StatusKind {
     InvalidRequest,
     /// Also every refusal of `ApplyClusterLayout`.
     InternalError,
+    /// The bucket does not exist.
+    NoSuchBucket,
+    /// The key does not exist.
+    NoSuchAccessKey,
+    /// The bucket cannot be deleted.
+    BucketNotEmpty,
+    /// The access key ID is in use, or was once.
+    KeyAlreadyExists,
     /// Anything else, or a body that is not Garage's.
     Other,
 }
@@ -75,6 +83,10 @@ impl std::fmt::Display for StatusKind {
             Self::AccessDenied => "AccessDenied",
             Self::InvalidRequest => "InvalidRequest",
             Self::InternalError => "InternalError",
+            Self::NoSuchBucket => "NoSuchBucket",
+            Self::NoSuchAccessKey => "NoSuchAccessKey",
+            Self::BucketNotEmpty => "BucketNotEmpty",
+            Self::KeyAlreadyExists => "KeyAlreadyExists",
             Self::Other => "(unknown code)",
         })
     }

@@ -5,6 +5,7 @@
 //! module, because Garage's error texts may contain anything.
 
 mod answers;
+pub(crate) mod buckets;
 mod client;
 mod database;
 mod error;

@@ -211,7 +211,7 @@ pub async fn the_printed_crds_applied_over_those_of_the_chart_leave_conversion_a
     for print in [&["crds"][..], &["crds", "--conversion-service", "garage-holdfast/garage-holdfast"]] {
         let crds = bed.product(print).await?;
         let (said, warned) = bed.kubectl_said(&["apply", "--server-side", "-f", "-"], Some(&crds)).await?;
-        assert_eq!(said.matches("serverside-applied").count(), 2, "{said}");
+        assert_eq!(said.matches("serverside-applied").count(), 5, "{said}");
         assert_eq!(warned, "");
         assert_eq!(bed.kubectl(&conversion).await?, before, "{print:?}");
     }

@@ -52,7 +52,7 @@ fn examples(place: &str, schema: &Value) -> BTreeMap<String, Vec<Value>> {
 
 pub async fn lint_names_exactly_the_nulls_that_a_server_side_apply_refuses(bed: Arc<Bed>) -> TestResult {
     let (mut refused, mut accepted) = (0, 0);
-    for crd in crd::all(None)? {
+    for crd in [crd::garage_cluster(None)?, crd::garage_node()?] {
         let names = &crd.spec.names;
         for version in crd.spec.versions.iter().filter(|version| version.served) {
             let schema = serde_json::to_value(&version.schema)?;

@@ -24,11 +24,10 @@ async fn apply(bed: &Bed, file: &str, name: &str) -> Result<Site, Box<dyn std::e
 
 pub async fn the_examples_are_accepted_and_the_first_one_comes_up(bed: Arc<Bed>) -> TestResult {
     bed.stand().await?;
-    assert_eq!(
-        std::fs::read_dir(workspace().join("examples"))?.count(),
-        3,
-        "apply the new example here; the suite `claims` applies claims.yaml"
-    );
+    // The suite `buckets` applies the examples of buckets.
+    let files = std::fs::read_dir(workspace().join("examples"))?.flatten();
+    let sites = files.filter(|file| !file.file_name().to_string_lossy().starts_with("bucket"));
+    assert_eq!(sites.count(), 3, "apply the new example here; the suite `claims` applies claims.yaml");
     bed.kubectl(&["create", "namespace", "examples"]).await?;
 
     let dedicated = apply(&bed, "dedicated-nodes.yaml", "site-b").await?;

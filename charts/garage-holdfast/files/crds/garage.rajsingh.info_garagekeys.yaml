@@ -1,0 +1,402 @@
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: garagekeys.garage.rajsingh.info
+spec:
+  group: garage.rajsingh.info
+  names:
+    kind: GarageKey
+    listKind: GarageKeyList
+    plural: garagekeys
+    shortNames:
+    - gk
+    singular: garagekey
+  scope: Namespaced
+  versions:
+  - name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        type: object
+        x-kubernetes-preserve-unknown-fields: true
+    served: false
+    storage: false
+  - additionalPrinterColumns:
+    - jsonPath: '.spec.clusterRef.name'
+      name: Cluster
+      type: string
+    - jsonPath: '.status.keyId'
+      name: KeyID
+      type: string
+    - jsonPath: '.status.accessKeyId'
+      name: AccessKeyID
+      type: string
+    - jsonPath: '.status.phase'
+      name: Phase
+      type: string
+    - jsonPath: '.status.clusterWide'
+      name: ClusterWide
+      type: boolean
+    - jsonPath: '.status.conditions[?(@.type=="Adopted")].status'
+      name: Adopted
+      priority: 1
+      type: string
+    - jsonPath: '.status.conditions[?(@.type=="Ready")].message'
+      name: Message
+      priority: 1
+      type: string
+    - jsonPath: '.metadata.creationTimestamp'
+      name: Age
+      type: date
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
+        description: An S3 access key and its Secret.
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            type: object
+          spec:
+            description: The desired state of an access key.
+            properties:
+              allBuckets:
+                description: Permissions on every bucket of the cluster, including those without a GarageBucket.
+                properties:
+                  owner:
+                    default: false
+                    description: Allows changing and deleting the bucket.
+                    type: boolean
+                  read:
+                    default: false
+                    description: Allows reading and listing objects.
+                    type: boolean
+                  write:
+                    default: false
+                    description: Allows writing and deleting objects.
+                    type: boolean
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              bucketPermissions:
+                description: Permissions on single buckets.
+                items:
+                  description: Permissions on one bucket. Set exactly one of `bucketRef`, `bucketId` and `globalAlias`.
+                  properties:
+                    bucketId:
+                      description: The ID of a bucket.
+                      type: string
+                    bucketRef:
+                      description: A GarageBucket. Another namespace requires a GarageReferenceGrant there.
+                      properties:
+                        name:
+                          description: The name of the object.
+                          type: string
+                        namespace:
+                          description: Its namespace. Defaults to the namespace of the referring object.
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    globalAlias:
+                      description: The global alias of a bucket.
+                      type: string
+                    owner:
+                      default: false
+                      description: Allows changing and deleting the bucket.
+                      type: boolean
+                    read:
+                      default: false
+                      description: Allows reading and listing objects.
+                      type: boolean
+                    write:
+                      default: false
+                      description: Allows writing and deleting objects.
+                      type: boolean
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 100
+                type: array
+              clusterRef:
+                description: The GarageCluster that the key belongs to. It cannot be changed.
+                properties:
+                  kubeConfigSecretRef:
+                    description: Not supported. Do not set it.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  name:
+                    description: The name of the GarageCluster.
+                    type: string
+                  namespace:
+                    description: Its namespace. Another namespace requires a GarageReferenceGrant there.
+                    type: string
+                required:
+                - name
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              expiresAt:
+                description: When Garage stops accepting the key. Nothing is rotated or deleted then.
+                format: date-time
+                type: string
+              importKey:
+                description: Uses existing credentials instead of deriving them. It cannot be changed.
+                properties:
+                  accessKeyId:
+                    description: The access key ID, if `secretRef` is unset.
+                    type: string
+                  accessKeyIdKey:
+                    description: The Secret's entry with the access key ID. Defaults to `access-key-id`.
+                    type: string
+                  secretAccessKey:
+                    description: The secret key, if `secretRef` is unset. Everyone who can read the GarageKey can read it.
+                    type: string
+                  secretAccessKeyKey:
+                    description: The Secret's entry with the secret key. Defaults to `secret-access-key`.
+                    type: string
+                  secretRef:
+                    description: A Secret in this namespace. It is read once.
+                    properties:
+                      name:
+                        description: The name of the object.
+                        type: string
+                      namespace:
+                        description: Its namespace. Defaults to the namespace of the referring object.
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              name:
+                description: The key's display name in Garage. Defaults to the object's name.
+                type: string
+              neverExpires:
+                default: false
+                description: Removes the key's expiry.
+                type: boolean
+              permissions:
+                description: Permissions that belong to no bucket. If unset, they are left as they are.
+                properties:
+                  createBucket:
+                    default: false
+                    description: Allows creating buckets through S3.
+                    type: boolean
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              secretTemplate:
+                description: The name and the contents of the generated Secret.
+                properties:
+                  accessKeyIdKey:
+                    default: access-key-id
+                    description: The entry for the access key ID.
+                    type: string
+                  additionalData:
+                    additionalProperties:
+                      type: string
+                    description: Additional entries with fixed values.
+                    type: object
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: Additional annotations.
+                    type: object
+                  bucketNameKey:
+                    default: bucket
+                    description: The entry for the bucket's name.
+                    type: string
+                  credentialsFileKey:
+                    default: credentials
+                    description: The entry for the AWS credentials file.
+                    type: string
+                  credentialsFileProfile:
+                    default: default
+                    description: The profile in the AWS credentials file.
+                    type: string
+                  endpointKey:
+                    default: endpoint
+                    description: The entry for the URL of the S3 API.
+                    type: string
+                  hostKey:
+                    default: host
+                    description: The entry for that URL without its scheme.
+                    type: string
+                  includeBucketName:
+                    description: Includes the bucket's name, if the key names exactly one bucket by `bucketRef` or `globalAlias`.
+                    type: boolean
+                  includeCredentialsFile:
+                    description: Includes an AWS credentials file.
+                    type: boolean
+                  includeEndpoint:
+                    description: Includes the endpoint, the host and the scheme. Defaults to true.
+                    type: boolean
+                  includeRegion:
+                    description: Includes the region. Defaults to true.
+                    type: boolean
+                  includeWebsiteUrl:
+                    description: Includes the website's URL, if the key names exactly one bucket by `bucketRef`.
+                    type: boolean
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Additional labels.
+                    type: object
+                  name:
+                    description: The Secret's name. Defaults to the GarageKey's name.
+                    type: string
+                  regionKey:
+                    default: region
+                    description: The entry for the region.
+                    type: string
+                  schemeKey:
+                    default: scheme
+                    description: The entry for that URL's scheme.
+                    type: string
+                  secretAccessKeyKey:
+                    default: secret-access-key
+                    description: The entry for the secret key.
+                    type: string
+                  type:
+                    default: Opaque
+                    description: The Secret's type.
+                    type: string
+                  websiteUrlKey:
+                    description: The entry for the website's URL. Defaults to `website-url`.
+                    type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+            required:
+            - clusterRef
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+          status:
+            description: The observed state of an access key.
+            properties:
+              accessKeyId:
+                description: The access key ID.
+                type: string
+              buckets:
+                description: Every bucket that the key has permissions on.
+                items:
+                  description: A bucket that the key has permissions on.
+                  properties:
+                    bucketId:
+                      description: The bucket's ID.
+                      type: string
+                    globalAlias:
+                      description: Its global alias.
+                      type: string
+                    localAlias:
+                      description: Its local alias for this key.
+                      type: string
+                    owner:
+                      description: Allows changing and deleting the bucket.
+                      type: boolean
+                    read:
+                      description: Allows reading and listing objects.
+                      type: boolean
+                    write:
+                      description: Allows writing and deleting objects.
+                      type: boolean
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
+              clusterWide:
+                description: Whether the operator manages this key's permissions on all buckets, because of `allBuckets`.
+                type: boolean
+              conditions:
+                description: The conditions.
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      maxLength: 32768
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      maxLength: 1024
+                      minLength: 1
+                      pattern: '^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$'
+                      type: string
+                    status:
+                      enum:
+                      - 'True'
+                      - 'False'
+                      - Unknown
+                      type: string
+                    type:
+                      maxLength: 316
+                      pattern: '^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$'
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              createdAt:
+                description: When the key was created.
+                format: date-time
+                type: string
+              expiresAt:
+                description: When the key expires.
+                format: date-time
+                type: string
+              keyId:
+                description: The same as `accessKeyId`.
+                type: string
+              managedBucketGrants:
+                description: The IDs of the buckets on which the operator manages this key's permissions.
+                items:
+                  type: string
+                type: array
+              observedGeneration:
+                description: The last generation that was applied completely.
+                format: int64
+                type: integer
+              permissions:
+                description: Permissions that belong to no bucket.
+                properties:
+                  createBucket:
+                    description: Allows creating buckets through S3.
+                    type: boolean
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              phase:
+                description: '`Pending`, `Creating`, `Ready`, `Expired`, `Deleting` or `Failed`.'
+                type: string
+              secretRef:
+                description: The generated Secret.
+                properties:
+                  name:
+                    description: The name of the object.
+                    type: string
+                  namespace:
+                    description: Its namespace. Defaults to the namespace of the referring object.
+                    type: string
+                required:
+                - name
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+        required:
+        - spec
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}

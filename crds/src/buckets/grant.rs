@@ -1,0 +1,126 @@
+//! GarageReferenceGrant v1beta1.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, LabelSelector};
+use kube::CustomResource;
+use kube::core::{Selector, SelectorExt as _};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::set;
+use crate::schema;
+
+/// Allows objects in other namespaces to refer to objects in this one.
+#[derive(CustomResource, Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[kube(group = "garage.rajsingh.info", version = "v1beta1", kind = "GarageReferenceGrant", namespaced)]
+#[kube(status = "GarageReferenceGrantStatus", shortname = "grg", derive = "PartialEq")]
+pub struct GarageReferenceGrantSpec {
+    /// Who may refer to this namespace.
+    #[schemars(length(min = 1))]
+    pub from: Vec<GrantFrom>,
+    /// What they may refer to. Defaults to all GarageClusters and GarageBuckets, but no GarageKeys.
+    #[serde(default)]
+    pub to: Vec<GrantTo>,
+}
+
+/// Objects that may refer to the grant's namespace. Set exactly one of `namespace` and `namespaceSelector`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct GrantFrom {
+    /// Their kind. `GarageAdminToken` has no effect.
+    pub kind: FromKind,
+    /// Their namespace.
+    pub namespace: Option<String>,
+    /// Selects their namespaces by label. An empty selector selects all.
+    #[serde(default)]
+    #[schemars(schema_with = "schema::label_selector")]
+    pub namespace_selector: Option<LabelSelector>,
+}
+
+/// A kind that refers to others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[allow(missing_docs)]
+pub enum FromKind {
+    GarageBucket,
+    GarageKey,
+    GarageAdminToken,
+}
+
+/// Objects that may be referred to.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct GrantTo {
+    /// Their kind.
+    pub kind: ToKind,
+    /// The name of one object. Defaults to all of the kind.
+    pub name: Option<String>,
+    /// For a GarageCluster. `Referenced`, the default, allows only buckets whose GarageBucket the referrer may name. `Cluster` allows every bucket.
+    pub bucket_scope: Option<BucketScope>,
+}
+
+/// A kind that is referred to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[allow(missing_docs)]
+pub enum ToKind {
+    GarageCluster,
+    GarageBucket,
+    GarageKey,
+}
+
+/// Which buckets of a cluster an object may reach.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub enum BucketScope {
+    /// Those whose GarageBucket it may name.
+    #[default]
+    Referenced,
+    /// All of them.
+    Cluster,
+}
+
+impl GarageReferenceGrantSpec {
+    /// The scope with which this grant allows a reference, if it does. Without `labels` no selector matches.
+    pub(super) fn allows(
+        &self,
+        (from, namespace, labels): (FromKind, &str, Option<&BTreeMap<String, String>>),
+        (to, name): (ToKind, &str),
+    ) -> Option<BucketScope> {
+        let selects = |entry: &GrantFrom| match (set(entry.namespace.as_ref()), &entry.namespace_selector) {
+            (Some(named), None) => named == namespace,
+            (None, Some(selector)) => Selector::try_from(selector.clone())
+                .is_ok_and(|selector| labels.is_some_and(|labels| selector.matches(labels))),
+            _ => false,
+        };
+        if !self.from.iter().any(|entry| entry.kind == from && selects(entry)) {
+            return None;
+        }
+        if self.to.is_empty() {
+            return (to != ToKind::GarageKey).then_some(BucketScope::Referenced);
+        }
+        let names =
+            |entry: &&GrantTo| entry.kind == to && set(entry.name.as_ref()).is_none_or(|one| one == name);
+        self.to.iter().filter(names).map(|entry| entry.bucket_scope.unwrap_or_default()).max()
+    }
+}
+
+/// The observed state of a grant.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct GarageReferenceGrantStatus {
+    /// The objects with a reference that this grant allows.
+    pub in_use_by: Vec<GrantUser>,
+    /// The conditions.
+    #[schemars(schema_with = "schema::conditions")]
+    pub conditions: Vec<Condition>,
+}
+
+/// An object that uses a grant.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub struct GrantUser {
+    /// Its kind.
+    pub kind: FromKind,
+    /// Its namespace.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+}

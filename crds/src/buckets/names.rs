@@ -1,0 +1,84 @@
+//! Finalizers, annotations, labels and computed names of buckets and keys. Existing objects depend on each of them.
+
+use hmac::{Hmac, Mac as _};
+use sha2::Sha256;
+
+use super::{Name, SecretKey};
+use crate::names::{h16, h32};
+
+/// The finalizer of a GarageBucket.
+pub const BUCKET_FINALIZER: &str = "garagebucket.garage.rajsingh.info/finalizer";
+/// The finalizer of a GarageKey.
+pub const KEY_FINALIZER: &str = "garagekey.garage.rajsingh.info/finalizer";
+
+/// Annotation: `true` applies the spec of an object that another operator left, although Garage differs.
+pub const ACCEPT_DRIFT: &str = "garage.rajsingh.info/accept-drift";
+/// Annotation: removes the incomplete uploads of a bucket once.
+pub const CLEANUP_UPLOADS: &str = "garage.rajsingh.info/cleanup-mpu";
+/// Annotation: the minimum age of those uploads.
+pub const CLEANUP_OLDER_THAN: &str = "garage.rajsingh.info/cleanup-mpu-older-than";
+/// Annotation: changes a derived key after Garage has deleted the previous one.
+pub const REPLACEMENT_NONCE: &str = "garage.rajsingh.info/key-replacement-nonce";
+/// Annotation: the access key ID that was imported.
+pub const RESOLVED_IMPORT: &str = "garage.rajsingh.info/resolved-import-access-key-id";
+/// Annotation of a generated Secret: the labels and annotations that came from the template.
+pub const TEMPLATE_KEYS: &str = "garage.rajsingh.info/secret-template-keys";
+
+/// Label: the object belongs to a COSI driver.
+pub const COSI_MANAGED: &str = "garage.rajsingh.info/cosi-managed";
+/// Label of a generated Secret: the name of its GarageKey.
+pub const KEY: &str = "garage.rajsingh.info/key";
+/// Label of a generated Secret: the UID of its GarageKey.
+pub const SECRET_OWNER: &str = "garage.rajsingh.info/generated-key-secret-owner";
+/// Label of the copy of imported credentials.
+pub const IMPORT_SNAPSHOT: &str = "garage.rajsingh.info/key-import-snapshot";
+
+/// The prefix of every reservation alias.
+pub const RESERVATION_PREFIX: &str = "garage-rsv-";
+
+/// The alias under which a bucket is created. Only this object can have created a bucket with it.
+pub fn reservation_alias(bucket: &Name, uid: &str) -> String {
+    format!("{RESERVATION_PREFIX}{}", h32(&format!("{}\0{}\0{uid}", bucket.namespace, bucket.name)))
+}
+
+/// The Secret that keeps a copy of imported credentials.
+pub fn import_snapshot(key: &str) -> String {
+    label_safe(&format!("{key}-import-snapshot"))
+}
+
+/// `name` itself if it is a DNS label, and otherwise a shortened form with a hash.
+pub fn label_safe(name: &str) -> String {
+    if name.len() <= 63 && !name.contains('.') {
+        return name.to_owned();
+    }
+    let short: String = name.replace('.', "-").chars().take(46).collect();
+    format!("{}-{}", short.trim_end_matches('-'), h16(name))
+}
+
+/// An access key ID with its secret.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Credentials {
+    /// The access key ID.
+    pub id: String,
+    /// The secret key.
+    pub secret: SecretKey,
+}
+
+/// Derives the credentials of a GarageKey from the cluster's RPC secret (B9).
+pub fn derive(rpc_secret: &[u8; 32], key: &Name, nonce: Option<&str>) -> Credentials {
+    let identity = nonce.map_or_else(|| key.to_string(), |nonce| format!("{key}\0replacement:{nonce}"));
+    // HMAC pads a short key with zeros to the block size, and this constructor cannot fail.
+    let mut block = [0; 64];
+    block[..32].copy_from_slice(rpc_secret);
+    let mac = |purpose: &str| {
+        Hmac::<Sha256>::new(&block.into())
+            .chain_update(purpose)
+            .chain_update(&identity)
+            .finalize()
+            .into_bytes()
+    };
+    Credentials {
+        id: format!("GK{}", hex::encode(&mac("ak:")[..12])),
+        secret: SecretKey(hex::encode(mac("sk:"))),
+    }
+}

@@ -1,0 +1,205 @@
+#![allow(clippy::unwrap_used, clippy::needless_pass_by_value)]
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::*;
+
+const ID: &str = "1f6159cb4aa8302f335cf567d8bb036a27d87fe2ddedccd803bc7f3028930299";
+
+fn object(kind: &str, namespace: &str, name: &str, mut spec: Value, status: Value) -> Object {
+    if spec.get("clusterRef").is_none() {
+        spec["clusterRef"] = json!({"name": "garage", "namespace": "garage"});
+    }
+    let value = json!({"metadata": {"name": name, "namespace": namespace}, "spec": spec, "status": status});
+    Object::parse(kind, &value).unwrap()
+}
+
+fn bucket(namespace: &str, spec: Value) -> Object {
+    object("GarageBucket", namespace, "data", spec, Value::Null)
+}
+
+fn key(namespace: &str, spec: Value) -> Object {
+    object("GarageKey", namespace, "app", spec, Value::Null)
+}
+
+fn grant(spec: Value) -> Object {
+    object("GarageReferenceGrant", "garage", "grant", spec, Value::Null)
+}
+
+fn catalog(objects: Vec<Object>) -> Catalog {
+    let mut catalog = Catalog::default();
+    catalog.namespaces.insert("apps".to_owned(), [("team".to_owned(), "web".to_owned())].into());
+    for object in objects {
+        match object {
+            Object::Bucket(one) => drop(catalog.buckets.insert(Name::of(&*one), Arc::from(one))),
+            Object::Key(one) => drop(catalog.keys.insert(Name::of(&*one), Arc::from(one))),
+            Object::Grant(one) => drop(catalog.grants.insert(Name::of(&*one), Arc::from(one))),
+        }
+    }
+    catalog
+}
+
+fn rules(object: &Object, old: Option<&Object>, catalog: Option<&Catalog>) -> Vec<&'static str> {
+    object.problems(old, catalog).iter().map(|problem| problem.rule.id()).collect()
+}
+
+#[test]
+fn derived_keys_and_reservation_aliases_match_the_recorded_ones() {
+    let rpc: [u8; 32] = std::array::from_fn(|i| u8::try_from(i).unwrap());
+    let web = Name::new("apps", "web-key");
+    for (name, id, secret) in [
+        (
+            &web,
+            "GK4ae5553973758043f9e1edc7",
+            "f804659a8d54d4b1c7a343961381ac640bb0acc1caa3d3ed3b6bc97e54ef4b92",
+        ),
+        (
+            &Name::new("remote", "backups"),
+            "GKcbf7bd2665068c4ff37c09e2",
+            "be3c1f9892bd6fcd1930483dd13196541fe9aadba9ad2c1abac51acc4bbadd76",
+        ),
+    ] {
+        let derived = names::derive(&rpc, name, None);
+        assert_eq!((derived.id.as_str(), derived.secret.0.as_str()), (id, secret));
+        assert!(!format!("{derived:?}").contains(secret));
+    }
+    assert_eq!(
+        names::derive(&rpc, &web, Some("11111111-2222-4333-8444-555555555555")).id,
+        "GK66db22db1c08d4b7b64a0531"
+    );
+    assert_eq!(
+        names::reservation_alias(&Name::new("garage", "full"), "201b6117-6ac1-4f3d-ba05-5bf16708282d"),
+        "garage-rsv-5042f2b647368bdac59d98ad68aa6203"
+    );
+    assert_eq!(names::import_snapshot("imported"), "imported-import-snapshot");
+    assert!(crate::ids::is_dns_label(&names::import_snapshot(&"a.b".repeat(40))));
+}
+
+#[test]
+fn malformed_buckets_keys_and_grants_are_refused() {
+    let rule = |rule: Value| bucket("garage", json!({"lifecycle": {"rules": [rule]}}));
+    let template = |template: Value| key("garage", json!({"secretTemplate": template}));
+    for object in [
+        bucket("garage", json!({"globalAlias": "Upper"})),
+        bucket("garage", json!({"globalAlias": "10.0.0.1"})),
+        bucket("garage", json!({"globalAlias": "garage-rsv-0"})),
+        bucket("garage", json!({"bucketId": "1f61"})),
+        bucket("garage", json!({"quotas": {"maxSize": "-1Gi"}})),
+        bucket("garage", json!({"keyPermissions": [{"keyRef": {"name": "a"}}]})),
+        bucket("garage", json!({"clusterRef": {"name": "../secrets"}})),
+        rule(json!({"id": "a"})),
+        rule(json!({"id": "a", "expirationDate": "2040-01-01T01:00:00Z"})),
+        rule(
+            json!({"id": "a", "expirationDays": 1, "filter": {"objectSizeGreaterThan": 5, "objectSizeLessThan": 5}}),
+        ),
+        key("garage", json!({"bucketPermissions": [{"bucketId": ID, "globalAlias": "data", "read": true}]})),
+        key("garage", json!({"allBuckets": {}})),
+        key("garage", json!({"expiresAt": "2040-01-01T00:00:00Z", "neverExpires": true})),
+        key("garage", json!({"importKey": {"secretRef": {"name": "theirs", "namespace": "other"}}})),
+        key("garage", json!({"importKey": {"accessKeyId": "GK1234567", "secretAccessKey": "hunter2"}})),
+        template(json!({"additionalData": {"region": "x"}})),
+        template(json!({"type": "kubernetes.io/service-account-token"})),
+        template(json!({"credentialsFileProfile": "a]\n[b"})),
+        grant(json!({"from": [{"kind": "GarageKey"}]})),
+    ] {
+        assert_eq!(rules(&object, None, None), ["B1"], "{object:?}");
+        assert!(!format!("{:?}", object.problems(None, None)).contains("hunter2"));
+        assert_eq!(rules(&object, Some(&object), None), [""; 0], "an existing problem blocks no update");
+    }
+}
+
+#[test]
+fn an_object_keeps_its_cluster_its_bucket_and_its_credentials() {
+    let managed = object("GarageBucket", "garage", "data", json!({}), json!({"bucketId": ID}));
+    let with = |spec| rules(&bucket("garage", spec), Some(&managed), None);
+    assert_eq!(with(json!({"clusterRef": {"name": "other"}})), ["B2"]);
+    assert_eq!(with(json!({"bucketId": "0".repeat(64)})), ["B2"]);
+    assert_eq!(with(json!({"bucketId": ID, "clusterRef": {"name": "garage"}})), [""; 0]);
+    let imported = key("garage", json!({"importKey": {"secretRef": {"name": "old"}}}));
+    assert_eq!(rules(&imported, Some(&key("garage", json!({}))), None), ["B2"]);
+}
+
+#[test]
+fn a_reference_to_another_namespace_needs_a_grant_for_its_kind_and_name() {
+    let reader = key(
+        "apps",
+        json!({"bucketPermissions": [{"bucketRef": {"name": "data", "namespace": "garage"}, "read": true}]}),
+    );
+    let with = |spec| rules(&reader, None, Some(&catalog(vec![grant(spec)])));
+    let from = json!([{"kind": "GarageKey", "namespace": "apps"}]);
+    assert_eq!(with(json!({"from": from})), [""; 0]);
+    assert_eq!(
+        with(json!({"from": [{"kind": "GarageKey", "namespaceSelector": {"matchLabels": {"team": "web"}}}]})),
+        [""; 0]
+    );
+    assert_eq!(
+        with(json!({"from": [{"kind": "GarageKey", "namespaceSelector": {"matchLabels": {"team": "db"}}}]})),
+        ["B3"]
+    );
+    assert_eq!(with(json!({"from": [{"kind": "GarageBucket", "namespace": "apps"}]})), ["B3"]);
+    assert_eq!(
+        with(
+            json!({"from": from, "to": [{"kind": "GarageCluster"}, {"kind": "GarageBucket", "name": "other"}]})
+        ),
+        ["B3"]
+    );
+    let sharing = bucket(
+        "apps",
+        json!({"keyPermissions": [{"keyRef": {"name": "app", "namespace": "garage"}, "read": true}]}),
+    );
+    let without_to = catalog(vec![grant(json!({"from": [{"kind": "GarageBucket", "namespace": "apps"}]}))]);
+    assert_eq!(rules(&sharing, None, Some(&without_to)), ["B3"], "a grant without `to` covers no keys");
+}
+
+#[test]
+fn no_route_leads_to_another_namespaces_bucket_or_key() {
+    let with = |scope: &str| {
+        let from = json!([{"kind": "GarageKey", "namespace": "apps"}, {"kind": "GarageBucket", "namespace": "apps"}]);
+        catalog(vec![
+            grant(json!({"from": from, "to": [{"kind": "GarageCluster", "bucketScope": scope}]})),
+            object("GarageBucket", "other", "theirs", json!({}), json!({"bucketId": ID})),
+            object("GarageKey", "other", "theirs", json!({}), json!({"accessKeyId": "GK1234567"})),
+            bucket("apps", json!({})),
+        ])
+    };
+    let entry =
+        |field: &str, value: &str| key("apps", json!({"bucketPermissions": [{field: value, "read": true}]}));
+    let import = json!({"importKey": {"accessKeyId": "GK1234567", "secretAccessKey": "0123456789abcdef"}});
+    for (object, referenced, cluster) in [
+        (entry("globalAlias", "data"), &[][..], &[][..]),
+        (entry("globalAlias", "theirs"), &["B4"], &[]),
+        (entry("globalAlias", "unmanaged"), &["B4"], &[]),
+        (entry("bucketId", ID), &["B4"], &[]),
+        (key("apps", json!({"allBuckets": {"read": true}})), &["B4"], &[]),
+        (bucket("apps", json!({"bucketId": ID})), &["B4"], &["B5"]),
+        (key("apps", import), &["B5"], &["B5"]),
+    ] {
+        assert!(object.needs().is_some());
+        assert_eq!(rules(&object, None, Some(&with("Referenced"))), referenced, "{object:?}");
+        assert_eq!(rules(&object, None, Some(&with("Cluster"))), cluster, "{object:?}");
+    }
+}
+
+#[test]
+fn lint_validates_buckets_and_warns_about_what_is_not_supported() {
+    let lint = |kind: &str, spec: &str| {
+        let text = format!(
+            "apiVersion: garage.rajsingh.info/v1beta1\nkind: {kind}\nmetadata: {{name: data}}\nspec: {spec}\n"
+        );
+        let report = crate::lint::lint("a.yaml", &text, &crate::lint::Offline);
+        let unchecked = report.unchecked.into_iter().map(|one| format!("?{}", one.rules));
+        report.findings.into_iter().map(|one| one.rule).chain(unchecked).collect::<Vec<_>>()
+    };
+    assert_eq!(lint("GarageBucket", "{clusterRef: {name: g}}"), [""; 0]);
+    assert_eq!(lint("GarageBucket", "{clusterRef: {name: g}, globalAlias: A}"), ["B1"]);
+    assert_eq!(lint("GarageBucket", "{clusterRef: {name: g}, globalAlias: '${A}'}"), ["?placeholder"]);
+    assert_eq!(lint("GarageBucket", "{clusterRef: {name: g}, websiteExposure: {}}"), ["unsupported"]);
+    assert_eq!(lint("GarageKey", "{clusterRef: {name: g, namespace: other}}"), ["?B3, B4, B5"]);
+    assert_eq!(
+        lint("GarageKey", "{clusterRef: {name: g}, bucketPermissions: [{bucketRef: a, read: true}]}"),
+        ["schema"]
+    );
+    assert_eq!(lint("GarageAdminToken", "{}"), ["unsupported"]);
+}

@@ -1,0 +1,100 @@
+//! Decides what Garage needs for a GarageBucket or a GarageKey. Everything here is pure; `controllers/buckets` acts.
+//!
+//! A plan has a status that records what the operator is about to own, and the calls that follow it. The operator
+//! removes only what such a record names, so a crash between any two writes leaves nothing behind.
+
+pub(crate) mod bucket;
+pub(crate) mod key;
+mod permissions;
+pub(crate) mod secret;
+#[cfg(test)]
+mod tests;
+pub(crate) mod trust;
+
+use std::collections::BTreeMap;
+
+use holdfast_crds::buckets::names::ACCEPT_DRIFT;
+use holdfast_crds::buckets::{Problem, Referrer};
+use holdfast_crds::conditions::{AccessReason, Condition, ConditionType};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as Stored;
+use kube::ResourceExt as _;
+use serde_json::json;
+
+use crate::garage::buckets::Call;
+use crate::status_merge::merge_conditions;
+
+/// The global aliases of every bucket in Garage, by bucket ID.
+pub(crate) type Listing = BTreeMap<String, Vec<String>>;
+
+fn with_alias<'a>(listing: &'a Listing, alias: &str) -> Option<&'a str> {
+    listing.iter().find(|(_, aliases)| aliases.iter().any(|one| one == alias)).map(|(id, _)| id.as_str())
+}
+
+/// Why an object is not ready. The message contains no secret.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Failure {
+    pub reason: AccessReason,
+    pub message: String,
+    /// It usually resolves without help, so the phase is `Pending` and not `Failed`.
+    pub is_waiting: bool,
+}
+
+impl Failure {
+    pub(crate) fn new(message: impl Into<String>) -> Self {
+        Self { reason: AccessReason::ReconcileFailed, message: message.into(), is_waiting: false }
+    }
+
+    pub(crate) fn waiting(message: impl Into<String>) -> Self {
+        Self { is_waiting: true, ..Self::new(message) }
+    }
+
+    pub(crate) fn cluster(message: impl Into<String>) -> Self {
+        Self { reason: AccessReason::ClusterNotReady, ..Self::waiting(message) }
+    }
+}
+
+impl From<Problem> for Failure {
+    fn from(problem: Problem) -> Self {
+        Self::new(problem.to_string())
+    }
+}
+
+/// A call, and whether it undoes a change that somebody made in Garage.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Change {
+    pub call: Call,
+    pub is_drift: bool,
+}
+
+/// Whether another operator left this object and nobody has accepted its differences yet (B10).
+pub(crate) fn is_inherited(object: &impl Referrer, conditions: &[Stored]) -> bool {
+    let is_managed =
+        condition(conditions, ConditionType::Adopted).is_some_and(|adopted| adopted.status == "True");
+    let is_accepted = object.annotations().get(ACCEPT_DRIFT).is_some_and(|value| value == "true");
+    object.garage_id().is_some() && !is_managed && !is_accepted
+}
+
+pub(crate) fn condition(conditions: &[Stored], kind: ConditionType) -> Option<&Stored> {
+    conditions.iter().find(|condition| condition.type_ == kind.as_str())
+}
+
+/// Sets a condition, or removes it.
+pub(crate) fn set_condition(
+    conditions: &mut Vec<Stored>,
+    kind: ConditionType,
+    value: Option<Condition>,
+    generation: Option<i64>,
+    now: Timestamp,
+) {
+    let Some(value) = value else { return conditions.retain(|condition| condition.type_ != kind.as_str()) };
+    let merged = merge_conditions(&json!(conditions), &[(kind.as_str(), &value)], &[], generation, now);
+    if let Ok(merged) = serde_json::from_value(merged) {
+        *conditions = merged;
+    }
+}
+
+/// The union of two records, sorted.
+fn union<T: Ord + Clone>(recorded: &[T], wanted: &[T]) -> Vec<T> {
+    recorded.iter().chain(wanted).cloned().collect::<std::collections::BTreeSet<_>>().into_iter().collect()
+}

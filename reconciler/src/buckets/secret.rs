@@ -1,0 +1,195 @@
+//! The Secrets of a GarageKey: the generated one, and the copy of imported credentials (B12).
+
+use std::collections::BTreeMap;
+
+use holdfast_crds::buckets::names::{self, Credentials};
+use holdfast_crds::buckets::{
+    BucketTarget, Catalog, GarageKey, ImportKey, Name, SecretEntry, SecretKey, check_key_material, set,
+};
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kube::core::ObjectMeta;
+use kube::{Resource as _, ResourceExt as _};
+
+use super::Failure;
+
+const ID_ENTRY: &str = "access-key-id";
+const SECRET_ENTRY: &str = "secret-access-key";
+
+/// Where clients reach a cluster.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Addresses {
+    /// The URL of the S3 API. A handle may have none.
+    pub s3: Option<String>,
+    pub region: String,
+    /// The suffix of website host names.
+    pub web_domain: Option<String>,
+}
+
+/// The text of an entry, without surrounding white space.
+pub(crate) fn entry<'a>(secret: &'a Secret, name: &str) -> Option<&'a str> {
+    let text = std::str::from_utf8(&secret.data.as_ref()?.get(name)?.0).ok()?;
+    Some(text.trim_start_matches('\u{feff}').trim()).filter(|text| !text.is_empty())
+}
+
+pub(crate) fn is_controlled_by(secret: &ObjectMeta, key: &GarageKey) -> bool {
+    let mut owners = secret.owner_references.iter().flatten();
+    owners.any(|owner| owner.controller == Some(true) && Some(&owner.uid) == key.metadata.uid.as_ref())
+}
+
+pub(crate) fn check_owner(secret: &Secret, key: &GarageKey) -> Result<(), Failure> {
+    if is_controlled_by(&secret.metadata, key) {
+        return Ok(());
+    }
+    Err(Failure::new(format!(
+        "Secret {} exists and does not belong to this GarageKey, so the operator does not overwrite it; delete that \
+         Secret, or set another spec.secretTemplate.name",
+        Name::of(secret)
+    )))
+}
+
+fn owned(
+    key: &GarageKey,
+    name: &str,
+    mut labels: BTreeMap<String, String>,
+    data: BTreeMap<String, String>,
+) -> Secret {
+    // Applications and policies select Secrets by this value.
+    labels.entry("app.kubernetes.io/managed-by".to_owned()).or_insert_with(|| "garage-operator".to_owned());
+    let owner = key
+        .controller_owner_ref(&())
+        .map(|owner| OwnerReference { block_owner_deletion: Some(true), ..owner });
+    Secret {
+        metadata: ObjectMeta {
+            name: Some(name.to_owned()),
+            namespace: key.namespace(),
+            labels: Some(labels),
+            owner_references: Some(owner.into_iter().collect()),
+            ..ObjectMeta::default()
+        },
+        data: Some(data.into_iter().map(|(name, value)| (name, ByteString(value.into_bytes()))).collect()),
+        ..Secret::default()
+    }
+}
+
+/// Reads credentials from the source that `import` names, or without `import` from the copy.
+pub(crate) fn credentials(secret: &Secret, import: Option<&ImportKey>) -> Result<Credentials, Failure> {
+    let name = Name::of(secret);
+    let read = |entry_name: &str| {
+        let missing = || Failure::new(format!("Secret {name} has no entry {entry_name}; add it"));
+        entry(secret, entry_name).map(str::to_owned).ok_or_else(missing)
+    };
+    let id = read(import.and_then(|import| set(import.access_key_id_key.as_ref())).unwrap_or(ID_ENTRY))?;
+    let key =
+        read(import.and_then(|import| set(import.secret_access_key_key.as_ref())).unwrap_or(SECRET_ENTRY))?;
+    let credentials = Credentials { id, secret: SecretKey(key) };
+    check_key_material(&credentials)
+        .map_err(|what| Failure::new(format!("Secret {name} cannot be imported: {what}")))?;
+    Ok(credentials)
+}
+
+/// The immutable copy of imported credentials.
+pub(crate) fn snapshot(key: &GarageKey, credentials: &Credentials) -> Secret {
+    let labels = [(names::IMPORT_SNAPSHOT.to_owned(), "true".to_owned())].into();
+    let data = [
+        (ID_ENTRY.to_owned(), credentials.id.clone()),
+        (SECRET_ENTRY.to_owned(), credentials.secret.0.clone()),
+    ];
+    Secret {
+        immutable: Some(true),
+        ..owned(key, &names::import_snapshot(&key.name_any()), labels, data.into())
+    }
+}
+
+/// The Secret that the spec asks for.
+pub(crate) fn render(
+    key: &GarageKey,
+    credentials: &Credentials,
+    addresses: &Addresses,
+    catalog: &Catalog,
+) -> Result<Secret, Failure> {
+    let template = key.spec.secret_template.clone().unwrap_or_default();
+    if template.include_endpoint == Some(true) && addresses.s3.is_none() {
+        return Err(Failure::new(format!(
+            "the S3 endpoint of the handle {} is unknown; set its spec.s3Api.publicEndpoint, or set \
+             spec.secretTemplate.includeEndpoint to false",
+            key.cluster()
+        )));
+    }
+    let only = match &key.spec.bucket_permissions[..] {
+        [only] if key.spec.all_buckets.is_none() => only.target(key),
+        _ => None,
+    };
+    let object = match &only {
+        Some(target @ BucketTarget::Object(name)) if catalog.check_target(key, target, None).is_ok() => {
+            catalog.buckets.get(name)
+        }
+        _ => None,
+    };
+    let bucket = match &only {
+        Some(BucketTarget::Object(name)) => Some(object.map_or(name.name.as_str(), |bucket| bucket.alias())),
+        Some(BucketTarget::Alias(alias)) => Some(*alias),
+        _ => None,
+    };
+    let (scheme, host) = addresses.s3.as_deref().and_then(|url| url.split_once("://")).unzip();
+    let (id, secret) = (&credentials.id, &credentials.secret.0);
+    let file = format!("[{}]\naws_access_key_id={id}\naws_secret_access_key={secret}\n", template.profile());
+    let data = template.entries().into_iter().filter_map(|(name, entry)| {
+        let value = match entry {
+            SecretEntry::AccessKeyId => id,
+            SecretEntry::SecretAccessKey => secret,
+            SecretEntry::Endpoint => addresses.s3.as_deref()?,
+            SecretEntry::Host => host?,
+            SecretEntry::Scheme => scheme?,
+            SecretEntry::Region => &addresses.region,
+            SecretEntry::Bucket => bucket?,
+            SecretEntry::CredentialsFile => &file,
+            SecretEntry::WebsiteUrl => object?.status.as_ref()?.website_url.as_deref()?,
+            SecretEntry::Fixed(value) => value,
+        };
+        Some((name.to_owned(), value.to_owned()))
+    });
+    let mut labels = template.labels.clone();
+    let name = key.name_any();
+    labels.insert(names::KEY.to_owned(), if name.len() <= 63 { name } else { names::label_safe(&name) });
+    labels.insert(names::SECRET_OWNER.to_owned(), key.uid().unwrap_or_default());
+    let mut secret = owned(key, key.secret_name(), labels, data.collect());
+    secret.type_ = Some(template.secret_type().to_owned());
+    let mut annotations = template.annotations.clone();
+    if !template.labels.is_empty() || !annotations.is_empty() {
+        let keys = serde_json::json!([
+            template.labels.keys().collect::<Vec<_>>(),
+            annotations.keys().collect::<Vec<_>>()
+        ]);
+        annotations.insert(names::TEMPLATE_KEYS.to_owned(), keys.to_string());
+        secret.metadata.annotations = Some(annotations);
+    }
+    Ok(secret)
+}
+
+/// `stored` with the data of `wanted`. Labels and annotations that no template set are kept.
+pub(crate) fn merge(stored: &Secret, wanted: &Secret) -> Secret {
+    let mut merged = stored.clone();
+    if let Some(recorded) =
+        merged.metadata.annotations.as_mut().and_then(|all| all.remove(names::TEMPLATE_KEYS))
+    {
+        let [labels, annotations]: [Vec<String>; 2] = serde_json::from_str(&recorded).unwrap_or_default();
+        merged.labels_mut().retain(|name, _| !labels.contains(name));
+        merged.annotations_mut().retain(|name, _| !annotations.contains(name));
+    }
+    merged.labels_mut().extend(wanted.labels().clone());
+    if !wanted.annotations().is_empty() {
+        merged.annotations_mut().extend(wanted.annotations().clone());
+    }
+    merged.data.clone_from(&wanted.data);
+    merged.type_.clone_from(&wanted.type_);
+    merged
+}
+
+/// The names of the entries whose values differ.
+pub(crate) fn changed_entries(stored: &Secret, wanted: &Secret) -> Vec<String> {
+    let (stored, wanted) = (stored.data.clone().unwrap_or_default(), wanted.data.clone().unwrap_or_default());
+    let changed = stored.keys().chain(wanted.keys()).filter(|name| stored.get(*name) != wanted.get(*name));
+    super::union(&changed.cloned().collect::<Vec<_>>(), &[])
+}

@@ -1,0 +1,229 @@
+#![allow(clippy::unwrap_used, clippy::panic, clippy::needless_pass_by_value)]
+
+use std::sync::Arc;
+
+use holdfast_crds::buckets::{Catalog, GarageBucket, GarageKey, Name, Permissions};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::garage::Health;
+use crate::garage::buckets::{BucketInfo, BucketKey, KeyBucket, KeyInfo};
+
+const READ: Permissions = Permissions { read: true, write: false, owner: false };
+
+fn object<K: DeserializeOwned>(name: &str, mut spec: Value, status: Value) -> K {
+    spec["clusterRef"] = json!({"name": "garage"});
+    let metadata = json!({"name": name, "namespace": "garage", "uid": name, "generation": 1});
+    serde_json::from_value(json!({"metadata": metadata, "spec": spec, "status": status})).unwrap()
+}
+
+fn catalog(bucket: &GarageBucket, key: &GarageKey) -> Catalog {
+    Catalog {
+        buckets: [(Name::of(bucket), Arc::new(bucket.clone()))].into(),
+        keys: [(Name::of(key), Arc::new(key.clone()))].into(),
+        ..Catalog::default()
+    }
+}
+
+/// Bucket `B` with the alias `data`, and key `K`, as Garage reports them.
+fn infos(permissions: Permissions) -> (BucketInfo, KeyInfo) {
+    let key = BucketKey { access_key_id: "K".into(), permissions, ..BucketKey::default() };
+    let bucket = KeyBucket { id: "B".into(), permissions, ..KeyBucket::default() };
+    (
+        BucketInfo {
+            id: "B".into(),
+            global_aliases: vec!["data".into()],
+            keys: vec![key],
+            ..BucketInfo::default()
+        },
+        KeyInfo {
+            access_key_id: "K".into(),
+            name: "app".into(),
+            buckets: vec![bucket],
+            ..KeyInfo::default()
+        },
+    )
+}
+
+fn words(changes: &[Change]) -> Vec<String> {
+    changes.iter().map(|change| change.call.to_string()).collect()
+}
+
+fn both(bucket: &GarageBucket, key: &GarageKey, catalog: &Catalog, have: Permissions) -> [Vec<String>; 2] {
+    let (bucket_info, key_info) = infos(have);
+    let listing = [("B".to_owned(), vec!["data".to_owned()])].into();
+    [
+        words(&bucket::plan(bucket, &bucket_info, catalog).changes),
+        words(&key::plan(key, &key_info, &listing, catalog).changes),
+    ]
+}
+
+fn recorded(bucket: Value, key: Value) -> (GarageBucket, GarageKey) {
+    (
+        object("data", bucket, json!({"bucketId": "B", "managedKeyGrants": ["K"]})),
+        object("app", key, json!({"accessKeyId": "K", "managedBucketGrants": ["B"]})),
+    )
+}
+
+#[test]
+fn both_sides_agree_on_the_union() {
+    for spec in [
+        json!({"bucketPermissions": [{"bucketRef": {"name": "data"}, "write": true}]}),
+        json!({"bucketPermissions": [{"bucketId": "B", "write": true}]}),
+        json!({"bucketPermissions": [{"globalAlias": "data", "write": true}]}),
+        json!({"allBuckets": {"write": true}}),
+    ] {
+        let (bucket, key) =
+            recorded(json!({"keyPermissions": [{"keyRef": {"name": "app"}, "read": true}]}), spec);
+        let catalog = catalog(&bucket, &key);
+        for (have, wanted) in [
+            (Permissions::default(), &["grant read+write on bucket B to key K"][..]),
+            (Permissions::ALL, &["revoke owner on bucket B from key K"]),
+            (Permissions { write: true, ..READ }, &[]),
+        ] {
+            assert_eq!(both(&bucket, &key, &catalog, have), [wanted, wanted], "{:?}", key.spec);
+        }
+    }
+}
+
+#[test]
+fn a_pair_that_no_object_declares_or_records_is_left_alone() {
+    let (bucket, key) = (
+        object("data", json!({}), json!({"bucketId": "B"})),
+        object("app", json!({}), json!({"accessKeyId": "K"})),
+    );
+    assert_eq!(both(&bucket, &key, &catalog(&bucket, &key), Permissions::ALL), [[""; 0]; 2]);
+}
+
+#[test]
+fn an_unreadable_or_missing_object_revokes_nothing() {
+    let (bucket, key) = recorded(json!({}), json!({}));
+    let mut unreadable = catalog(&bucket, &key);
+    assert_eq!(both(&bucket, &key, &unreadable, READ), [["revoke read on bucket B from key K"]; 2]);
+    unreadable.unreadable = ["data".to_owned(), "app".to_owned()].into();
+    assert_eq!(both(&bucket, &key, &unreadable, READ), [[""; 0]; 2]);
+
+    let (bucket, key) = recorded(
+        json!({"keyPermissions": [{"keyRef": {"name": "app"}, "read": true}]}),
+        json!({"bucketPermissions": [{"bucketRef": {"name": "data"}, "read": true}]}),
+    );
+    assert_eq!(both(&bucket, &key, &Catalog::default(), READ), [[""; 0]; 2]);
+    let plan = key::plan(&key, &infos(READ).1, &Listing::new(), &Catalog::default());
+    assert!(plan.unresolved.unwrap().is_waiting);
+    assert_eq!(plan.after.managed_bucket_grants, ["B"]);
+}
+
+#[test]
+fn a_dangling_reference_does_not_protect_a_permission_whose_grant_is_gone() {
+    let (bucket, mut key) =
+        recorded(json!({}), json!({"bucketPermissions": [{"bucketRef": {"name": "missing"}, "read": true}]}));
+    (key.metadata.namespace, key.spec.cluster_ref.namespace) = (Some("apps".into()), Some("garage".into()));
+    let mut catalog = catalog(&bucket, &key);
+    let spec =
+        json!({"from": [{"kind": "GarageKey", "namespace": "apps"}], "to": [{"kind": "GarageCluster"}]});
+    catalog.grants.insert(Name::new("garage", "grant"), Arc::new(object("grant", spec, Value::Null)));
+    assert_eq!(both(&bucket, &key, &catalog, READ)[1], ["revoke read on bucket B from key K"]);
+}
+
+#[test]
+fn only_the_owner_deletes_a_bucket() {
+    let (owner, key) = recorded(json!({}), json!({}));
+    let catalog = catalog(&owner, &key);
+    assert!(bucket::may_delete(&owner, &catalog));
+    for other in [
+        object("copy", json!({}), json!({"bucketId": "B"})),
+        object("copy", json!({"bucketId": "C"}), Value::Null),
+        object("data", json!({"deletionPolicy": "Retain"}), json!({"bucketId": "B"})),
+    ] {
+        assert!(!bucket::may_delete(&other, &catalog), "{other:?}");
+    }
+}
+
+/// Reconciles an existing bucket as the controller does, and stops after `writes` writes.
+fn reconcile(bucket: &mut GarageBucket, info: &mut BucketInfo, key: &GarageKey, writes: usize) {
+    let plan = bucket::plan(bucket, info, &catalog(bucket, key));
+    bucket.status = Some(plan.before);
+    for change in plan.changes.iter().take(writes) {
+        match &change.call {
+            Call::Allow { permissions, .. } => {
+                info.keys[0].permissions = info.keys[0].permissions.union(*permissions)
+            }
+            Call::Deny { permissions, .. } => {
+                info.keys[0].permissions = info.keys[0].permissions.without(*permissions)
+            }
+            Call::AddAlias { alias, key: None, .. } => info.global_aliases.push(alias.clone()),
+            Call::AddAlias { alias, .. } => info.keys[0].bucket_local_aliases.push(alias.clone()),
+            Call::RemoveAlias { alias, key: None, .. } => info.global_aliases.retain(|one| one != alias),
+            Call::RemoveAlias { alias, .. } => info.keys[0].bucket_local_aliases.retain(|one| one != alias),
+            Call::SetLifecycle { rules, .. } => {
+                info.lifecycle_rules =
+                    Some(rules.iter().map(crate::garage::buckets::rule_on_the_wire).collect());
+            }
+            other => panic!("{other}"),
+        }
+        assert!(!info.global_aliases.is_empty(), "Garage refuses to remove the last alias");
+    }
+    if writes > plan.changes.len() {
+        bucket.status = Some(plan.after);
+    }
+}
+
+#[test]
+fn a_crash_after_any_write_leaves_nothing_behind() {
+    let key: GarageKey = object("app", json!({}), json!({"accessKeyId": "K"}));
+    let spec = |alias: &str| {
+        let spec = json!({
+            "globalAlias": alias,
+            "keyPermissions": [{"keyRef": {"name": "app"}, "read": true}],
+            "localAliases": [{"keyRef": "app", "alias": alias}],
+            "lifecycle": {"rules": [{"id": alias, "expirationDays": 1}]},
+        });
+        object::<GarageBucket>("data", spec, Value::Null).spec
+    };
+    // The spec changes after each crash, so only the records can tell what the operator had added.
+    for (first, second) in (0..8).flat_map(|first| (0..8).map(move |second| (first, second))) {
+        let mut bucket: GarageBucket = object("data", json!({}), Value::Null);
+        let plain = bucket.spec.clone();
+        let Call::CreateBucket { alias } = bucket::creation(&bucket, &Listing::new()).unwrap() else {
+            panic!()
+        };
+        assert_eq!(bucket::reserved(&bucket, &[("B".to_owned(), vec![alias.clone()])].into()), Some("B"));
+        let mut info = BucketInfo { global_aliases: vec![alias], ..infos(Permissions::default()).0 };
+        for (spec, writes) in [(spec("one"), first), (spec("two"), second), (plain.clone(), 99), (plain, 99)]
+        {
+            bucket.spec = spec;
+            reconcile(&mut bucket, &mut info, &key, writes);
+        }
+        assert!(info.lifecycle_rules.take().unwrap_or_default().is_empty(), "{first}, {second}");
+        assert_eq!(info, infos(Permissions::default()).0, "{first}, {second}");
+    }
+}
+
+#[test]
+fn a_missing_entry_is_doubted_on_a_cluster_that_is_not_whole() {
+    let health = |storage_nodes, storage_nodes_up| Health {
+        status: "healthy".to_owned(),
+        known_nodes: 3,
+        connected_nodes: 3,
+        storage_nodes,
+        storage_nodes_up,
+        partitions: 256,
+        partitions_quorum: 256,
+        partitions_all_ok: 256,
+    };
+    let cluster = |status: Value| object("garage", json!({}), status);
+    let lost = json!({"type": "FullyReplicated", "status": "False", "reason": "MetadataMayBeLost", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+    assert_eq!(trust::doubt(&cluster(Value::Null), &health(3, 3)), None);
+    assert!(trust::doubt(&cluster(Value::Null), &health(3, 2)).is_some());
+    assert!(trust::doubt(&cluster(json!({"conditions": [lost]})), &health(3, 3)).is_some());
+    assert!(!trust::has_quorum(&health(0, 0)), "Garage 2.0.0 without a layout");
+    assert_eq!(
+        (
+            trust::witnesses(&health(3, 2), 3),
+            trust::witnesses(&health(3, 3), 3),
+            trust::witnesses(&health(3, 3), 1)
+        ),
+        (2, 3, 1)
+    );
+}

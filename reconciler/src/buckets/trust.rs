@@ -1,0 +1,42 @@
+//! When Garage's "not found" can be believed (B7).
+//!
+//! A member that is empty, stale or being refilled reports existing buckets and keys as missing.
+
+use std::time::Duration;
+
+use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason};
+use holdfast_crds::status::ServicePhase;
+use holdfast_crds::v1beta2::GarageCluster;
+
+use crate::garage::Health;
+
+/// How long a recorded bucket or key must be missing. Members exchange these tables every 10 seconds.
+pub(crate) const CONFIRMATION: Duration = Duration::from_secs(30);
+
+/// Whether a member can serve changes. Garage 2.0.0 reports `healthy` even without a layout.
+pub(crate) fn has_quorum(health: &Health) -> bool {
+    health.storage_nodes > 0 && health.partitions_quorum == health.partitions
+}
+
+/// How many of the `reachable` endpoints must answer before a missing entry counts: one for each node that is up.
+pub(crate) fn witnesses(health: &Health, reachable: usize) -> usize {
+    reachable.min(health.storage_nodes_up as usize).max(1)
+}
+
+/// Why a recorded bucket or key that no member finds may still exist.
+pub(crate) fn doubt(cluster: &GarageCluster, health: &Health) -> Option<&'static str> {
+    let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
+    let replicated = super::condition(conditions, ConditionType::FullyReplicated);
+    if health.storage_nodes_up < health.storage_nodes {
+        Some("a storage node is down")
+    } else if cluster
+        .service()
+        .is_some_and(|service| !matches!(service.phase, ServicePhase::InService | ServicePhase::Completed))
+    {
+        Some("a member is held or being replaced")
+    } else if replicated.is_some_and(|one| one.reason == FullyReplicatedReason::MetadataMayBeLost.as_str()) {
+        Some("the cluster's metadata may be lost")
+    } else {
+        None
+    }
+}

@@ -1,0 +1,94 @@
+//! Follows changes of GarageClusters, and reports whether a handle's Admin API can be used.
+
+use std::time::Duration;
+
+use holdfast_crds::buckets::Name;
+use holdfast_crds::conditions::{Condition, ConditionType, HandleReason};
+use holdfast_crds::v1beta2::GarageCluster;
+use jiff::Timestamp;
+use serde_json::json;
+
+use super::connect::{parse, remote};
+use super::{Kind, Shared, lock};
+use crate::buckets::{Failure, set_condition};
+
+const READY: Duration = Duration::from_secs(60);
+const NOT_READY: Duration = Duration::from_secs(10);
+
+pub(super) async fn reconcile(shared: &Shared, name: &Name) -> Option<Duration> {
+    Box::pin(report(shared, name)).await.unwrap_or_else(|failure| {
+        tracing::info!(failure.message, "the status of a handle was not updated");
+        Some(NOT_READY)
+    })
+}
+
+async fn report(shared: &Shared, name: &Name) -> Result<Option<Duration>, Failure> {
+    let Some(Ok(cluster)) = shared.get(Kind::Handle, name).await?.map(parse) else { return Ok(None) };
+    let is_handle = is_handle(&cluster);
+    if !is_handle && !lock(&shared.sessions).contains_key(name) {
+        return Ok(None);
+    }
+    let session = shared.session(name);
+    let mut session = session.lock().await;
+    // The spec contains the addresses that generated Secrets show.
+    if session.follow((cluster.metadata.uid.clone(), cluster.metadata.generation)) {
+        shared.decide(|catalog| {
+            catalog
+                .buckets
+                .iter()
+                .filter(|(_, one)| one.cluster() == *name)
+                .for_each(|(one, _)| shared.wake(Kind::Bucket, one));
+            catalog
+                .keys
+                .iter()
+                .filter(|(_, one)| one.cluster() == *name)
+                .for_each(|(one, _)| shared.wake(Kind::Key, one));
+        });
+    }
+    if !is_handle {
+        return Ok(None);
+    }
+    let (phase, condition, next) = match session.connect(shared).await {
+        Ok(_) => (
+            "Running",
+            Condition::yes(HandleReason::ReconcileSuccess, "The Admin API is reachable".to_owned()),
+            READY,
+        ),
+        Err(failure) if failure.is_waiting => {
+            ("Pending", Condition::no(HandleReason::AdminUnreachable, failure.message), NOT_READY)
+        }
+        Err(failure) => {
+            ("Failed", Condition::no(HandleReason::AdminTokenMissing, failure.message), NOT_READY)
+        }
+    };
+    drop(session);
+    let (stored, generation) = (cluster.status.clone().unwrap_or_default(), cluster.metadata.generation);
+    let mut conditions = stored.conditions.clone();
+    set_condition(
+        &mut conditions,
+        ConditionType::ManagementHandleReady,
+        Some(condition.written()),
+        generation,
+        Timestamp::now(),
+    );
+    if (Some(phase), generation, &conditions)
+        != (stored.phase.as_deref(), stored.observed_generation, &stored.conditions)
+    {
+        // Another operator's CRD requires `replicas` and `selector`.
+        let status = json!({"phase": phase, "observedGeneration": generation, "conditions": conditions, "replicas": 0, "selector": ""});
+        let patch =
+            json!({"metadata": {"resourceVersion": cluster.metadata.resource_version}, "status": status});
+        shared.patch(Kind::Handle, name, patch).await?;
+    }
+    Ok(Some(next))
+}
+
+/// Whether it has only `connectTo`, with a way to authenticate, and may be reconciled.
+fn is_handle(cluster: &GarageCluster) -> bool {
+    let is_suspended =
+        cluster.spec.maintenance.as_ref().is_some_and(|maintenance| maintenance.suspended == Some(true));
+    remote(cluster).is_some_and(|to| to.admin_token_secret_ref.is_some() || to.cluster_ref.is_some())
+        && cluster.spec.gateway.is_none()
+        && cluster.metadata.deletion_timestamp.is_none()
+        && !is_suspended
+}

@@ -1,0 +1,171 @@
+//! Reads and writes of the API server, each with a deadline. Writes also need the leader lease.
+
+use holdfast_crds::buckets::Name;
+use holdfast_crds::conditions::cut;
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::events::v1::Event;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+use kube::api::{DynamicObject, Patch, PatchParams, PostParams};
+use kube::core::ObjectMeta;
+use kube::{Api, Client, Resource};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::{Kind, Shared};
+use crate::act::{DEADLINE, FIELD_MANAGER};
+use crate::buckets::Failure;
+use crate::status_merge::replacing;
+
+pub(super) fn api(client: &Client, kind: Kind, namespace: Option<&str>) -> Api<DynamicObject> {
+    match namespace {
+        Some(namespace) => Api::namespaced_with(client.clone(), namespace, &kind.resource()),
+        None => Api::all_with(client.clone(), &kind.resource()),
+    }
+}
+
+pub(super) fn post() -> PostParams {
+    PostParams { dry_run: false, field_manager: Some(FIELD_MANAGER.to_owned()) }
+}
+
+/// `what` completes "could not".
+pub(super) async fn read<T>(
+    what: &str,
+    request: impl Future<Output = kube::Result<T>>,
+) -> Result<T, Failure> {
+    let failed = |why: &str| format!("could not {what}: {why}");
+    match tokio::time::timeout(DEADLINE, Box::pin(request)).await {
+        Ok(Ok(value)) => Ok(value),
+        Ok(Err(kube::Error::Api(status))) if status.code == 409 => {
+            Err(Failure::waiting(failed("it has just changed")))
+        }
+        Ok(Err(kube::Error::Api(status))) => {
+            // The message may quote the values that were sent, so only the names of fields are kept.
+            let fields = status
+                .details
+                .iter()
+                .flat_map(|details| &details.causes)
+                .map(|cause| format!(" {}", cause.field));
+            Err(Failure::new(failed(&format!(
+                "the API server answered {} {}{}",
+                status.code,
+                status.reason,
+                fields.collect::<String>()
+            ))))
+        }
+        Ok(Err(_)) | Err(_) => Err(Failure::waiting(failed("the API server did not answer"))),
+    }
+}
+
+impl Shared {
+    pub(super) fn may_write(&self) -> Result<(), Failure> {
+        self.context.may_write().map_err(|error| Failure::waiting(error.to_string()))
+    }
+
+    pub(super) async fn write<T>(
+        &self,
+        what: &str,
+        request: impl Future<Output = kube::Result<T>>,
+    ) -> Result<T, Failure> {
+        self.may_write()?;
+        read(what, request).await
+    }
+
+    pub(super) async fn get(&self, kind: Kind, name: &Name) -> Result<Option<DynamicObject>, Failure> {
+        let api = api(&self.context.client, kind, Some(&name.namespace));
+        read(&format!("read {} {name}", kind.name()), api.get_opt(&name.name)).await
+    }
+
+    pub(super) fn secrets(&self, namespace: &str) -> Api<Secret> {
+        Api::namespaced(self.context.client.clone(), namespace)
+    }
+
+    pub(super) async fn secret(&self, name: &Name) -> Result<Option<Secret>, Failure> {
+        if !holdfast_crds::ids::is_dns_subdomain(&name.name) {
+            return Ok(None);
+        }
+        read(&format!("read Secret {name}"), self.secrets(&name.namespace).get_opt(&name.name)).await
+    }
+
+    pub(super) async fn patch(
+        &self,
+        kind: Kind,
+        name: &Name,
+        patch: Value,
+    ) -> Result<DynamicObject, Failure> {
+        let api = api(&self.context.client, kind, Some(&name.namespace));
+        let params = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
+        let (is_status, patch) = (patch.get("status").is_some(), Patch::Merge(patch));
+        let what = format!("update {} {name}", kind.name());
+        if is_status {
+            self.write(&what, api.patch_status(&name.name, &params, &patch)).await
+        } else {
+            self.write(&what, api.patch(&name.name, &params, &patch)).await
+        }
+    }
+
+    /// Writes what differs between two statuses, if anything. Fields that neither has are kept.
+    pub(super) async fn patch_status<S: Serialize>(
+        &self,
+        kind: Kind,
+        object: &impl Resource,
+        (old, new): (Option<&S>, &S),
+    ) -> Result<Option<DynamicObject>, Failure> {
+        let (old, new) = (without_empty(json!(old)), without_empty(json!(new)));
+        if old == new {
+            return Ok(None);
+        }
+        // The UID keeps the status from landing on a new object of the same name.
+        let patch = json!({"metadata": {"uid": object.meta().uid}, "status": replacing(&old, &new)});
+        self.patch(kind, &Name::of(object), patch).await.map(Some)
+    }
+
+    /// Publishes an Event. A failure is only logged.
+    pub(super) async fn event(
+        &self,
+        object: &impl Resource<DynamicType = ()>,
+        is_warning: bool,
+        reason: &str,
+        note: &str,
+    ) {
+        let name = Name::of(object);
+        tracing::info!(object = %name, reason, note, "event");
+        let event = Event {
+            metadata: ObjectMeta {
+                generate_name: Some(format!("{:.40}-", name.name.replace('.', "-"))),
+                ..ObjectMeta::default()
+            },
+            regarding: Some(object.object_ref(&())),
+            type_: Some(if is_warning { "Warning" } else { "Normal" }.to_owned()),
+            reason: Some(reason.to_owned()),
+            action: Some(reason.to_owned()),
+            note: Some(cut(note.to_owned(), 1024)),
+            reporting_controller: Some(FIELD_MANAGER.to_owned()),
+            reporting_instance: Some(FIELD_MANAGER.to_owned()),
+            event_time: Some(MicroTime(jiff::Timestamp::now())),
+            ..Event::default()
+        };
+        let api: Api<Event> = Api::namespaced(self.context.client.clone(), &name.namespace);
+        if let Err(failure) = self.write("publish an Event", api.create(&post(), &event)).await {
+            tracing::debug!(object = %name, failure.message);
+        }
+    }
+}
+
+/// Removes null members and empty lists.
+fn without_empty(mut value: Value) -> Value {
+    match &mut value {
+        Value::Object(members) => {
+            members.retain(|_, member| {
+                !member.is_null() && member.as_array().is_none_or(|list| !list.is_empty())
+            });
+            members.values_mut().for_each(|member| *member = without_empty(member.take()));
+        }
+        Value::Array(elements) => {
+            for element in elements {
+                *element = without_empty(element.take());
+            }
+        }
+        _ => {}
+    }
+    value
+}

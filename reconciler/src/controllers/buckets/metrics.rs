@@ -1,0 +1,104 @@
+//! Metrics of the bucket and key controllers.
+
+use holdfast_crds::buckets::Catalog;
+use holdfast_crds::conditions::ConditionType;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+
+use super::Kind;
+use crate::buckets::condition;
+
+type Labels<const N: usize> = [(&'static str, &'static str); N];
+
+const PHASES: [&str; 6] = ["Pending", "Creating", "Ready", "Expired", "Deleting", "Failed"];
+
+/// The metrics. Cloning shares them.
+#[derive(Debug, Clone, Default)]
+pub struct Metrics {
+    objects: Family<Labels<2>, Gauge>,
+    unadopted: Family<Labels<1>, Gauge>,
+    reconciles: Family<Labels<2>, Counter>,
+    drift: Family<Labels<1>, Counter>,
+    calls: Family<Labels<1>, Counter>,
+}
+
+impl Metrics {
+    /// Creates and registers them.
+    pub fn register(registry: &mut Registry) -> Self {
+        let all = Self::default();
+        registry.register(
+            "buckets_objects",
+            "GarageBuckets and GarageKeys, by kind and phase",
+            all.objects.clone(),
+        );
+        registry.register(
+            "buckets_unadopted",
+            "Objects whose differences wait for acceptance, by kind",
+            all.unadopted.clone(),
+        );
+        registry.register(
+            "buckets_reconciles",
+            "Reconciles of buckets and keys, by kind and result",
+            all.reconciles.clone(),
+        );
+        registry.register(
+            "buckets_drift_repairs",
+            "Reconciles that repaired drift, by kind",
+            all.drift.clone(),
+        );
+        registry.register(
+            "buckets_admin_calls",
+            "Admin API calls for buckets and keys, by call",
+            all.calls.clone(),
+        );
+        all.count(&Catalog::default());
+        all
+    }
+
+    pub(super) fn count(&self, catalog: &Catalog) {
+        let buckets = catalog
+            .buckets
+            .values()
+            .map(|one| one.status.as_ref().map(|status| (&status.phase, &status.conditions)));
+        let keys = catalog
+            .keys
+            .values()
+            .map(|one| one.status.as_ref().map(|status| (&status.phase, &status.conditions)));
+        for (kind, statuses) in [(Kind::Bucket, buckets.collect::<Vec<_>>()), (Kind::Key, keys.collect())] {
+            let set = |gauge: &Gauge, count: usize| gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
+            for phase in PHASES {
+                let phases = statuses
+                    .iter()
+                    .map(|status| status.and_then(|(phase, _)| phase.as_deref()).unwrap_or("Pending"));
+                set(
+                    &self.objects.get_or_create(&[("kind", kind.name()), ("phase", phase)]),
+                    phases.filter(|one| *one == phase).count(),
+                );
+            }
+            let adopted = statuses
+                .iter()
+                .flatten()
+                .filter_map(|(_, conditions)| condition(conditions, ConditionType::Adopted));
+            set(
+                &self.unadopted.get_or_create(&[("kind", kind.name())]),
+                adopted.filter(|one| one.status == "False").count(),
+            );
+        }
+    }
+
+    pub(super) fn reconciled(&self, kind: Kind, is_ok: bool) {
+        self.reconciles
+            .get_or_create(&[("kind", kind.name()), ("result", if is_ok { "ok" } else { "error" })])
+            .inc();
+    }
+
+    pub(super) fn repaired(&self, kind: Kind) {
+        self.drift.get_or_create(&[("kind", kind.name())]).inc();
+    }
+
+    pub(super) fn called(&self, call: &'static str) {
+        self.calls.get_or_create(&[("call", call)]).inc();
+    }
+}

@@ -1,0 +1,135 @@
+//! Admission of GarageBuckets, GarageKeys and GarageReferenceGrants.
+//!
+//! References are validated against live reads, so that a grant counts as soon as it is applied. Most objects have no
+//! reference to another namespace and need no read.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use holdfast_crds::buckets::{Catalog, Name, Needs, Object, parse_stored};
+use holdfast_crds::validate::Fact;
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
+use kube::{Api, Client, Resource};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::lookup::Lookups;
+use crate::metrics::VerdictLabels;
+use crate::spans::shown;
+use crate::uid;
+
+/// Path of the admission route for GarageBucket, GarageKey and GarageReferenceGrant.
+pub const BUCKETS_PATH: &str = "/validate-garage-rajsingh-info-v1beta1-buckets";
+
+/// How many problems one refusal lists.
+const LISTED: usize = 5;
+
+enum Verdict {
+    Allowed(Vec<&'static str>),
+    Refused(&'static str, String),
+    Undecided(String),
+    Unreadable,
+}
+
+/// Answers a review; `None` if it has no `uid`.
+pub(crate) async fn answer(body: &[u8], lookups: &dyn Lookups) -> Option<(Vec<u8>, VerdictLabels)> {
+    let review: Value = serde_json::from_slice(body).unwrap_or_default();
+    let request = &review["request"];
+    let uid = match request["uid"].as_str().filter(|uid| !uid.is_empty()) {
+        Some(uid) => uid.to_owned(),
+        None => uid::recover(body)?,
+    };
+    let kind = Object::KINDS.into_iter().find(|kind| request["kind"]["kind"] == *kind).unwrap_or("other");
+    let denied = |code: u16, reason: &str, message: &str| json!({"allowed": false, "status": {"status": "Failure", "code": code, "reason": reason, "message": message}});
+    let (verdict, rule, mut response) = match validate(kind, request, lookups).await {
+        Verdict::Allowed(warnings) => ("allowed", "", json!({"allowed": true, "warnings": warnings})),
+        Verdict::Refused(rule, message) => ("refused", rule, denied(403, "Forbidden", &message)),
+        Verdict::Undecided(message) => ("undecided", "B3", denied(503, "ServiceUnavailable", &message)),
+        Verdict::Unreadable => {
+            let message =
+                "the object does not match the schema of its kind; run garage-holdfast lint on its manifest";
+            ("unreadable", "", denied(400, "BadRequest", message))
+        }
+    };
+    let text = |field: &str| shown(request[field].as_str().unwrap_or_default());
+    tracing::debug!(kind, namespace = text("namespace"), name = text("name"), verdict, rule, "admission");
+    response["uid"] = uid.into();
+    let review =
+        json!({"kind": "AdmissionReview", "apiVersion": "admission.k8s.io/v1", "response": response});
+    Some((review.to_string().into_bytes(), VerdictLabels { kind, verdict, rule }))
+}
+
+async fn validate(kind: &str, request: &Value, lookups: &dyn Lookups) -> Verdict {
+    if matches!(request["operation"].as_str(), Some("DELETE" | "CONNECT")) {
+        return Verdict::Allowed(Vec::new());
+    }
+    let Some(object) = Object::parse(kind, &request["object"]) else { return Verdict::Unreadable };
+    // A stored object that cannot be parsed may be replaced by a valid one.
+    let old = Object::parse(kind, &request["oldObject"]);
+    let mut problems = object.problems(old.as_ref(), None);
+    if let Some(needs) = object.needs().filter(|_| problems.is_empty()) {
+        match lookups.catalog(&needs).await {
+            Fact::Known(catalog) => problems = object.problems(old.as_ref(), Some(&catalog)),
+            Fact::Unknown(why) => {
+                return Verdict::Undecided(format!("B3: the references cannot be validated now: {why}"));
+            }
+        }
+    }
+    match problems.first() {
+        None => Verdict::Allowed(object.warnings().into_iter().map(|(_, warning)| warning).collect()),
+        Some(first) => {
+            let listed: Vec<String> = problems.iter().take(LISTED).map(ToString::to_string).collect();
+            Verdict::Refused(first.rule.id(), listed.join(". "))
+        }
+    }
+}
+
+/// Reads what `needs` names. `watched` limits the namespaces that are searched; empty means all.
+pub async fn read_catalog(client: &Client, watched: &[String], needs: &Needs) -> kube::Result<Catalog> {
+    let everywhere: Vec<Option<&str>> =
+        if watched.is_empty() { vec![None] } else { watched.iter().map(|one| Some(one.as_str())).collect() };
+    let mut catalog = Catalog::default();
+    if needs.buckets {
+        catalog.buckets = list(client, &everywhere).await?;
+        catalog.grants = list(client, &everywhere).await?;
+    } else {
+        let namespaces: Vec<Option<&str>> = needs.grants.iter().map(|one| Some(one.as_str())).collect();
+        catalog.grants = list(client, &namespaces).await?;
+    }
+    if needs.keys {
+        catalog.keys = list(client, &everywhere).await?;
+    }
+    if catalog
+        .grants
+        .values()
+        .flat_map(|grant| &grant.spec.from)
+        .any(|from| from.namespace_selector.is_some())
+    {
+        let named = ListParams::default().fields(&format!("metadata.name={}", needs.namespace));
+        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("", "v1", "Namespace"));
+        for namespace in
+            Api::<DynamicObject>::all_with(client.clone(), &resource).list_metadata(&named).await?
+        {
+            catalog.namespaces.insert(needs.namespace.clone(), namespace.metadata.labels.unwrap_or_default());
+        }
+    }
+    Ok(catalog)
+}
+
+async fn list<K>(client: &Client, namespaces: &[Option<&str>]) -> kube::Result<BTreeMap<Name, Arc<K>>>
+where
+    K: Resource<DynamicType = ()> + DeserializeOwned,
+{
+    let (resource, mut all) = (ApiResource::erase::<K>(&()), BTreeMap::new());
+    for namespace in namespaces {
+        let api: Api<DynamicObject> = match namespace {
+            Some(namespace) => Api::namespaced_with(client.clone(), namespace, &resource),
+            None => Api::all_with(client.clone(), &resource),
+        };
+        for DynamicObject { metadata, mut data, .. } in api.list(&ListParams::default()).await? {
+            data["metadata"] = json!(metadata);
+            all.extend(parse_stored::<K>(&data).map(|(object, _)| (Name::of(&object), Arc::new(object))));
+        }
+    }
+    Ok(all)
+}
