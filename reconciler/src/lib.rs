@@ -33,6 +33,8 @@
 //! Every decision is a pure function of an [`observe::Observation`], the object's status and the time. The effect of an
 //! action is observed by the next reconciliation instead of remembered, so a process that is killed at any point resumes.
 //!
+//! Buckets, keys, grants and handles are reconciled by `controllers/buckets`, whose decisions are in `buckets`.
+//!
 //! `LAYERS` in `tests/tests/architecture/layers.rs` lists which module may use which. `testing` holds the simulation, the models
 //! and the fixtures. `compat` keeps the paths of earlier releases, such as [`pool`] and [`service`].
 
