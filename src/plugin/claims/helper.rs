@@ -56,7 +56,6 @@ fn spec(workload: &StatefulSet, claim: &str, new: New, image: &str) -> Value {
     });
     let mut spec = json!({
         "restartPolicy": "Never",
-        "activeDeadlineSeconds": DEADLINE_SECONDS,
         "automountServiceAccountToken": false,
         "tolerations": tolerations,
         "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [member]}},

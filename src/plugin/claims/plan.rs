@@ -2,6 +2,7 @@
 
 use std::str::FromStr;
 
+use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::{ConditionType, OutOfServiceReason};
 use holdfast_crds::ids::{Pair, Quoted};
 use holdfast_crds::status::{ServicePhase, Time};
@@ -69,8 +70,9 @@ pub struct Mounted {
     pub existing: bool,
 }
 
-/// The metadata and data claims of a StatefulSet.
-pub fn mounted(workload: &StatefulSet) -> Vec<Mounted> {
+/// The metadata and data claims of a StatefulSet. A data path that was added later has no claim template, so only the
+/// `declared` volumes of the GarageNode show that the operator creates its claim.
+pub fn mounted(workload: &StatefulSet, declared: Option<&Volumes>) -> Vec<Mounted> {
     let Some(spec) = &workload.spec else { return Vec::new() };
     let templates = spec.volume_claim_templates.iter().flatten().map(|template| {
         let volume = template.name_any();
@@ -79,7 +81,9 @@ pub fn mounted(workload: &StatefulSet) -> Vec<Mounted> {
     let volumes = spec.template.spec.iter().flat_map(|pod| pod.volumes.iter().flatten());
     let named = volumes.filter_map(|volume| {
         let claim = volume.persistent_volume_claim.as_ref()?.claim_name.clone();
-        Some(Mounted { volume: volume.name.clone(), claim, existing: true })
+        let mut managed = declared.into_iter().flat_map(Volumes::all).filter(|it| it.managed().is_some());
+        let existing = !managed.any(|it| it.claim_name(&workload.name_any()) == claim);
+        Some(Mounted { volume: volume.name.clone(), claim, existing })
     });
     templates.chain(named).filter(|one| is_storage(&one.volume)).collect()
 }

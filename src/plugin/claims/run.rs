@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use holdfast_crds::claims::Volumes;
 use holdfast_crds::ids::{Pair, Quoted};
 use holdfast_crds::manifest::to_yaml;
 use holdfast_crds::status::Time;
@@ -39,6 +40,7 @@ struct Held {
     site: Site,
     pair: Pair,
     workload: StatefulSet,
+    mounted: Vec<Mounted>,
     since: Option<Time>,
 }
 
@@ -70,15 +72,17 @@ impl Held {
             Some(node) => api.has_node(node).await?,
             None => false,
         };
-        let keeps_some =
-            plan::mounted(&workload).iter().any(|one| !replaced.is_some_and(|new| new.includes(&one.volume)));
+        let record = site.members().find(|node| node.name_any() == name);
+        let declared = record.and_then(|node| Volumes::of_node(node.spec.storage.as_ref()).ok());
+        let mounted = plan::mounted(&workload, declared.as_ref());
+        let keeps_some = mounted.iter().any(|one| !replaced.is_some_and(|new| new.includes(&one.volume)));
         let since =
             Stopped { site: &site, workload: &workload, has_pod, node_exists }.permits(&pair, keeps_some)?;
-        Ok(Self { site, pair, workload, since })
+        Ok(Self { site, pair, workload, mounted, since })
     }
 
-    fn metadata_claim(&self) -> Option<String> {
-        plan::mounted(&self.workload).into_iter().find(|one| one.volume == METADATA).map(|one| one.claim)
+    fn metadata(&self) -> Option<&Mounted> {
+        self.mounted.iter().find(|one| one.volume == METADATA)
     }
 
     async fn step(&self, api: &Cluster, mounted: &Mounted) -> Result<Step, Failure> {
@@ -131,9 +135,8 @@ pub async fn disk_job(
         (_, Some(image)) => image,
     };
     let held = Box::pin(Held::read(api, &site.cluster.name_any(), &pair.to_string(), None)).await?;
-    let claim =
-        held.metadata_claim().ok_or_else(|| Failure::error(format!("{pair} has no metadata claim")))?;
-    Ok(to_yaml(&helper::job(&held.workload, &claim, new, image)))
+    let metadata = held.metadata().ok_or_else(|| Failure::error(format!("{pair} has no metadata claim")))?;
+    Ok(to_yaml(&helper::job(&held.workload, &metadata.claim, new, image)))
 }
 
 /// Replaces the selected claims of a held member.
@@ -141,7 +144,7 @@ pub async fn replace(api: &Cluster, cluster: &str, word: &str, options: &Options
     let new = &options.new;
     let held = Box::pin(Held::read(api, cluster, word, Some(new))).await?;
     let (member, site) = (held.pair.to_string(), &held.site);
-    let all = plan::mounted(&held.workload);
+    let all = &held.mounted;
     let mut steps = Vec::new();
     for mounted in all.iter().filter(|one| new.includes(&one.volume)) {
         steps.push((mounted, Box::pin(held.step(api, mounted)).await?));
@@ -155,7 +158,7 @@ pub async fn replace(api: &Cluster, cluster: &str, word: &str, options: &Options
     }
     // Garage does not start on an empty data volume while its metadata records the old one.
     let mut edited = None;
-    if let Some(metadata) = all.iter().find(|one| one.volume == METADATA && !new.includes(METADATA))
+    if let Some(metadata) = held.metadata().filter(|_| !new.includes(METADATA))
         && matches!(Box::pin(held.step(api, metadata)).await?, Step::Replace { keep: Some(_), .. })
     {
         edited = Some(&metadata.claim);

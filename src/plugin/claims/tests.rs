@@ -1,5 +1,6 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+use holdfast_crds::claims::Volumes;
 use holdfast_crds::ids::Pair;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::node::GarageNode;
@@ -159,7 +160,7 @@ fn claims_are_replaced_only_while_their_member_is_held_and_stopped() {
 fn a_selection_takes_only_the_claims_that_garage_stores_on() {
     let selected = |word: &str| -> Vec<String> {
         let new: Selection = word.parse().unwrap();
-        plan::mounted(&workload(0))
+        plan::mounted(&workload(0), None)
             .into_iter()
             .filter(|one| new.includes(&one.volume))
             .map(|one| one.claim)
@@ -169,6 +170,19 @@ fn a_selection_takes_only_the_claims_that_garage_stores_on() {
     assert_eq!(selected("data"), ["data-0-site-a-storage-1-0", "mine"]);
     assert_eq!(selected("data-1"), ["mine"]);
     assert!("data-export".parse::<Selection>().is_err());
+}
+
+#[test]
+fn the_claim_of_a_data_path_that_was_added_later_is_left_to_the_operator() {
+    let mut workload = json!(workload(0));
+    workload["spec"]["template"]["spec"]["volumes"][0]["persistentVolumeClaim"]["claimName"] =
+        json!("data-1-site-a-storage-1-0");
+    let existing = |second: Value| {
+        let declared = Volumes::of_node(Some(&json!({"dataPaths": [{"size": "1Gi"}, second]}))).unwrap();
+        plan::mounted(&from_value(workload.clone()).unwrap(), Some(&declared)).pop().unwrap().existing
+    };
+    assert!(!existing(json!({"size": "1Gi"})));
+    assert!(existing(json!({"size": "1Gi", "existingClaim": "data-1-site-a-storage-1-0"})));
 }
 
 #[test]
