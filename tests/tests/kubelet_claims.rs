@@ -64,6 +64,7 @@ impl Story {
 async fn a_default_group_comes_up_from_a_common_manifest(bed: Arc<Bed>) -> TestResult {
     let mut site = Site::on_claims(assets::GARAGE);
     (site.namespace, site.name) = ("garage".to_owned(), "garage".to_owned());
+    "test-test-test-test-test-test-test".clone_into(&mut site.token);
     let names = ["kn-1", "kn-2", "kn-3", "kn-4"].map(str::to_owned);
     let disks = [claims::disks(FIRST), claims::disks(SECOND)].concat();
     let nodes = Kubelets::start(bed.clone(), &names, &disks, assets::GARAGE).await?;
@@ -86,12 +87,6 @@ async fn a_default_group_comes_up_from_a_common_manifest(bed: Arc<Bed>) -> TestR
     let admin = Admin { bed: bed.clone(), site: site.clone() };
     admin.kubectl("create namespace garage").await?;
     admin.kubectl("label namespace garage pod-security.kubernetes.io/enforce=baseline").await?;
-    admin
-        .kubectl(&format!(
-            "create secret generic garage-admin-token --from-literal=admin-token={}",
-            site.token
-        ))
-        .await?;
     let manifest = include_str!("../fixtures/claims/cluster.yaml");
     eventually("the site is admitted", async || Ok(bed.apply(manifest).await?)).await?;
     site.wait_up_within(&bed, WITHIN).await?;
@@ -142,7 +137,16 @@ async fn a_member_gets_new_claims_on_another_node_while_a_drain_waits(bed: Arc<B
 
     bed.apply(&claims::manifest("kn-4", FIRST)?).await?;
     assert_eq!(admin.volume_of(&format!("data-{member}-0")).await?, "kn-2-first-data");
+    let policy = r#"{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}"#;
+    admin.kubectl(&format!("patch persistentvolume kn-2-first-data --patch {policy}")).await?;
+    // The administrator first replaces only the data claim, and then decides to move the member.
+    let records = format!("ls {} | grep -c '^data_layout$'; true", claims::path(FIRST, "metadata"));
+    assert_eq!(story.nodes.shell("kn-2", &records).await?.trim(), "1");
+    admin.run(&format!("replace-claims {member} --new data --yes"), 0).await?;
+    assert_eq!(story.nodes.shell("kn-2", &records).await?.trim(), "0");
     admin.run(&format!("replace-claims {member} --new all --yes"), 0).await?;
+    let policy = "get persistentvolume kn-2-first-data -o jsonpath={.spec.persistentVolumeReclaimPolicy}";
+    assert_eq!(admin.kubectl(policy).await?, "Retain");
     admin.run("release", 0).await?;
     admin.hold_reason("DifferentIdentity").await?;
     assert!(admin.eviction_is_refused(&other).await?, "the member has no role yet");
