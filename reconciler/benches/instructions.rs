@@ -50,7 +50,7 @@ fn admission(times: u32) {
         pool: "fast".to_owned(),
         kubernetes_node: node.to_owned(),
         node_id: Some("0f".repeat(32)),
-        pin: None,
+        ..Member::default()
     };
     let lookup =
         Lookup { members: Fact::Known(["kn-1", "kn-2", "kn-3"].map(member).to_vec()), ..Lookup::default() };
