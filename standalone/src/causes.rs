@@ -158,7 +158,7 @@ pub(crate) fn down(access: &Access, look: &Look, core: &Core, id: NodeId) -> Str
 
 /// A word as a POSIX shell needs it.
 pub(crate) fn quoted(word: &str) -> String {
-    if !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-._:/=".contains(c)) {
+    if !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-._:/=@".contains(c)) {
         word.to_owned()
     } else {
         format!("'{}'", word.replace('\'', "'\\''"))

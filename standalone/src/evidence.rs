@@ -217,7 +217,8 @@ impl Store {
             file.write_all(&text)?;
             file.sync_all()?;
             fs::rename(&next, &self.path)?;
-            self.path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+            // The parent of a bare file name is empty, and cannot be opened.
+            std::path::absolute(&self.path)?.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
         });
         written.map_err(|error| {
             let _ = fs::remove_file(&next);

@@ -270,8 +270,9 @@ pub(crate) fn checks(
         format!("storage node {}{} was not queried directly: {why}", call(*id), at.unwrap_or_default())
     });
     let closed: Vec<String> = storage.intersection(&look.closed).map(|id| call(*id)).collect();
-    let closed =
-        (!closed.is_empty()).then(|| format!("node {} {}", closed.join(", "), causes::closed_page(access)));
+    let which = if closed.len() > 1 { "each of the nodes" } else { "node" };
+    let closed = (!closed.is_empty())
+        .then(|| format!("{which} {} {}", closed.join(", "), causes::closed_page(access)));
     check(
         "queried",
         "every storage node was queried directly",

@@ -16,9 +16,13 @@ use crate::{Ground, OBJECTS, end, is_late, program, says};
 
 /// `replace` for the node at `address`, with the first node as the only other address.
 fn replace(ground: &Ground, address: &str, args: &[&str]) -> Command {
-    let mut command =
-        program("replace", &ground.garages.nodes[0].admin.to_string(), &ground.state("state.json"));
-    command.arg(address).args(args).arg("--rpc-timeout").arg(format!("{RPC_TIMEOUT}s"));
+    let mut command = program("replace", &ground.garages.nodes[0].admin.to_string(), "state.json".as_ref());
+    command
+        .current_dir(ground.folder.path())
+        .arg(address)
+        .args(args)
+        .arg("--rpc-timeout")
+        .arg(format!("{RPC_TIMEOUT}s"));
     command
 }
 
