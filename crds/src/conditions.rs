@@ -158,6 +158,10 @@ reasons! {
         AnotherController,
         /// A field of ours does not survive a status write.
         StatusPruned,
+        /// The spec asks for something that the operator does not run (True = bad).
+        UnsupportedFields,
+        /// The ServiceMonitor of `spec.monitoring` is up to date.
+        MonitoringReady,
         /// The object as a whole.
         Ready,
         /// A partition has lost its quorum (True = bad).
@@ -446,6 +450,30 @@ reasons! {
     AnotherControllerReason {
         /// True: the proof or the service in status changed by a write that is not ours.
         StatusContested,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::UnsupportedFields`].
+    UnsupportedReason {
+        /// True: the site can break unless the user provides what a field asks for.
+        FeatureNotRun,
+        /// True: the fields are ignored, and the site runs without them.
+        FieldsIgnored,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::MonitoringReady`].
+    MonitoringReason {
+        /// True: it matches the spec.
+        ServiceMonitorReady,
+        /// False: it is being created, updated or deleted.
+        ServiceMonitorPending,
+        /// False: the Prometheus Operator's CRD is not installed.
+        ServiceMonitorCrdMissing,
+        /// False: it cannot be read or written.
+        ServiceMonitorFailed,
     }
 }
 

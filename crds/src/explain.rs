@@ -76,6 +76,12 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::AnotherController => {
             "Whether another controller writes this operator's status fields."
         }
+        ConditionType::UnsupportedFields => {
+            "Names what the GarageCluster and its GarageNodes ask for and the operator does not run. It is present only if there is such a field."
+        }
+        ConditionType::MonitoringReady => {
+            "Whether the ServiceMonitor that `spec.monitoring` asks for is up to date. It never affects `Ready`."
+        }
         ConditionType::StatusPruned => {
             "Whether the installed CRD drops status fields that the operator writes."
         }
@@ -370,6 +376,28 @@ table! {
             "Another controller changed status.redundancy or status.nodeLocalService. The operator has stopped acting on this cluster."
             "Run only one controller for these fields: set pools.manage to false, or uninstall one of the two. See 'Beside another operator'.";
     }
+    UnsupportedFields {
+        FeatureNotRun True Act
+            "The spec asks for something that the site may depend on, such as gateways, connections to other sites or a public endpoint, and the operator does not provide it."
+            "Provide it as the message describes, or remove the field. See 'Supported fields' in the reference.";
+        FieldsIgnored True Good
+            "The operator ignores the fields in the message. The site runs without them."
+            "Correct or remove the fields to clear the condition.";
+    }
+    MonitoringReady {
+        ServiceMonitorReady True Good
+            "The ServiceMonitor matches spec.monitoring."
+            "Nothing.";
+        ServiceMonitorPending False Working
+            "The operator is creating, updating or deleting the ServiceMonitor."
+            "Wait.";
+        ServiceMonitorCrdMissing False Act
+            "The cluster has no ServiceMonitor CRD, so nothing scrapes Garage's metrics."
+            "Install the Prometheus Operator, or set spec.monitoring.enabled to false. The operator notices a new CRD within two minutes.";
+        ServiceMonitorFailed False Act
+            "The ServiceMonitor cannot be read or written, or another object has its name."
+            "Fix the cause in the message. The operator retries automatically.";
+    }
     StatusPruned {
         FieldNotStored True Act
             "The API server dropped one of the operator's status fields, because the installed CRD is older than this release. The operator starts no operation."
@@ -530,8 +558,8 @@ mod tests {
     };
     use crate::conditions::{
         AnotherControllerReason, DisruptionReason, FullyReplicatedReason, IdentityReplacedReason,
-        NodeReadyReason, OutOfServiceReason, PoolsReason, QuorumReason, ReadyReason, RolloutReason,
-        StatusPrunedReason,
+        MonitoringReason, NodeReadyReason, OutOfServiceReason, PoolsReason, QuorumReason, ReadyReason,
+        RolloutReason, StatusPrunedReason, UnsupportedReason,
     };
 
     fn all() -> Vec<(ConditionType, &'static str)> {
@@ -548,6 +576,8 @@ mod tests {
             NodeLocalPoolsReady: PoolsReason;
             AnotherController: AnotherControllerReason;
             StatusPruned: StatusPrunedReason;
+            UnsupportedFields: UnsupportedReason;
+            MonitoringReady: MonitoringReason;
             Ready: ReadyReason, NodeReadyReason, AccessReason;
             Adopted: AdoptionReason;
             DeletionBlocked: DeletionReason;

@@ -143,6 +143,7 @@ pub fn page() -> Result<String, CrdError> {
             let _ = writeln!(out, "| {} | `{}` | {} | {} |", e.status, e.reason, e.meaning, e.next);
         }
     }
+    out.push_str(&crate::support::section());
     let cluster = serde_json::to_value(crd::garage_cluster(None)?)?;
     let node = serde_json::to_value(crd::garage_node()?)?;
     let bucket = serde_json::to_value(crd::garage_bucket()?)?;

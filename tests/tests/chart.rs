@@ -98,9 +98,9 @@ fn with_namespaces_of_its_own_the_webhooks_judge_what_is_in_them_and_nothing_els
     };
     let never = (json!("NotIn"), json!(["kube-system", "holdfast-system"]));
     let Some(everywhere) = judged(&[]) else { return };
-    assert_eq!(everywhere, vec![vec![never.clone()]; 3]);
+    assert_eq!(everywhere, vec![vec![never.clone()]; 4]);
     let own = judged(&["watch.namespaces=[\"a\", \"b\"]"]).unwrap();
-    assert_eq!(own, vec![vec![never, (json!("In"), json!(["a", "b"]))]; 3]);
+    assert_eq!(own, vec![vec![never, (json!("In"), json!(["a", "b"]))]; 4]);
 }
 
 /// The serving certificate was its own CA: at its renewal both bundles had the new one alone, while the Pods served the
@@ -395,6 +395,7 @@ fn the_schema_refuses_what_it_does_not_know_and_names_the_path() {
         ("podDisruptionBudget.minAvailable=\"250%\"", "minAvailable"),
         ("podDisruptionBudget.minAvailable=-1", "minAvailable"),
         ("imagee={}", "imagee"),
+        ("image.digest=\"0f0f\"", "digest"),
         ("log.level=\"verbose\"", "level"),
         ("log.level=\"info,debugg\"", "level"),
         ("log.level=\"holdfast_reconciler=loud\"", "level"),
@@ -512,4 +513,32 @@ fn the_schema_describes_every_value() {
     let (values, schema): (Value, Value) =
         (serde_norway::from_str(&values).unwrap(), serde_json::from_str(&schema).unwrap());
     walk("", &values, &schema, &schema);
+}
+
+#[test]
+fn a_digest_pins_the_operator_and_the_init_container_of_the_members() {
+    let digest = format!("sha256:{}", "0f".repeat(32));
+    let pinned = format!("image.digest=\"{digest}\"");
+    let Some(rendered) = helm(&[&pinned, "image.repository=\"r/o\"", "image.tag=\"1\""]) else { return };
+    let documents = rendered.unwrap();
+    let container = &of_kind(&documents, "Deployment")[0]["spec"]["template"]["spec"]["containers"][0];
+    let image = format!("r/o:1@{digest}");
+    assert_eq!(container["image"], image);
+    assert!(container["env"].as_array().unwrap().iter().any(|variable| variable["value"] == image));
+    let twice = helm(&[&pinned, &format!("image.tag=\"1@{digest}\"")]).unwrap().unwrap_err();
+    assert!(twice.contains("remove the digest from image.tag"), "{twice}");
+}
+
+#[test]
+fn the_webhook_that_warns_never_blocks_and_is_left_out_beside_another_operator() {
+    let policy = |set: &[&str]| {
+        let documents = helm(set)?.unwrap();
+        let hooks =
+            of_kind(&documents, "ValidatingWebhookConfiguration")[0]["webhooks"].as_array().unwrap().clone();
+        let warns = hooks.into_iter().find(|hook| hook["name"] == "warnings.holdfast.garage.rajsingh.info");
+        Some(warns.map(|hook| hook["failurePolicy"].clone()))
+    };
+    let Some(default) = policy(&[]) else { return };
+    assert_eq!(default, Some(json!("Ignore")));
+    assert_eq!(policy(&["pools.manage=false"]), Some(None));
 }

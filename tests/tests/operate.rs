@@ -2,12 +2,19 @@
 //! checks the operator's requests to the API server.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "operate/fields.rs"]
+mod fields;
+
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use fields::{
+    a_service_monitor_follows_the_spec_once_its_crd_exists,
+    an_unsupported_field_gets_a_warning_and_a_condition,
+};
 use holdfast_tests::Error;
 use holdfast_tests::bed::tools::workspace;
 use holdfast_tests::bed::{self, Bed, assets};
@@ -41,6 +48,8 @@ fn main() -> ExitCode {
             test!(the_plugin_gives_no_answer_while_the_operator_is_stopped),
             test!(the_dashboard_and_the_documentation_find_what_they_look_for_on_the_site),
             test!(an_upgrade_and_a_rollback_start_no_repair_and_void_nothing),
+            test!(an_unsupported_field_gets_a_warning_and_a_condition),
+            test!(a_service_monitor_follows_the_spec_once_its_crd_exists),
             test!(every_permission_is_used_and_nothing_else_is_needed),
             test!(beside_another_operator_a_site_is_proven_and_a_member_is_held_and_returns),
             // Last: its roles are taken away while it still runs.

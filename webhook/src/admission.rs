@@ -269,7 +269,7 @@ async fn look_up(request: &Request<'_>, lookups: &dyn Lookups) -> Lookup {
     lookup
 }
 
-fn write(uid: &str, verdict: &Verdict, out: &mut Vec<u8>) {
+pub(crate) fn write(uid: &str, verdict: &Verdict, out: &mut Vec<u8>) {
     if let Some(refusal) = &verdict.refusal {
         let (code, reason) = if refusal.undecided { (503, "ServiceUnavailable") } else { (403, "Forbidden") };
         write_denied(uid, code, reason, &refusal.message, Some(refusal.rule), out);

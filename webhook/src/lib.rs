@@ -31,6 +31,7 @@
 //! - [`NODE_PATH`]: `garagenodes` and `garagenodes/status`, `CREATE` and `UPDATE`, `apiVersions: [v1beta1]`; its
 //!   match condition is in the same file.
 //! - [`BUCKETS_PATH`]: `garagebuckets`, `garagekeys` and `garagereferencegrants`, `CREATE` and `UPDATE`, `apiVersions: [v1beta1]`.
+//! - [`WARN_PATH`]: changes of the spec of a GarageCluster or GarageNode, with `failurePolicy: Ignore`.
 //! - [`CONVERT_PATH`]: the conversion stanza of the GarageCluster CRD, review version `v1`.
 //! - If only some namespaces are watched ([`KubeLookups::only_in`]): a `namespaceSelector` for them.
 //! - `failurePolicy: Fail`, `timeoutSeconds: 5`, `sideEffects: None`, `admissionReviewVersions: [v1]`.
@@ -54,6 +55,7 @@ mod route;
 mod server;
 mod spans;
 mod uid;
+mod warn;
 
 pub use admission::NoLookups;
 pub use buckets::{BUCKETS_PATH, read_catalog};
@@ -62,6 +64,6 @@ pub use config::Config;
 pub use limits::{Place, Places};
 pub use listen::listen;
 pub use lookup::{CachedNodes, KubeLookups, Lookups, member};
-pub use route::{CLUSTER_PATH, CONVERT_PATH, NODE_PATH};
+pub use route::{CLUSTER_PATH, CONVERT_PATH, NODE_PATH, WARN_PATH};
 pub use server::{Error, Readiness, Server, serve};
 pub use spans::SPANS;

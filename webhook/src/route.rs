@@ -21,7 +21,7 @@ use crate::conversion::Unanswered;
 use crate::limits::Share;
 use crate::metrics::{RequestLabels, RouteLabel, VerdictLabels};
 use crate::server::Shared;
-use crate::{admission, buckets, conversion, spans};
+use crate::{admission, buckets, conversion, spans, warn};
 
 /// Path of the conversion route.
 pub const CONVERT_PATH: &str = "/convert";
@@ -29,10 +29,13 @@ pub const CONVERT_PATH: &str = "/convert";
 pub const CLUSTER_PATH: &str = "/validate-garage-rajsingh-info-v1beta2-garagecluster";
 /// Path of the admission route for GarageNode.
 pub const NODE_PATH: &str = "/validate-garage-rajsingh-info-v1beta1-garagenode";
+/// Path of the route that only warns, for GarageCluster and GarageNode.
+pub const WARN_PATH: &str = "/warn-garage-rajsingh-info";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Route {
     Convert,
+    Warn,
     Validate(Kind),
     Buckets,
 }
@@ -41,6 +44,7 @@ impl Route {
     fn of(path: &str) -> Option<Self> {
         match path {
             CONVERT_PATH => Some(Self::Convert),
+            WARN_PATH => Some(Self::Warn),
             CLUSTER_PATH => Some(Self::Validate(Kind::GarageCluster)),
             NODE_PATH => Some(Self::Validate(Kind::GarageNode)),
             buckets::BUCKETS_PATH => Some(Self::Buckets),
@@ -51,6 +55,7 @@ impl Route {
     const fn name(self) -> &'static str {
         match self {
             Self::Convert => "convert",
+            Self::Warn => "warn",
             Self::Validate(Kind::GarageCluster) => "garagecluster",
             Self::Validate(Kind::GarageNode) => "garagenode",
             Self::Buckets => "buckets",
@@ -219,7 +224,7 @@ async fn serve(
     let _place = shared.requests.take(peer).ok_or(Refused::Overload("requests"))?;
     let config = &shared.config;
     let (limit, budget, deadline): (usize, _, Duration) = match route {
-        Route::Validate(_) | Route::Buckets => {
+        Route::Validate(_) | Route::Buckets | Route::Warn => {
             (config.admission_body_limit, &shared.admission_budget, config.admission_deadline)
         }
         Route::Convert => {
@@ -246,6 +251,9 @@ async fn serve(
                 span.record("verdict", labels.verdict).record("rule", labels.rule);
                 shared.metrics.verdicts.get_or_create(&labels).inc();
                 Ok(Answer { text, result: labels.verdict, share })
+            }
+            Route::Warn => {
+                Ok(Answer { text: warn::answer(&body).ok_or(Refused::NoUid)?, result: "allowed", share })
             }
             Route::Convert => convert(body, share, shared, span).await,
         }

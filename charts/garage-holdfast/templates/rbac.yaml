@@ -140,6 +140,10 @@ rules:
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [list, watch, create, update, delete]
+  # spec.monitoring. Read by name, and only for a site that asks for one.
+  - apiGroups: [monitoring.coreos.com]
+    resources: [servicemonitors]
+    verbs: [get, create, update, delete]
   {{- end }}
   {{- if include "holdfast.buckets" . }}
   # patch: the finalizer, and annotations.

@@ -1,5 +1,5 @@
 {{- $name := include "holdfast.name" . }}
-{{- /* The changes that the webhooks validate. Other requests never reach the operator, so its outage cannot block them. */}}
+{{- /* The changes that the webhooks validate. An outage of the operator cannot block any other request. */}}
 {{- $keys := .Files.Get "files/validated-annotations.yaml" | required "the chart is incomplete: files/validated-annotations.yaml is missing" | fromYamlArray }}
 {{- $list := list }}
 {{- range $keys }}{{- $list = append $list (squote .) }}{{- end }}
@@ -115,6 +115,31 @@ webhooks:
         scope: Namespaced
     matchConditions:
       - name: touches-the-spec
+        expression: request.operation == 'CREATE' || object.?spec != oldObject.?spec
+  {{- end }}
+  {{- if .Values.pools.manage }}
+  {{- /* It only warns, so it sees every change of a spec, and an outage of the operator blocks none of them. */}}
+  - name: warnings.holdfast.garage.rajsingh.info
+    admissionReviewVersions: [v1]
+    sideEffects: None
+    failurePolicy: Ignore
+    timeoutSeconds: 2
+    matchPolicy: Equivalent
+    clientConfig:
+      service:
+        name: {{ $name }}
+        namespace: {{ .Release.Namespace }}
+        path: /warn-garage-rajsingh-info
+        port: 443
+    namespaceSelector: {{- include "holdfast.judged" . | nindent 6 }}
+    rules:
+      - apiGroups: [garage.rajsingh.info]
+        apiVersions: [v1beta1, v1beta2]
+        operations: [CREATE, UPDATE]
+        resources: [garageclusters, garagenodes]
+        scope: Namespaced
+    matchConditions:
+      - name: changes-the-spec
         expression: request.operation == 'CREATE' || object.?spec != oldObject.?spec
   {{- end }}
 {{- if eq .Values.certs.source "cert-manager" }}

@@ -8,7 +8,7 @@ use super::{Severity, Subject};
 use crate::convert::{Problem, Version, convert_value};
 use crate::extras;
 use crate::ids::Quoted;
-use crate::manifest::{Node, Position};
+use crate::manifest::{Node, Position, has_placeholder};
 use crate::names::annotation::cluster as key;
 use crate::names::overlap;
 use crate::requests::{Acknowledgement, HoldRequest, ReplaceRequest, RequestKind};
@@ -60,6 +60,12 @@ pub(super) fn report(subject: &mut Subject<'_>, findings: Findings) {
     match findings {
         Ok(warnings) => {
             for warning in warnings {
+                // A value that is filled in later may be fine.
+                if let About::Field(path) = warning.about
+                    && subject.object.get(path).and_then(Node::as_str).is_some_and(has_placeholder)
+                {
+                    continue;
+                }
                 subject.add(position(subject, warning.about), Severity::Warning, "V13", warning.text);
             }
         }

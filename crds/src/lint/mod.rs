@@ -10,6 +10,7 @@ mod node;
 mod nulls;
 mod report;
 mod schema;
+mod support;
 #[cfg(test)]
 mod tests;
 
@@ -289,6 +290,7 @@ impl<'s> Subject<'s> {
         let kind = self.text(&["kind"]);
         nulls::metadata(&mut self);
         schema::judge(&mut self, kind, version);
+        support::warn(&mut self);
         if kind == "GarageCluster" {
             let requests: Vec<_> = RequestKind::validated().map(RequestKind::key).collect();
             self.misspelled(crate::names::annotation::cluster::ALL, &requests);

@@ -161,12 +161,6 @@ fn members(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSche
         return;
     };
     for (name, value) in node.members() {
-        // Another operator may run it. A pool's own selector says on which Nodes it runs.
-        let is_known = properties.contains_key(&name.text) && name.text != "nodeSelector";
-        if path.ends_with(".podTemplate") && !is_known {
-            let message = format!("{path}.{} has no effect: the operator ignores it in a pool", name.text);
-            subject.add(name.at, Severity::Warning, "unknown field", message);
-        }
         if let Some(schema) = properties.get(&name.text) {
             let path = format!("{path}.{}", name.text);
             nulls::field(subject, &path, name.at, value, schema);

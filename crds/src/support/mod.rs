@@ -1,24 +1,23 @@
 //! Which spec fields the operator runs, and what an object asks for and does not get.
 //!
 //! The tables in this module are the only source for the reference, the warnings of admission and `lint`, the condition
-//! `SpecSupported` and the check before a migration.
+//! `UnsupportedFields` and the check before a migration.
 
-use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::convert::{Version, convert_value};
 use crate::ids::Quoted;
-use crate::node::GarageNodeSpec;
-use crate::v1beta2::GarageClusterSpec;
+use crate::validate::ascii;
 
+mod reference;
 mod table;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use reference::section;
 pub use table::{CLUSTER, NODE};
 
 /// Fields with the same parent that the operator treats alike.
@@ -50,6 +49,8 @@ pub struct Limit {
     pub effect: &'static str,
     /// Whether a running site that relies on the field could break, so that it must not be migrated.
     pub forbids_migration: bool,
+    /// For the reference, the case in which a field is not run that otherwise is.
+    when: &'static str,
     /// Whether the field matters in this object at all.
     applies: fn(object: &Value) -> bool,
 }
@@ -119,25 +120,16 @@ impl fmt::Display for Unsupported {
 ///
 /// Pass the object as the API server sent it: the typed model drops the fields that this release does not know.
 pub fn unsupported(object: &Value) -> Vec<Unsupported> {
+    let is_flat = object["apiVersion"].as_str().and_then(Version::from_api_version) == Some(Version::V1beta1);
+    let all = |table, object: &Value| [limited(table, object), unknown(table, object)].concat();
     match object["kind"].as_str() {
-        Some("GarageCluster") => {
-            let is_flat =
-                object["apiVersion"].as_str().and_then(Version::from_api_version) == Some(Version::V1beta1);
-            // A failed conversion is reported by its own rule. The limited fields have the same paths in both versions.
-            let converted = is_flat.then(|| convert_value(object, Version::V1beta2).ok()).flatten();
-            let is_typed = !is_flat || converted.is_some();
-            let object = converted.map_or(Cow::Borrowed(object), Cow::Owned);
-            let mut found = limited(CLUSTER, &object);
-            if is_typed {
-                add_unknown::<GarageClusterSpec>(CLUSTER, &object, &mut found);
-            }
-            found
-        }
-        Some("GarageNode") => {
-            let mut found = limited(NODE, object);
-            add_unknown::<GarageNodeSpec>(NODE, object, &mut found);
-            found
-        }
+        Some("GarageCluster") if is_flat => match convert_value(object, Version::V1beta2) {
+            Ok(converted) => all(CLUSTER, &converted),
+            // Its own rule reports that. The limited fields have the same paths in both versions.
+            Err(_) => limited(CLUSTER, object),
+        },
+        Some("GarageCluster") => all(CLUSTER, object),
+        Some("GarageNode") => all(NODE, object),
         _ => Vec::new(),
     }
 }
@@ -178,7 +170,7 @@ fn limited(table: &[Row], object: &Value) -> Vec<Unsupported> {
 /// The values at a path of the table, each with its own path. A missing field is null.
 fn select<'a>(object: &'a Value, path: &str) -> Vec<(Vec<String>, &'a Value)> {
     let mut found = vec![(vec!["spec".to_owned()], &object["spec"])];
-    for step in path.split('.') {
+    for step in path.split('.').filter(|step| !step.is_empty()) {
         let key = step.trim_end_matches("[]");
         for (path, value) in &mut found {
             path.push(key.to_owned());
@@ -218,49 +210,50 @@ fn asks_for_something(value: &Value) -> bool {
     }
 }
 
-/// Adds the fields that neither the typed model nor the table has. The CRDs keep them, so nothing else reports them.
-fn add_unknown<Spec: DeserializeOwned + Serialize>(
-    table: &[Row],
-    object: &Value,
-    found: &mut Vec<Unsupported>,
-) {
-    // A spec of the wrong shape is refused by the schema.
-    let Ok(known) = Spec::deserialize(&object["spec"]).and_then(serde_json::to_value) else { return };
-    let mut paths = Vec::new();
-    dropped(&object["spec"], &known, &mut vec!["spec".to_owned()], &mut paths);
-    if paths.is_empty() {
-        return;
+/// The fields that the table does not have. The CRDs keep them, so the API server does not report them.
+fn unknown(table: &[Row], object: &Value) -> Vec<Unsupported> {
+    let mut known: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for row in table {
+        for &parent in row.parents {
+            known.entry(parent).or_default().extend(row.fields);
+            let mut rest = parent;
+            while !rest.is_empty() {
+                let (above, name) = rest.rsplit_once('.').unwrap_or(("", rest));
+                known.entry(above).or_default().insert(name.trim_end_matches("[]"));
+                rest = above;
+            }
+        }
     }
-    let listed: Vec<_> = table.iter().flat_map(Row::paths).flat_map(|path| select(object, &path)).collect();
-    paths.retain(|path| listed.iter().all(|(listed, _)| listed != path));
-    found.extend(paths.into_iter().map(|path| Unsupported {
-        path,
-        values: Values::Any,
-        effect: "the operator ignores it; check its spelling and its place",
-        forbids_migration: false,
-        is_known: false,
-    }));
+    let mut found = Vec::new();
+    for (parent, names) in known {
+        for (path, value) in select(object, parent) {
+            let fields = value.as_object().into_iter().flatten();
+            let others =
+                fields.filter(|(name, value)| !names.contains(name.as_str()) && asks_for_something(value));
+            found.extend(others.map(|(name, _)| Unsupported {
+                path: path.iter().chain([name]).cloned().collect(),
+                values: Values::Any,
+                effect: "the operator ignores it; check its spelling and its place",
+                forbids_migration: false,
+                is_known: false,
+            }));
+        }
+    }
+    found
 }
 
-fn dropped(written: &Value, known: &Value, path: &mut Vec<String>, found: &mut Vec<Vec<String>>) {
-    let children: Vec<(String, &Value, Option<&Value>)> = match written {
-        Value::Object(fields) => {
-            fields.iter().map(|(key, value)| (key.clone(), value, known.get(key))).collect()
-        }
-        Value::Array(list) => list
-            .iter()
-            .enumerate()
-            .map(|(index, value)| (index.to_string(), value, known.get(index)))
-            .collect(),
-        _ => return,
-    };
-    for (key, written, known) in children {
-        path.push(key);
-        match known {
-            Some(known) => dropped(written, known, path, found),
-            None if asks_for_something(written) => found.push(path.clone()),
-            None => {}
-        }
-        path.pop();
+/// Admission's warnings: what `new` asks for and does not get, unless `old` asked for it already (V40).
+pub fn warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
+    /// The API server truncates a response whose warnings exceed 4096 characters.
+    const MOST: usize = 12;
+    let before = old.map(unsupported).unwrap_or_default();
+    let mut added = unsupported(new);
+    added.retain(|finding| !before.contains(finding));
+    let mut warnings: Vec<String> =
+        added.iter().take(MOST).map(|finding| ascii(finding.to_string())).collect();
+    if added.len() > MOST {
+        warnings
+            .push(format!("{} more fields are not run; garage-holdfast lint lists them", added.len() - MOST));
     }
+    warnings
 }

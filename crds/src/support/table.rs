@@ -19,17 +19,26 @@ const fn remark(parents: Names, fields: Names, text: &'static str) -> Row {
 
 /// A limit that leaves a running site intact.
 const fn ignored(parents: Names, fields: Names, values: Values, effect: &'static str) -> Row {
-    let limit = Limit { values, effect, forbids_migration: false, applies: |_| true };
+    let limit = Limit { values, effect, forbids_migration: false, when: "", applies: |_| true };
     Row { parents, fields, support: Support::Limited(limit) }
 }
 
 /// A limit that can break a running site.
 const fn breaks(parents: Names, fields: Names, values: Values, effect: &'static str) -> Row {
-    let limit = Limit { values, effect, forbids_migration: true, applies: |_| true };
+    let limit = Limit { values, effect, forbids_migration: true, when: "", applies: |_| true };
     Row { parents, fields, support: Support::Limited(limit) }
 }
 
 impl Row {
+    /// The operator runs the field, except in the case that `when` describes.
+    const fn when(mut self, when: &'static str, applies: fn(&Value) -> bool) -> Self {
+        if let Support::Limited(limit) = &mut self.support {
+            limit.when = when;
+        }
+        self.only_if(applies)
+    }
+
+    /// The field means nothing in other objects, so they get no warning.
     const fn only_if(mut self, applies: fn(&Value) -> bool) -> Self {
         if let Support::Limited(limit) = &mut self.support {
             limit.applies = applies;
@@ -53,6 +62,10 @@ fn has_default_group(object: &Value) -> bool {
     runs_members(object)
         && spec["storage"]["replicas"] != 0
         && of_tier.or_else(|| spec["layoutPolicy"].as_str()) != Some("Manual")
+}
+
+fn has_pools(object: &Value) -> bool {
+    object["spec"]["storage"]["nodeLocalPools"].as_array().is_some_and(|pools| !pools.is_empty())
 }
 
 fn has_gateways(object: &Value) -> bool {
@@ -108,9 +121,9 @@ const JOURNALD: &str =
 /// The fields of a GarageCluster, as in v1beta2.
 pub static CLUSTER: &[Row] = &[
     run(TOP, IMAGE),
-    run(TOP, &["zone", "defaultNodeTags", "layoutPolicy"]),
+    run(TOP, &["zone", "defaultNodeTags"]),
     run(&["zoneFrom"], &["nodeLabel"]),
-    run(&["storage"], &["replicas", "layoutPolicy", "capacityReservePercent"]),
+    run(&["storage"], &["replicas", "capacityReservePercent"]),
     run(&["storage"], DURABILITY),
     remark(&["storage"], POD, "For members on claims. A pool has its own `podTemplate`."),
     remark(&["storage"], &["nodeSelector", "rpcPublicAddr"], "For members on claims."),
@@ -188,7 +201,7 @@ pub static CLUSTER: &[Row] = &[
     run(&["layoutManagement"], &["siteRole"]),
     run(&["layoutManagement.redundancyVerification"], &["onTopologyChange"]),
     remark(&["connectTo"], &["adminApiEndpoint", "adminTokenSecretRef", "rpcSecretRef"], "For a handle."),
-    remark(&["connectTo.clusterRef"], &["name", "namespace"], "For a handle."),
+    remark(&["connectTo.clusterRef"], &["name", "namespace"], "For a handle, in its own namespace."),
     run(&["monitoring"], &["enabled", "interval", "additionalLabels", "metricRelabelings"]),
     run(&["maintenance"], &["suspended"]),
     run(&["updateStrategy"], &["type"]),
@@ -214,7 +227,7 @@ pub static CLUSTER: &[Row] = &[
         "members do not advertise this address; use spec.storage.rpcPublicAddr, or a pool's network.rpcPublicAddrTemplate",
     ),
     breaks(TOP, &["connectTo"], Present, "together with spec.storage, it makes the operator run no member; remove one of the two")
-        .only_if(has_storage),
+        .when("with `spec.storage`", has_storage),
     breaks(
         &["admin"],
         &["adminTokenSecretRef"],
@@ -250,6 +263,8 @@ pub static CLUSTER: &[Row] = &[
         "the operator never assumes that a peer holds its data; remove the field",
     ),
     ignored(&["storage.pvcRetentionPolicy"], &["whenScaled"], Only("Delete"), "the claims of a removed member are kept"),
+    ignored(&["", "storage"], &["layoutPolicy"], Only("Manual"), "the operator assigns no role to a new pool member; assign it yourself")
+        .when("with pools", has_pools),
     ignored(GROUP_VOLUMES, &["volumeClaimTemplateSpec"], Any, CLAIM_TEMPLATE),
     ignored(GROUP_VOLUMES, &["dataSourceRef"], Any, DATA_SOURCE),
     ignored(GROUP_VOLUMES, &["volumeAttributesClassName"], Any, ATTRIBUTES_CLASS),
@@ -314,7 +329,7 @@ pub static NODE: &[Row] = &[
         Any,
         "the operator runs a GarageNode only in the namespace of its GarageCluster; create it there",
     )
-    .only_if(names_another_namespace),
+    .when("for another namespace", names_another_namespace),
     breaks(NODE_VOLUMES, &["type"], Only("EmptyDir"), EMPTY_DIR).only_if(is_storage_node),
     ignored(
         TOP,

@@ -144,6 +144,10 @@ fn what_a_cluster_does_not_get_is_named_alike_in_both_versions() {
             "spec.replication.zoneRedundancyMode: AtLeast",
         ),
         (json!({"network": {"service": {"ipFamilies": ["IPv6"]}}}), "spec.network.service.ipFamilies"),
+        (
+            json!({"storage": {"layoutPolicy": "Manual", "nodeLocalPools": [{"name": "fast"}]}}),
+            "spec.storage.layoutPolicy: Manual",
+        ),
         (json!({"blocks": {"sise": "1Mi"}}), "spec.blocks.sise"),
     ] {
         let cluster = site(&more);
@@ -182,4 +186,27 @@ fn the_name_of_an_unknown_field_stays_text() {
         found[0].to_string(),
         "spec.\"a\\nb\" is unknown: the operator ignores it; check its spelling and its place"
     );
+}
+
+#[test]
+fn a_misspelled_field_is_found_where_the_crd_has_no_schema() {
+    assert_eq!(
+        named(&site(&json!({"monitoring": {"enabled": true, "intervall": "1m"}}))),
+        ["spec.monitoring.intervall"]
+    );
+}
+
+#[test]
+fn admission_warns_only_about_what_a_change_adds() {
+    let old = site(&json!({"gateway": {}}));
+    assert_eq!(warnings(None, &old).len(), 1);
+    let added =
+        warnings(Some(&old), &site(&json!({"gateway": {"replicas": 3}, "deletionPolicy": "Drain", "é": 1})));
+    assert_eq!(added.len(), 2, "{added:?}");
+    assert!(
+        added[0].starts_with("spec.deletionPolicy: Drain is not supported: ") && added[1].is_ascii(),
+        "{added:?}"
+    );
+    let many: Value = (0..100).map(|index| (format!("field{index}"), 1)).collect();
+    assert!(warnings(None, &site(&many)).last().unwrap().starts_with("88 more fields"));
 }

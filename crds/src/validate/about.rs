@@ -61,7 +61,7 @@ pub(super) fn verdict(findings: Findings) -> Verdict {
 }
 
 /// A warning travels in an HTTP header, and some clients show only ASCII warnings.
-fn ascii(text: String) -> String {
+pub(crate) fn ascii(text: String) -> String {
     if text.is_ascii() {
         return text;
     }

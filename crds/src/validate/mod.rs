@@ -28,7 +28,7 @@ mod volumes;
 use std::borrow::Cow;
 use std::fmt;
 
-pub(crate) use about::{About, Findings, Refused};
+pub(crate) use about::{About, Findings, Refused, ascii};
 pub use flux::takes_back;
 pub use sent::{Sent, SentCluster, SentNode};
 pub use view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadable};

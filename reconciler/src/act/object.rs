@@ -34,6 +34,8 @@ pub enum Kind {
     StatefulSet,
     /// `v1`.
     PersistentVolumeClaim,
+    /// `monitoring.coreos.com/v1`.
+    ServiceMonitor,
 }
 
 impl Kind {
@@ -50,6 +52,7 @@ impl Kind {
             | Self::PersistentVolumeClaim => "v1",
             Self::DaemonSet | Self::StatefulSet => "apps/v1",
             Self::PodDisruptionBudget => "policy/v1",
+            Self::ServiceMonitor => "monitoring.coreos.com/v1",
         }
     }
 
@@ -66,6 +69,7 @@ impl Kind {
             Self::ConfigMap => "ConfigMap",
             Self::Secret => "Secret",
             Self::Service => "Service",
+            Self::ServiceMonitor => "ServiceMonitor",
             Self::PodDisruptionBudget => "PodDisruptionBudget",
         }
     }
@@ -83,6 +87,7 @@ impl Kind {
             Self::ConfigMap => "configmaps",
             Self::Secret => "secrets",
             Self::Service => "services",
+            Self::ServiceMonitor => "servicemonitors",
             Self::PodDisruptionBudget => "poddisruptionbudgets",
         }
     }

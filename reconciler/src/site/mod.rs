@@ -16,6 +16,7 @@ pub mod lifecycle;
 pub(crate) mod lifecycle_guard;
 pub(crate) mod member;
 pub mod model;
+pub(crate) mod monitoring;
 pub(crate) mod node_status;
 pub(crate) mod objects;
 pub(crate) mod pods;
@@ -31,6 +32,7 @@ pub mod speed;
 pub(crate) mod start;
 pub mod status;
 pub(crate) mod template;
+pub(crate) mod unsupported;
 pub(crate) mod upgrade;
 pub(crate) mod workers;
 

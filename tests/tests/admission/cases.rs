@@ -118,9 +118,14 @@ async fn wait_for_the_caches(bed: &Bed, cases: &[Case]) -> Result<()> {
 /// What is not as the case expects, or not as the rules alone say.
 fn differs(case: &Case, outcome: &Outcome) -> Vec<String> {
     let mut found = Vec::new();
+    // The API server warns about the deprecated version, and another webhook about unsupported fields (V40).
+    let is_of_another = |text: &str| {
+        let verdicts = [" is not supported: ", " is missing: ", " is unknown: "];
+        text.contains("deprecated")
+            || text.starts_with("spec.") && verdicts.iter().any(|it| text.contains(it))
+    };
     let outcome = Outcome {
-        // The API server's own, on every request of the deprecated version.
-        warnings: outcome.warnings.iter().filter(|text| !text.contains("deprecated")).cloned().collect(),
+        warnings: outcome.warnings.iter().filter(|text| !is_of_another(text)).cloned().collect(),
         ..outcome.clone()
     };
     found.extend(case.differs(&outcome));

@@ -30,6 +30,7 @@ pub(super) struct Memory {
     pub pruned: Option<(Vec<String>, i64)>,
     /// Copies of metadata that a roll asked for.
     pub copies: rollout_pass::Copies,
+    pub monitoring: super::monitoring_pass::Memory,
 }
 
 impl Memory {

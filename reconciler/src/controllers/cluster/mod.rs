@@ -30,6 +30,7 @@ mod figures;
 mod measured;
 mod memory;
 mod metrics;
+mod monitoring_pass;
 mod observation;
 mod pass;
 mod read;

@@ -13,7 +13,7 @@ use super::memory::Memory;
 use super::observation::{observe, pairs};
 use super::read::{self, Live, Stored};
 use super::status_write::{unwatched, write};
-use super::{Error, Shared, disruption_pass, rollout_pass, service_pass};
+use super::{Error, Shared, disruption_pass, monitoring_pass, rollout_pass, service_pass};
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
 use crate::finalizers::waits_for;
 use crate::last_check::may_launch;
@@ -69,7 +69,9 @@ pub(super) async fn run(
     let live = service_pass::protect_from_flux(shared, live).await?;
     let observation = observe(shared, live.cluster.clone(), clock, now, memory).await;
     shared.metrics.observed(&namespace, &name, &observation.garage);
-    let decided = decide(shared, &live, &observation, memory, now).await?;
+    let mut decided = decide(shared, &live, &observation, memory, now).await?;
+    report_unsupported(shared, &live, &observation.kubernetes, &mut decided.parts);
+    let monitor = monitoring_pass::plan(shared, &live, &mut memory.monitoring, &mut decided.parts).await;
     let is_stored = write(shared, &live, &decided.parts, memory, now).await?;
     if let Some(why) = &observation.kubernetes.unread {
         return Err(Error::Load(why.clone()));
@@ -82,7 +84,18 @@ pub(super) async fn run(
         return Ok(Next::Active(ACTIVE));
     }
     let acted = carry_out(shared, &live, &observation, &decided, is_stored, memory).await?;
-    Ok(decided.next(acted))
+    if let Some(action) = monitor.as_ref().filter(|_| is_stored) {
+        monitoring_pass::act(shared, action, &mut memory.monitoring).await?;
+    }
+    Ok(decided.next(acted || monitor.is_some()))
+}
+
+/// Beside another operator, which runs the spec, nothing is reported. Without the GarageNodes the condition stays as it is.
+fn report_unsupported(shared: &Shared, live: &Live, view: &KubernetesView, parts: &mut Parts) {
+    let Some(nodes) = &view.garage_nodes else { return };
+    let nodes = nodes.values().map(AsRef::as_ref);
+    let condition = shared.settings.pools.manage.then(|| site::unsupported::condition(&live.raw, nodes));
+    parts.set_or_remove(ConditionType::UnsupportedFields, condition.flatten());
 }
 
 /// What a pass decided about one cluster.

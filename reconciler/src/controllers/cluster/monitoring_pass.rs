@@ -1,0 +1,105 @@
+//! Reads and writes a site's ServiceMonitor (N90). Its CRD may not exist, so it is read by name and never watched.
+
+use std::time::{Duration, Instant};
+
+use holdfast_crds::conditions::{Condition, ConditionType, MonitoringReason};
+use kube::api::{Api, DynamicObject};
+
+use super::read::Live;
+use super::{Error, READ_DEADLINE, Shared};
+use crate::act::{Action, Answer, Object, Outcome, Refusal, Target};
+use crate::site::monitoring::{self, Found, Step};
+use crate::status::Parts;
+
+/// While the spec is unchanged, the ServiceMonitor is read, or a refused write repeated, at most this often.
+const INTERVAL: Duration = Duration::from_secs(30);
+
+/// What is known about the ServiceMonitor that was last wanted. Losing it costs one read.
+#[derive(Default)]
+pub(super) struct Memory {
+    wanted: Option<Object>,
+    /// The resource version that its last write returned.
+    written: Option<String>,
+    /// When it was last found to need no action, or an action was refused, and the condition that says so.
+    settled: Option<(Instant, Condition<MonitoringReason>)>,
+}
+
+/// Sets the condition, and returns the write that is due. The condition also records that a ServiceMonitor may exist, so a site
+/// that never asked for one causes no request.
+pub(super) async fn plan(
+    shared: &Shared,
+    live: &Live,
+    memory: &mut Memory,
+    parts: &mut Parts,
+) -> Option<Action> {
+    let (cluster, kind) = (&live.cluster, ConditionType::MonitoringReady);
+    let id = cluster.id().filter(|_| !cluster.spec.is_suspended())?;
+    let is_reported = cluster.status.as_ref().is_some_and(|status| status.condition(kind.as_str()).is_some());
+    let step = match monitoring::wanted(cluster, &id) {
+        _ if !shared.settings.pools.manage => Step::default(),
+        Ok(None) if !is_reported => Step::default(),
+        Err(why) => monitoring::failed(why),
+        Ok(wanted) => {
+            if memory.wanted != wanted {
+                *memory = Memory { wanted, ..Memory::default() };
+            }
+            if let Some((_, condition)) = memory.settled.as_ref().filter(|(at, _)| at.elapsed() < INTERVAL) {
+                parts.set(kind, condition.clone());
+                return None;
+            }
+            let step = match read(shared, &monitoring::target(&id)).await {
+                Ok(found) => monitoring::plan(&id, memory.wanted.as_ref(), found, memory.written.as_deref()),
+                Err(why) => monitoring::failed(why),
+            };
+            match (&mut memory.settled, &step) {
+                // A refusal stays in the condition while the write is repeated.
+                (Some((_, refused)), Step { action: Some(_), .. })
+                    if refused.reason == MonitoringReason::ServiceMonitorFailed =>
+                {
+                    Step { condition: Some(refused.clone()), action: step.action.clone() }
+                }
+                (settled, _) => {
+                    let condition = step.condition.clone().filter(|_| step.action.is_none());
+                    *settled = condition.map(|condition| (Instant::now(), condition));
+                    step
+                }
+            }
+        }
+    };
+    parts.set_or_remove(kind, step.condition);
+    step.action
+}
+
+async fn read(shared: &Shared, target: &Target) -> Result<Found, String> {
+    let namespace = target.namespace.as_deref().unwrap_or_default();
+    let api: Api<DynamicObject> =
+        Api::namespaced_with(shared.context.client.clone(), namespace, &target.kind.api_resource());
+    match tokio::time::timeout(READ_DEADLINE, api.get(&target.name)).await {
+        Ok(Ok(object)) => Ok(Found::Object(serde_json::json!(object))),
+        // The API server names the object only if it knows the kind.
+        Ok(Err(kube::Error::Api(status))) if status.code == 404 => {
+            let is_named = status.details.as_ref().is_some_and(|details| details.name == target.name);
+            Ok(if is_named { Found::Nothing } else { Found::NoCrd })
+        }
+        Ok(Err(kube::Error::Api(status))) => Err(format!("{target} cannot be read: {}", status.message)),
+        Ok(Err(_)) | Err(_) => Err(format!("{target} cannot be read: the API server did not respond")),
+    }
+}
+
+/// Performs the write.
+pub(super) async fn act(shared: &Shared, action: &Action, memory: &mut Memory) -> Result<(), Error> {
+    memory.settled = None;
+    match shared.context.write(action).await? {
+        Outcome::Executed(Answer::Stored(stored)) => {
+            memory.written = stored["metadata"]["resourceVersion"].as_str().map(str::to_owned);
+        }
+        Outcome::NotExecuted(Refusal::Denied { target, message }) => {
+            let message = format!("the API server refuses {target}: {message}");
+            memory.settled =
+                Some((Instant::now(), Condition::no(MonitoringReason::ServiceMonitorFailed, message)));
+        }
+        // The next reconcile reads it again.
+        _ => {}
+    }
+    Ok(())
+}
