@@ -110,7 +110,7 @@ soak: ## Disrupt a site for MINUTES (default 60, from SEED), then run the long s
 	@tests/assets.sh
 	@cargo build --locked --workspace --bins --tests
 	@$${CARGO_TARGET_DIR:-target}/debug/holdfast-bed soak --minutes $(or $(MINUTES),60) --seed $(or $(SEED),1)
-	cargo test --locked --workspace --test bed --test soak --test proof --test federation --test rolls --test broken --test claims
+	cargo test --locked --workspace --test bed --test soak --test proof --test federation --test rolls --test broken --test claims --test removal
 	cargo test --locked --workspace --test alone --test outside -- --include-ignored --skip a_queue_of_millions --skip three_sizes
 	cargo test --locked --workspace --test alone -- --ignored a_queue_of_millions
 	cargo test --locked --workspace --test alone -- --ignored three_sizes

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::disruption::{self, Disruption};
+use crate::removal::{self, MemberRemoval};
 use crate::rollout::{self, MemberRollout};
 use crate::running::RunningConfig;
 use crate::schema;
@@ -113,6 +114,9 @@ pub struct GarageClusterStatus {
     /// The progress of a rollout to the pool members.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rollout::read")]
     pub member_rollout: Option<MemberRollout>,
+    /// The removal of storage members.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "removal::read")]
+    pub member_removal: Option<MemberRemoval>,
     /// The database engine, replication factor and consistency modes that the pools' members run with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running_config: Option<RunningConfig>,

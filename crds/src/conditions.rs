@@ -182,6 +182,8 @@ reasons! {
         DisruptionAllowed,
         /// Every member runs what the spec asks for.
         StorageRolloutReady,
+        /// A member was removed; True: its disk is free.
+        MemberRemoved,
     }
 }
 
@@ -558,6 +560,44 @@ reasons! {
         OnDelete,
         /// False: the spec asks for what cannot be rolled; what runs stays.
         Refused,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::MemberRemoved`].
+    RemovalReason {
+        /// True: the member is gone and its disk is free.
+        Removed,
+        /// False: the site or the request does not allow it.
+        Refused,
+        /// False: the request is older than this operator's removals.
+        RequestIgnored,
+        /// False: another operation is in progress.
+        WaitingForOtherOperation,
+        /// False: another node is down or lacks data.
+        WaitingForNodes,
+        /// False: the layout is changing.
+        WaitingForLayout,
+        /// False: the member is down, and its loss is not acknowledged.
+        MemberDown,
+        /// False: its role is being removed.
+        Applying,
+        /// False: the old layout version is still active.
+        Settling,
+        /// False: it hands over its data.
+        MovingData,
+        /// False: the remaining nodes are being proven.
+        Verifying,
+        /// False: it is being stopped.
+        Stopping,
+        /// False: its records are being removed.
+        Cleaning,
+        /// False: an administrator must act.
+        Stalled,
+        /// False: it has yet to get its role back.
+        Withdrawn,
+        /// False: Garage or the API server did not answer.
+        NotObserved,
     }
 }
 

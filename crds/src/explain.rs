@@ -108,6 +108,9 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::DisruptionAllowed => {
             "Whether one more storage node can be down temporarily, such as for a reboot, without failing client reads or writes. It returns to True automatically after each reboot. This condition does not verify redundancy. Do not wipe a disk based on it."
         }
+        ConditionType::MemberRemoved => {
+            "The state of the current or last removal of a member. Keep the member's disk unless this condition is True and its message names that member."
+        }
         ConditionType::StorageRolloutReady => {
             "Every pool member runs the image and the configuration in the spec. The operator rolls out a change to one member at a time."
         }
@@ -338,8 +341,8 @@ table! {
             "The cluster has a gateway tier, which this operator does not run, or a site that ran only pools has not opted in to its members on claims. The other members are unaffected."
             "Follow the message: opt in, or set storage.replicas to 0. Remove a gateway tier, or run another operator for it and set pools.manage to false.";
         RemovalNotManaged False Act
-            "A Node is gone, is no longer selected, or came back after its role moved to another Node. Or another operator is removing a member. This operator does not remove members."
-            "Follow the message: select the Node again, give its role to the machine that replaces it, or let the other operator finish.";
+            "A Node is gone, is no longer selected, or came back after its role moved to another Node. Or the spec leaves out a member whose removal is not requested, or the claims of a removed member are in the way."
+            "Follow the message: select the Node again, give its role to the machine that replaces it, or request the removal of the member.";
         NoNodesSelected False Act
             "No Node matches a pool's selector."
             "Label the Nodes, or correct the selector.";
@@ -526,6 +529,56 @@ table! {
             "Garage's Admin API or the API server did not respond, so it is unknown whether a node can be stopped."
             "Do not reboot or drain any machine. Check the Garage Pods and the component that the message names.";
     }
+    MemberRemoved {
+        Removed True Good
+            "The member was stopped after a proof found all data on the remaining nodes, and its records are gone."
+            "Check that the message names the member that you mean. You may then wipe or reuse its disk.";
+        Refused False Act
+            "The removal cannot begin: too few nodes, zones or free space would remain, the member is down or damaged, another removal is requested too, or the site is federated. Nothing was changed."
+            "Follow the message, or withdraw the request.";
+        RequestIgnored False Waiting
+            "A request was already present when this operator began to remove members, so it has no effect. An ignored drain annotation means that another operator has the member."
+            "If you want the member removed, follow the message.";
+        WaitingForOtherOperation False Waiting
+            "A hold, a replacement, a rollout, a suspension or another operator keeps the removal waiting."
+            "Finish or end what the message names.";
+        WaitingForNodes False Waiting
+            "Another node is down, unreachable or missing data."
+            "Bring the node back, or wait until it has its blocks. To replace its disk, withdraw the removal first.";
+        WaitingForLayout False Waiting
+            "The layout is still changing, or another client has staged changes."
+            "Wait, or apply or revert the staged changes.";
+        MemberDown False Waiting
+            "The member is down and may still have data to hand over."
+            "Start it again. Only if its disk is lost, acknowledge that with kubectl holdfast remove --lost.";
+        Applying False Working
+            "The operator is removing the member's role in one layout version."
+            "Wait.";
+        Settling False Working
+            "The old layout version is still active."
+            "Wait, and do not stop another node.";
+        MovingData False Working
+            "The member has no role, but still has metadata or blocks that the other nodes may need."
+            "Keep it running. This takes at least ten minutes.";
+        Verifying False Working
+            "The operator is proving the remaining nodes."
+            "Keep the member's disk. FullyReplicated shows the progress.";
+        Stopping False Working
+            "The remaining nodes are proven, and the member is being stopped."
+            "Wait. If its machine has died, acknowledge that with kubectl holdfast remove --lost.";
+        Cleaning False Working
+            "The member is stopped, and its records are being removed. The request can no longer be withdrawn."
+            "Wait.";
+        Stalled False Act
+            "The removal has made no progress for 30 minutes, its proof cannot finish, or another client gave the member a role again."
+            "Keep the member's disk. Fix what the message names, or withdraw the request.";
+        Withdrawn False Waiting
+            "The request was withdrawn after the member had lost its role. Its disk may still hold the only copy of some data."
+            "Keep the member running until it has its role back, then request a proof.";
+        NotObserved False Waiting
+            "Garage's Admin API or the API server did not respond."
+            "Keep the member's disk, and check the Garage Pods.";
+    }
     StorageRolloutReady {
         Converged True Good
             "Every member runs the configuration in the spec."
@@ -559,7 +612,7 @@ mod tests {
     use crate::conditions::{
         AnotherControllerReason, DisruptionReason, FullyReplicatedReason, IdentityReplacedReason,
         MonitoringReason, NodeReadyReason, OutOfServiceReason, PoolsReason, QuorumReason, ReadyReason,
-        RolloutReason, StatusPrunedReason, UnsupportedReason,
+        RemovalReason, RolloutReason, StatusPrunedReason, UnsupportedReason,
     };
 
     fn all() -> Vec<(ConditionType, &'static str)> {
@@ -588,6 +641,7 @@ mod tests {
             QuorumAtRisk: QuorumReason;
             DisruptionAllowed: DisruptionReason;
             StorageRolloutReady: RolloutReason;
+            MemberRemoved: RemovalReason;
         }
         all
     }
@@ -645,7 +699,7 @@ mod tests {
 
     #[test]
     fn a_word_finds_a_reason_in_every_condition_that_has_it_or_all_of_a_condition() {
-        assert_eq!(find("refused").len(), 3);
+        assert_eq!(find("refused").len(), 4);
         assert!(find("fullyreplicated").len() > 10);
         assert!(find("nonsense").is_empty());
     }

@@ -23,6 +23,7 @@ pub mod merge;
 pub mod names;
 pub mod node;
 pub mod reference;
+pub mod removal;
 pub mod requests;
 pub mod rollout;
 pub mod running;

@@ -62,12 +62,12 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     (
         node::DRAIN,
         "`true`",
-        "GarageNode. Another operator is draining the member. While it is set, this operator starts no operation.",
+        "GarageNode. Requests the removal of the member. With `pools.manage=false`, or if it was set before this operator removed members, it means that another operator is draining the member, and this operator starts no operation.",
     ),
     (
         node::ACKNOWLEDGE_LOST_SOURCE,
         "an identity",
-        "GarageNode. Used by another operator. While it is set, this operator starts no operation.",
+        "GarageNode. Allows the requested removal of a dead member with exactly this identity. Without such a request, it means that another operator has the member, and this operator starts no operation.",
     ),
     (
         node::OPERATOR_SUSPENDED,

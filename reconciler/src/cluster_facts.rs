@@ -6,6 +6,7 @@ use std::sync::Arc;
 use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::ids::{NodeId, Pair, RequestToken};
 use holdfast_crds::names::{HostPathClaim, annotation};
+use holdfast_crds::removal::{self, Removal};
 use holdfast_crds::rollout::RenewalPhase;
 use holdfast_crds::spec;
 use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
@@ -39,6 +40,7 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
             .annotation(annotation::cluster::VERIFY_REDUNDANCY)
             .and_then(|value| RequestToken::parse(value).ok().flatten())
             .map(|token| token.to_string()),
+        needed_since: cluster.removal_under_way().and_then(Removal::needed_proof),
         accepted_loss: cluster.annotation(annotation::cluster::ACCEPT_METADATA_LOSS).map(str::to_owned),
         replication_factor: usize::try_from(
             running.map_or(spec.replication_factor().into(), |config| config.replication_factor),
@@ -104,11 +106,25 @@ fn is_in_place(pod: &Pod, pair: &Pair) -> bool {
 
 /// Another hand, or a service of ours; or what no proof can end with.
 fn busy(view: &KubernetesView) -> Option<Busy> {
-    other_hands(view).or_else(|| under_service(&view.cluster)).or_else(|| uncounted(&view.cluster))
+    let moving = || under_removal(&view.cluster).filter(|busy| busy.moves_data);
+    outside_hands(view)
+        .or_else(moving)
+        .or_else(|| under_service(&view.cluster))
+        .or_else(|| uncounted(&view.cluster))
+}
+
+fn under_removal(cluster: &GarageCluster) -> Option<Busy> {
+    cluster.removal_under_way().and_then(of_removal)
+}
+
+/// A removal, if it keeps every other operation waiting.
+pub(crate) fn of_removal(removal: &Removal) -> Option<Busy> {
+    let what = format!("{} is being removed", removal.member);
+    removal.phase.is_exclusive().then(|| Busy { what, moves_data: removal.phase.moves_data() })
 }
 
 /// What is taken out of a queue in Fjall goes on counting, so that one which ever had something never reads empty.
-fn uncounted(cluster: &GarageCluster) -> Option<Busy> {
+pub(crate) fn uncounted(cluster: &GarageCluster) -> Option<Busy> {
     let engine = cluster.spec.database.as_ref()?.engine?;
     let what = "spec.database.engine is fjall, with which Garage does not report when its queues are empty: \
          convert the nodes to lmdb or sqlite";
@@ -147,6 +163,11 @@ fn under_service(cluster: &GarageCluster) -> Option<Busy> {
 
 /// Who else has a member or the layout in hand, the first of them, in words that do not change.
 pub fn other_hands(view: &KubernetesView) -> Option<Busy> {
+    outside_hands(view).or_else(|| under_removal(&view.cluster))
+}
+
+/// As [`other_hands`], apart from this operator's own removal.
+pub(crate) fn outside_hands(view: &KubernetesView) -> Option<Busy> {
     let cluster = &view.cluster;
     let stays = |what: String| Busy { what, moves_data: false };
     if cluster.spec.is_suspended() {
@@ -163,7 +184,7 @@ pub fn other_hands(view: &KubernetesView) -> Option<Busy> {
         });
     }
     for node in view.garage_nodes.iter().flat_map(|nodes| nodes.values()) {
-        if let Some(what) = node.in_other_hands() {
+        if let Some(what) = node.in_other_hands().filter(|_| !removal::is_ours(cluster, node)) {
             return Some(stays(format!("GarageNode {} has the {what}", node.name_any())));
         }
         if node.is_suspended() {

@@ -23,7 +23,7 @@ use crate::site::record::{self, Record};
 use crate::site::secrets::{self, Ready};
 use crate::site::{
     Input, PoolStep, Settings, clients, connect, eviction, image, layout, lifecycle_guard, node_status,
-    objects, rolling, running, spec, speed, status, upgrade, workers,
+    objects, removed, rolling, running, spec, speed, status, upgrade, workers,
 };
 
 /// The names of the Secrets that a reconcile must read for this cluster, given those that it has. None if the operator runs no
@@ -75,11 +75,14 @@ impl Declared {
         let (view, settings) = (&input.observation.kubernetes, input.settings);
         let runs_claims = settings.manage && claims::opt_in::is_allowed(view);
         let records = if runs_claims { record::read_both_kinds(view) } else { record::read_all(view) };
-        let records = records.ok_or_else(|| "the GarageNodes could not be read".to_owned())?;
+        let mut records = records.ok_or_else(|| "the GarageNodes could not be read".to_owned())?;
         if runs_claims {
             site.claims = claims::spec::read(&site, view, settings, problems);
         }
         claims::guards::keep(&mut site, view, &records, input.held, problems);
+        let excluded = removed::excluded(view);
+        records.retain(|member, record| !excluded.contains(member) || record.is_deleted());
+        site.claims.retain(|spec| !excluded.contains(&spec.pair));
         keep(&mut site, view, &records, problems);
         Ok(Self { site, records, runs_claims })
     }
@@ -192,6 +195,7 @@ fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> P
     upgrade::note(&mut condition, site, &members, kubernetes);
     claims::volumes::note(&mut condition, input);
     condition::note_small(&mut condition, &members, &input.observation.garage);
+    removed::note(&mut condition, kubernetes);
     condition::note_apart(&mut condition, &apart);
     condition::note_ignored(&mut condition, cluster.annotations());
     if !is_withheld && site.not_managed.is_empty() && hands.is_empty() {

@@ -31,8 +31,15 @@ pub struct Parts {
 }
 
 /// What a pass remembers for the next one, as fields of `status`. Actions rest on them.
-const RECORDS: [&str; 6] =
-    ["redundancy", "nodeLocalService", "spentRequests", "disruption", "memberRollout", "runningConfig"];
+const RECORDS: [&str; 7] = [
+    "memberRemoval",
+    "redundancy",
+    "nodeLocalService",
+    "spentRequests",
+    "disruption",
+    "memberRollout",
+    "runningConfig",
+];
 
 impl Parts {
     /// Remembers something for the next pass; `None` removes what was.

@@ -208,6 +208,16 @@ pub enum Command {
         #[arg(long, default_value = "busybox:1.37", requires = "job")]
         image: String,
     },
+    /// Remove a member from a site that has more nodes than it needs
+    ///
+    /// Keep the disk until `wait --for removal` succeeds. Asks for confirmation, and sets the annotation drain on the member's GarageNode.
+    #[command(after_help = "Examples:
+  kubectl holdfast remove -n objects site-a fast/kn-4
+  kubectl holdfast wait -n objects site-a --for removal
+
+  # Remove a member whose machine is dead
+  kubectl holdfast remove -n objects site-a fast/kn-4 --lost")]
+    Remove(crate::remove::Arguments),
     /// Request a proof that every block is on every node that should store it
     ///
     /// Sets the annotation verify-redundancy to a new token.
@@ -270,6 +280,8 @@ pub enum Goal {
     Release,
     /// The identity is replaced
     Replacement,
+    /// The member is removed, and its disk is free
+    Removal,
     /// The next machine may be stopped, for example to reboot. Do not wipe a disk based on this
     Next,
 }

@@ -280,6 +280,22 @@ impl Cluster {
         self.call("garageclusters", name, written).await
     }
 
+    /// Sends a merge patch of a GarageNode.
+    pub async fn patch_garage_node(
+        &self,
+        name: &str,
+        patch: &serde_json::Value,
+        dry_run: bool,
+    ) -> Result<(), Failure> {
+        let params = PatchParams {
+            dry_run,
+            field_manager: Some(HAND_FIELD_MANAGER.to_owned()),
+            ..PatchParams::default()
+        };
+        let api: Api<GarageNode> = self.api();
+        self.call("garagenodes", name, api.patch(name, &params, &Patch::Merge(patch))).await.map(drop)
+    }
+
     /// A call with a deadline, and its error in one line.
     async fn call<T>(
         &self,

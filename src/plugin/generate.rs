@@ -91,9 +91,9 @@ mod tests {
             assert_eq!(end, "");
             lines.lines().map(|line| line.split('\t').next().unwrap().to_owned()).collect()
         };
-        assert_eq!(names(&["re"]), ["release", "replace", "replace-claims"]);
+        assert_eq!(names(&["re"]), ["release", "replace", "replace-claims", "remove"]);
         assert!(names(&[""]).len() > 6 && names(&[]).len() > 6);
-        assert_eq!(names(&["wait", "--for", "re"]), ["redundancy", "release", "replacement"]);
+        assert_eq!(names(&["wait", "--for", "re"]), ["redundancy", "release", "replacement", "removal"]);
         assert_eq!(names(&["status", "-o", ""]), ["json", "yaml"]);
         assert_eq!(names(&["wait", "site-a", "--keep"]), ["--keep-waiting"]);
         assert!(names(&["hold", ""]).is_empty(), "a site has no fixed name");

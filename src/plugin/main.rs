@@ -16,6 +16,7 @@ mod pending;
 #[path = "../proxy.rs"]
 mod proxy;
 mod refill;
+mod remove;
 mod report;
 mod request;
 mod table;
@@ -138,6 +139,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             let ask = !dry_run && !yes;
             api.perform(&cluster, |site| request::replace(site, &member), ask, dry_run).await
         }
+        Command::Remove(arguments) => Box::pin(remove::run(&api, &arguments)).await,
         Command::Verify { cluster, again, dry_run } => {
             let now = jiff::Timestamp::now();
             api.perform(&cluster, |site| request::verify(site, again, now), false, dry_run).await

@@ -49,6 +49,9 @@ pub struct Report {
     /// A hold or a refill, as in status; without `safeSince` where no request stands for it any more.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<NodeLocalService>,
+    /// The current or last removal of a member, as in status.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub removal: Option<holdfast_crds::removal::Removal>,
     /// Storage nodes and members.
     pub nodes: Vec<Node>,
     /// Conditions.
@@ -147,6 +150,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         nodes: crate::nodes::nodes(status.redundancy.as_ref(), &members, is_silent(&status.conditions)),
         pending,
         service,
+        removal: cluster.removal().cloned(),
         conditions: status.conditions.iter().map(|c| condition(c, cluster)).collect(),
         kept_volumes: Vec::new(),
         kept_volumes_error: None,

@@ -77,6 +77,9 @@ fn service_cell(r: &Report) -> Cell {
     if let Some(p) = r.pending.first() {
         return Cell(format!("{} requested {}", p.request.word(), p.member), Some(Urgency::Waiting));
     }
+    if let Some(removal) = r.removal.as_ref().filter(|removal| removal.phase.is_under_way()) {
+        return format!("Removing {}", removal.member).into();
+    }
     r.service.as_ref().map_or_else(|| Cell::from("-"), |s| format!("{:?} {}", s.phase, s.member()).into())
 }
 
@@ -129,6 +132,9 @@ pub fn whole(r: &Report, style: Style, now: Timestamp) -> String {
             let new = x.new_node_id.map_or_else(|| "not known yet".to_owned(), |id| id.short());
             let _ = writeln!(out, "         old identity {}  new identity {new}", x.old_node_id.short());
         }
+    }
+    if let Some(removal) = &r.removal {
+        let _ = writeln!(out, "removal  {}: {:?}  for {}", removal.member, removal.phase, ago(removal.since));
     }
     for p in &r.pending {
         let text = format!(

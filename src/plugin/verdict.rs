@@ -47,22 +47,23 @@ pub fn judge(site: &Site, goal: Goal) -> Verdict {
         Goal::Hold => hold(cluster),
         Goal::Release => release(site),
         Goal::Replacement => replacement(cluster),
+        Goal::Removal => crate::remove::verdict(site),
         Goal::Next => next(cluster),
     }
 }
 
 type Condition = k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-fn condition(cluster: &GarageCluster, kind: ConditionType) -> Option<&Condition> {
+pub fn condition(cluster: &GarageCluster, kind: ConditionType) -> Option<&Condition> {
     cluster.status.as_ref()?.conditions.iter().find(|c| c.type_ == kind.as_str())
 }
 
-fn words(c: &Condition) -> String {
+pub fn words(c: &Condition) -> String {
     if c.message.is_empty() { c.reason.clone() } else { format!("{}: {}", c.reason, c.message) }
 }
 
 /// A condition that is not True: a person's turn, or not yet.
-fn not_yet(cluster: &GarageCluster, c: Option<&Condition>) -> Verdict {
+pub fn not_yet(cluster: &GarageCluster, c: Option<&Condition>) -> Verdict {
     let Some(c) = c else {
         return Verdict::Waiting("the operator has not reconciled this site yet".to_owned());
     };

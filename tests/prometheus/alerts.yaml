@@ -388,6 +388,23 @@ tests:
               summary: "garage-holdfast has stopped acting on objects/site-b: FieldNotStored."
               description: Run kubectl holdfast explain FieldNotStored for the next step.
 
+  - name: a removal that stalls, and one that works
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="MemberRemoved",status="False",reason="Stalled"}
+        values: 1x20
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-b",type="MemberRemoved",status="False",reason="MovingData"}
+        values: 1x20
+    alert_rule_test:
+      - { eval_time: 9m, alertname: GarageRemovalStalled, exp_alerts: [] }
+      - eval_time: 11m
+        alertname: GarageRemovalStalled
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: objects, cluster: site-a, type: MemberRemoved, status: "False", reason: Stalled }
+            exp_annotations:
+              summary: The removal of a member of objects/site-a is not making progress.
+              description: Keep the member's disk. The MemberRemoved condition shows what the removal is waiting for.
+
   - name: redundancy that was not proven for 30 days, or never
     interval: 1m
     start_timestamp: 2026-03-31T00:00:00Z

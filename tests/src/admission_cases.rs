@@ -76,7 +76,7 @@ pub struct Case {
     /// Of a GarageNode: merge patch to its GarageCluster; null: there is none.
     #[serde(default = "no_change")]
     pub parent: Value,
-    /// Facts that cannot be had (`members`, `parent`); such a case is judged offline only.
+    /// Facts that cannot be had (`members`, `parent`, `site`); such a case is judged offline only.
     #[serde(default)]
     pub unknown: Vec<String>,
     /// Only true of the version that the client wrote, not of its converted view.

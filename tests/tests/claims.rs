@@ -178,7 +178,7 @@ async fn claims_are_expanded_and_the_group_grows_but_does_not_lose_members(bed: 
     .await?;
     admin.site.wait_up_within(&bed, WITHIN).await?;
     let lowered = admin.kubectl("scale garagecluster site-a --replicas=2").await;
-    assert!(lowered.as_ref().is_err_and(|error| error.to_string().contains("V28")), "{lowered:?}");
+    assert!(lowered.as_ref().is_err_and(|error| error.to_string().contains("V31")), "{lowered:?}");
 
     let pods = |members: Vec<Member>| members.into_iter().map(|member| member.uid).collect::<Vec<_>>();
     let before = pods(admin.site.members(&bed).await?);

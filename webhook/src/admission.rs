@@ -266,6 +266,9 @@ async fn look_up(request: &Request<'_>, lookups: &dyn Lookups) -> Lookup {
     if let Some((namespace, name)) = needs.parent {
         lookup.parent = lookups.parent(namespace, name).await;
     }
+    if let Some((namespace, name)) = validate::needs_site(request) {
+        lookup.site = lookups.site(namespace, name).await;
+    }
     lookup
 }
 

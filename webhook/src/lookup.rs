@@ -1,6 +1,8 @@
 //! Provides the facts that rules need beyond the request: members from a cache, and a GarageNode's GarageCluster from a
 //! live read.
 
+mod site;
+
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +11,7 @@ use futures::future::{BoxFuture, FutureExt};
 use holdfast_crds::buckets::{Catalog, Needs};
 use holdfast_crds::ids::{Quoted, is_dns_label, is_dns_subdomain};
 use holdfast_crds::node::GarageNode;
-use holdfast_crds::validate::{ClusterView, Fact, Member, Parent};
+use holdfast_crds::validate::{ClusterView, Fact, Member, Parent, StoredSite};
 use tokio::time::Instant;
 
 use crate::log_limit::Seldom;
@@ -30,6 +32,11 @@ pub trait Lookups: Send + Sync + 'static {
     /// The buckets, keys and grants that validating an object's references needs, as the API server has them now.
     fn catalog<'a>(&'a self, _needs: &'a Needs) -> BoxFuture<'a, Fact<Catalog>> {
         Box::pin(std::future::ready(Fact::default()))
+    }
+
+    /// The GarageCluster as [`Self::parent`] reads it, with its GarageNodes.
+    fn site<'a>(&'a self, _namespace: &'a str, _name: &'a str) -> BoxFuture<'a, Fact<Option<StoredSite>>> {
+        std::future::ready(Fact::default()).boxed()
     }
 }
 
@@ -122,7 +129,7 @@ impl KubeLookups {
         }
     }
 
-    async fn read_parent(&self, namespace: &str, name: &str) -> Fact<Option<Parent>> {
+    async fn read_cluster(&self, namespace: &str, name: &str) -> Fact<Option<String>> {
         let request = path(namespace, name).and_then(|path| http::Request::get(path).body(Vec::new()).ok());
         let Some(request) = request else { return Fact::Known(None) };
         let client = self.client.clone();
@@ -145,6 +152,15 @@ impl KubeLookups {
                     "the GarageCluster could not be read from the API server",
                 ));
             }
+        };
+        Fact::Known(Some(text))
+    }
+
+    async fn read_parent(&self, namespace: &str, name: &str) -> Fact<Option<Parent>> {
+        let text = match self.read_cluster(namespace, name).await {
+            Fact::Known(Some(text)) => text,
+            Fact::Known(None) => return Fact::Known(None),
+            Fact::Unknown(why) => return Fact::Unknown(why),
         };
         match ClusterView::from_json("the live GarageCluster", &text) {
             Ok(view) => Fact::Known(Some(Parent::from(&view))),
@@ -173,6 +189,10 @@ impl Lookups for KubeLookups {
             _ => Fact::Unknown(Cow::Borrowed("the grants could not be read from the API server")),
         })
         .boxed()
+    }
+
+    fn site<'a>(&'a self, namespace: &'a str, name: &'a str) -> BoxFuture<'a, Fact<Option<StoredSite>>> {
+        self.read_site(namespace, name).boxed()
     }
 
     fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<Member>> {

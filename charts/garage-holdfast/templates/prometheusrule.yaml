@@ -98,6 +98,20 @@ spec:
               The layout of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not settled after a replacement.
             description: >-
               Bring every other storage node up immediately. Until the layout settles, one more failure stops reads and writes.
+        - alert: GarageRemovalStalled
+          expr: >-
+            garage_holdfast_condition{type="MemberRemoved",reason=~"Stalled|Refused"} == 1
+          for: 10m
+          labels:
+            severity: warning
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            summary: >-
+              The removal of a member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is not making progress.
+            description: >-
+              Keep the member's disk. The MemberRemoved condition shows what the removal is waiting for.
         - alert: GarageRolloutStands
           expr: >-
             time() - garage_holdfast_member_rollout_since_timestamp_seconds > 7200

@@ -92,6 +92,8 @@ webhooks:
           ? (object.metadata.?annotations[?{{ $pin }}].hasValue() || ({{ .Values.pools.manage }} && object.?spec.?storage.hasValue()))
           : (object.metadata.?annotations[?{{ $pin }}] != oldObject.metadata.?annotations[?{{ $pin }}]
           || ({{ .Values.pools.manage }} && object.?spec.?storage != oldObject.?spec.?storage)
+          || ({{ .Values.pools.manage }} && ['garage.rajsingh.info/drain', 'garage.rajsingh.info/acknowledge-lost-source'].exists(k,
+          object.metadata.?annotations[?k].hasValue() && object.metadata.?annotations[?k] != oldObject.metadata.?annotations[?k]))
           || object.?status.?nodeId != oldObject.?status.?nodeId)
   {{- if include "holdfast.buckets" . }}
   - name: buckets.holdfast.garage.rajsingh.info

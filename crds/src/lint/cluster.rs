@@ -184,7 +184,10 @@ fn live(subject: &mut Subject<'_>, mut new: Value, old: Option<&str>, version: V
     match Request::from_json(Kind::GarageCluster, operation, version, "", old.as_deref(), Some(&new)) {
         Ok(request) => {
             let members = subject.live().members(subject.namespace(), subject.name());
-            report(subject, findings(&request, &Lookup { members, ..Lookup::default() }));
+            report(
+                subject,
+                findings(&request, &Lookup { members, site: Fact::Known(None), ..Lookup::default() }),
+            );
         }
         Err(error) => subject.misshapen(&error),
     }

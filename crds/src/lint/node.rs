@@ -56,7 +56,13 @@ pub(super) fn judge(subject: &mut Subject<'_>) {
                 }
             };
             let members = subject.live().members(subject.namespace(), &view.cluster);
-            let lookup = Lookup { parent: parent(subject, &view), members, ..Lookup::default() };
+            // A removal depends on the figures at the time of the apply, so only the webhook validates it.
+            let lookup = Lookup {
+                parent: parent(subject, &view),
+                members,
+                site: Fact::Known(None),
+                ..Lookup::default()
+            };
             report(subject, at_the_pin(findings(&request, &lookup)));
         }
     }

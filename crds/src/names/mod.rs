@@ -110,9 +110,9 @@ pub mod annotation {
             RECOVERY_PIN = "node-local-pool-recovery-node-id";
             /// The exact Kubernetes Node name; on a Pod too.
             KUBERNETES_NODE = "kubernetes-node";
-            /// `"true"`: this member is being drained by another operator.
+            /// `"true"`: requests the removal of this member.
             DRAIN = "drain";
-            /// The identity whose loss an administrator acknowledged. Another operator handles the member and its drain.
+            /// The identity whose loss an administrator acknowledged. It allows the removal of a dead member.
             ACKNOWLEDGE_LOST_SOURCE = "acknowledge-lost-source";
             /// Another operator's work on this node is suspended.
             OPERATOR_SUSPENDED = "operator-suspended";

@@ -129,7 +129,7 @@ pub static CLUSTER: &[Row] = &[
     remark(&["storage"], &["nodeSelector", "rpcPublicAddr"], "For members on claims."),
     run(GROUP_VOLUMES, CLAIM),
     run(&["storage.data.paths[]"], &["path", "capacity", "readOnly"]),
-    run(&["storage.pvcRetentionPolicy"], &["whenDeleted"]),
+    run(&["storage.pvcRetentionPolicy"], &["whenDeleted", "whenScaled"]),
     run(&["storage.podDisruptionBudget"], &["enabled", "minAvailable", "maxUnavailable"]),
     run(&["storage.nodeLocalPools[]"], &["name", "selector", "capacity"]),
     run(&["storage.nodeLocalPools[].metadata", "storage.nodeLocalPools[].data"], &["hostPath", "hostPathType"]),
@@ -262,7 +262,6 @@ pub static CLUSTER: &[Row] = &[
         Only("AssumeConsistent"),
         "the operator never assumes that a peer holds its data; remove the field",
     ),
-    ignored(&["storage.pvcRetentionPolicy"], &["whenScaled"], Only("Delete"), "the claims of a removed member are kept"),
     ignored(&["", "storage"], &["layoutPolicy"], Only("Manual"), "the operator assigns no role to a new pool member; assign it yourself")
         .when("with pools", has_pools),
     ignored(GROUP_VOLUMES, &["volumeClaimTemplateSpec"], Any, CLAIM_TEMPLATE),

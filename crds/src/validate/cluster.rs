@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use super::about::{About, Findings, Refused, Warning};
 use super::view::{Annotations, ClusterView, Service};
 use super::{
-    Change, Fact, Lookup, Member, Rule, acknowledge, claim_members, disks, flux, image, settings, transport,
-    volumes,
+    Change, Fact, Lookup, Member, Rule, acknowledge, claim_members, disks, flux, image, removal, settings,
+    transport, volumes,
 };
 use crate::convert::Version;
 use crate::ids::{Pair, Quoted, Whole};
@@ -102,6 +102,7 @@ pub(super) fn validate(addressed: Version, change: &Change<ClusterView<'_>>, loo
     if let Some(old) = &change.old {
         warnings.extend(disks::validate(old, new, lookup)?);
         warnings.extend(settings::validate(old, new, lookup)?);
+        removal::of_cluster(old, new, lookup)?;
     }
     warnings.extend(volumes::of_cluster(change.old.as_ref(), new, lookup)?);
     warnings.extend(image::warning(change.old.as_ref(), new));
@@ -141,6 +142,7 @@ fn requests(
     if let Some(pair) = &hold {
         removal_was_seen(Rule::V6, edits.hold, old.spent.out_of_service.as_deref())?;
         one_hold(service, &old.spent, edits.hold, pair)?;
+        removal::none_under_way(old, edits.hold)?;
         who_may(new, edits.hold)?;
         quorum(new, edits.hold, edits.acknowledge)?;
         known_pair(new, edits.hold, pair, lookup)?;
@@ -158,6 +160,7 @@ fn requests(
         return Ok(warnings);
     }
     removal_was_seen(Rule::V5, edits.replace, old.spent.replace_identity.as_deref())?;
+    removal::none_under_way(old, edits.replace)?;
     who_may(new, edits.replace)?;
     if is_left_of_a_member(new, &request, lookup) {
         warnings.push(edits.replace.about().warn(format!(

@@ -17,6 +17,7 @@ mod disks;
 mod flux;
 mod image;
 mod node;
+mod removal;
 mod sent;
 mod settings;
 #[cfg(test)]
@@ -30,6 +31,7 @@ use std::fmt;
 
 pub(crate) use about::{About, Findings, Refused, ascii};
 pub use flux::takes_back;
+pub use removal::StoredSite;
 pub use sent::{Sent, SentCluster, SentNode};
 pub use view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadable};
 
@@ -80,11 +82,17 @@ pub enum Rule {
     V27,
     /// Lowering the replicas of the default group.
     V28,
+    /// The nodes that remain after a removal.
+    V30,
+    /// A removal and any other operation exclude each other.
+    V31,
+    /// The acknowledgement of a lost member.
+    V32,
 }
 
 impl Rule {
     /// Every rule that can refuse.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 21] = [
         Self::V1,
         Self::V2,
         Self::V4,
@@ -103,6 +111,9 @@ impl Rule {
         Self::V26,
         Self::V27,
         Self::V28,
+        Self::V30,
+        Self::V31,
+        Self::V32,
     ];
 
     /// The code of the rule, such as `V1`.
@@ -126,6 +137,9 @@ impl Rule {
             Self::V26 => "V26",
             Self::V27 => "V27",
             Self::V28 => "V28",
+            Self::V30 => "V30",
+            Self::V31 => "V31",
+            Self::V32 => "V32",
         }
     }
 
@@ -150,6 +164,9 @@ impl Rule {
             Self::V26 => "members on claims keep their volumes",
             Self::V27 => "a claim belongs to one member",
             Self::V28 => "the default group keeps its members",
+            Self::V30 => "a removal must leave a single site with enough nodes, zones and free space",
+            Self::V31 => "a removal runs alone",
+            Self::V32 => "a dead member is removed only by its exact identity, and never with missing data",
         }
     }
 }
@@ -465,6 +482,8 @@ pub struct Lookup {
     pub parent: Fact<Option<Parent>>,
     /// Another operator runs the members, so its rules for volumes apply in place of V25 to V28.
     pub unmanaged: bool,
+    /// The stored cluster with its GarageNodes (V30 to V32); `None`: there is no such cluster.
+    pub site: Fact<Option<StoredSite>>,
 }
 
 /// What [`validate`] will ask for.
@@ -488,6 +507,15 @@ pub fn needs<'r>(request: &'r Request<'_>) -> Needs<'r> {
     }
 }
 
+/// The namespace and name of the cluster for which [`Lookup::site`] must be filled: only for a request to remove a member.
+pub fn needs_site<'r>(request: &'r Request<'_>) -> Option<(&'r str, &'r str)> {
+    match &request.subject {
+        Subject::Cluster(change) => removal::needs_site_of_cluster(change),
+        Subject::Node(change) => removal::needs_site(change),
+        Subject::Nothing => None,
+    }
+}
+
 /// Validates a request by every rule. Dry runs get the same verdict: nothing here has an effect.
 pub fn validate(request: &Request<'_>, lookup: &Lookup) -> Verdict {
     about::verdict(findings(request, lookup))
@@ -498,7 +526,9 @@ pub(crate) fn findings(request: &Request<'_>, lookup: &Lookup) -> Findings {
     match &request.subject {
         Subject::Cluster(change) => cluster::validate(request.addressed, change, lookup),
         Subject::Node(change) => {
-            node::validate(change, lookup).map_err(|refusal| Refused { about: About::Object, refusal })?;
+            node::validate(change, lookup)
+                .and_then(|()| removal::of_node(change, lookup))
+                .map_err(|refusal| Refused { about: About::Object, refusal })?;
             volumes::of_node(change, lookup)
         }
         Subject::Nothing => Ok(Vec::new()),

@@ -13,6 +13,7 @@ use super::view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unrea
 use super::{Change, Subject};
 use crate::convert::Version;
 use crate::json::{self, Ahead, Raw, Text};
+use crate::removal::RemovalPhase;
 use crate::running::RunningConfig;
 use crate::spec::{DatabaseEngine, MaintenanceSpec};
 use crate::status::SpentRequests;
@@ -214,6 +215,30 @@ struct ClusterStatus {
     spent_requests: Option<SpentRequests>,
     redundancy: Option<RedundancyStatus>,
     running_config: Option<RunningConfig>,
+    member_removal: Option<RemovalStatus>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct RemovalStatus {
+    accepts_requests: bool,
+    current: Option<CurrentRemoval>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct CurrentRemoval {
+    member: String,
+    phase: String,
+}
+
+impl CurrentRemoval {
+    /// A phase of a later release counts as exclusive.
+    fn exclusive(self) -> Option<String> {
+        let phase =
+            RemovalPhase::deserialize(de::value::StrDeserializer::<de::value::Error>::new(&self.phase));
+        phase.map_or(true, RemovalPhase::is_exclusive).then_some(self.member)
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -349,6 +374,7 @@ impl<'a> SentCluster<'a> {
         let replication = spec.replication.unwrap_or_default();
         let status = object.status.unwrap_or_default();
         let redundancy = status.redundancy.unwrap_or_default();
+        let removal = status.member_removal.filter(|removal| removal.accepts_requests);
         Ok(ClusterView {
             version,
             namespace: meta.namespace.unwrap_or_default().0,
@@ -374,6 +400,8 @@ impl<'a> SentCluster<'a> {
             resync_tranquility: spec.workers.and_then(|w| w.resync_tranquility),
             service: status.node_local_service.map(Service::from),
             spent: status.spent_requests.unwrap_or_default(),
+            accepts_removals: removal.is_some(),
+            removing: removal.and_then(|removal| removal.current?.exclusive()),
             proven_token: redundancy.verification.and_then(|v| v.request_token),
             raw: Some(RawCluster {
                 object: json,
@@ -423,12 +451,15 @@ impl<'a> SentNode<'a> {
         let spec = read_or_default(what, object.spec)?;
         let meta = object.metadata.unwrap_or_default();
         let namespace = meta.namespace.unwrap_or_default().0;
+        let annotations = meta.annotations.unwrap_or_default();
         let cluster_ref = spec.cluster_ref.unwrap_or_default();
         let pool_backed = spec.backing.is_some_and(|b| b.0 == "NodeLocalPool");
         Ok(NodeView {
             name: meta.name.unwrap_or_default().0,
             deleting: meta.deletion_timestamp.is_some(),
-            pin: meta.annotations.and_then(|a| a.pin),
+            pin: annotations.pin,
+            drain: annotations.drain,
+            lost: annotations.lost,
             cluster: cluster_ref.name.unwrap_or_default().0,
             foreign_namespace: cluster_ref.namespace.is_some_and(|n| !n.is_empty() && n.0 != namespace),
             pool_backed,

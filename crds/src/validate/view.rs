@@ -65,6 +65,10 @@ pub struct Annotations<'a> {
     pub other_requests: Vec<(RequestKind, Option<Cow<'a, str>>)>,
     /// `node-local-pool-recovery-node-id`, the pin of a GarageNode.
     pub pin: Option<Cow<'a, str>>,
+    /// `drain`, on a GarageNode.
+    pub drain: Option<Cow<'a, str>>,
+    /// `acknowledge-lost-source`, on a GarageNode.
+    pub lost: Option<Cow<'a, str>>,
     /// `v1beta2-node-local-pools`.
     pub pools_carrier: Option<Cow<'a, str>>,
     /// `v1beta2-gateway-tier`.
@@ -87,6 +91,8 @@ impl<'a> Annotations<'a> {
         self.bytes += name.len() + value.len();
         let slot = match name {
             node_key::RECOVERY_PIN => &mut self.pin,
+            node_key::DRAIN => &mut self.drain,
+            node_key::ACKNOWLEDGE_LOST_SOURCE => &mut self.lost,
             key::V1BETA2_NODE_LOCAL_POOLS => &mut self.pools_carrier,
             key::V1BETA2_GATEWAY_TIER => &mut self.gateway_carrier,
             key::HOLDFAST_CARRIED => &mut self.carried,
@@ -263,6 +269,10 @@ pub struct ClusterView<'a> {
     pub service: Option<Service>,
     /// `status.spentRequests`.
     pub spent: SpentRequests,
+    /// `status.memberRemoval.acceptsRequests`.
+    pub accepts_removals: bool,
+    /// The member whose removal keeps every other operation waiting.
+    pub removing: Option<String>,
     /// The token of the last proof: `status.redundancy.verification.requestToken`.
     pub proven_token: Option<String>,
     /// The texts that some rules compare; absent when the view was not read from JSON.
@@ -302,6 +312,8 @@ impl Default for ClusterView<'_> {
             resync_tranquility: None,
             service: None,
             spent: SpentRequests::default(),
+            accepts_removals: false,
+            removing: None,
             proven_token: None,
             raw: None,
         }
@@ -341,6 +353,10 @@ pub struct NodeView<'a> {
     pub deleting: bool,
     /// The recovery pin.
     pub pin: Option<Cow<'a, str>>,
+    /// The annotation `drain`.
+    pub drain: Option<Cow<'a, str>>,
+    /// The annotation `acknowledge-lost-source`.
+    pub lost: Option<Cow<'a, str>>,
     /// `spec.clusterRef.name`.
     pub cluster: Cow<'a, str>,
     /// `spec.clusterRef.namespace`, where it is another than the object's own.

@@ -69,7 +69,7 @@ pub(super) fn of_cluster(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>, l
     if lookup.unmanaged || new.deleting {
         return Ok(Vec::new());
     }
-    if let Some(old) = old.filter(|old| is_lowered(old, new)) {
+    if let Some(old) = old.filter(|old| is_lowered(old, new) && !super::removal::is_accepted(old, lookup)) {
         keeps_members(old, new, lookup)?;
     }
     let old_texts = old.and_then(group_texts);
@@ -113,8 +113,8 @@ fn keeps_members(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &Lookup) 
     Err(about.refuse(
         Rule::V28,
         format_args!(
-            "replicas cannot be lowered from {} to {}, because the member {} has data and the operator cannot remove it; keep \
-             replicas at {} or more. To replace its disk, hold the member and run `kubectl holdfast replace-claims`",
+            "replicas cannot be lowered from {} to {}, because the member {} has data and the operator does not accept removals for \
+             this site yet; keep replicas at {} or more until status.memberRemoval.acceptsRequests is true",
             old.replicas,
             new.replicas,
             Quoted(&member.kubernetes_node),

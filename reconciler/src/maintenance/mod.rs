@@ -6,6 +6,7 @@ pub mod hold;
 mod keep;
 pub mod member;
 pub mod refill;
+pub(crate) mod removal;
 mod requests;
 #[cfg(test)]
 mod tests;
@@ -117,7 +118,10 @@ fn released_before(service: &NodeLocalService) -> Option<NodeLocalService> {
 /// Plans one pass of the hold or of the refill.
 pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
     let cluster = &input.observation.kubernetes.cluster;
-    let previous = cluster.service();
+    // The removal of a dead member ends its released hold, which would otherwise start it again.
+    let removed = cluster.removal_under_way().map(|removal| &removal.member);
+    let previous =
+        cluster.service().filter(|service| !service.is_hold() || removed != Some(&service.member()));
     let spent = spent(&input.observation.kubernetes);
     let requests = Requests::read(cluster, &spent);
     let returning = previous.filter(|_| requests.replace.is_none()).and_then(released_before);

@@ -87,6 +87,9 @@ pub struct Step {
 /// Whether the next pass must ask each local storage node for its own view: while a proof is active,
 /// and in `Partial`, which may launch a retry. Passes that are idle or verified do without.
 pub fn needs_peer_views(site: &Site, status: Option<&Redundancy>) -> bool {
+    if site.needed_since.is_some() {
+        return true;
+    }
     let Some(v) = status.and_then(|r| r.verification.as_ref()) else { return site.token.is_some() };
     v.phase.is_active()
         || v.phase == Phase::Partial

@@ -26,6 +26,8 @@ pub struct Site {
     pub on_topology_change: bool,
     /// `verify-redundancy`, where it is not empty and not longer than 253 characters.
     pub token: Option<String>,
+    /// A removal needs a proof that started at or after this time.
+    pub needed_since: Option<Time>,
     /// `accept-metadata-loss`, or the flag of that name.
     pub accepted_loss: Option<String>,
     /// The replication factor, where it is known.

@@ -40,6 +40,8 @@ impl Pass<'_> {
         if let Some(token) = token {
             self.verification.request_token = Some(token);
             self.restart(Trigger::Requested);
+        } else if self.is_needed_anew(changed.is_some()) {
+            self.restart(Trigger::NodeChanged);
         } else if is_of_another {
             match self.verification.trigger.filter(|_| self.verification.phase.is_active()) {
                 // It was asked for there, and nobody had an answer yet.
@@ -79,6 +81,14 @@ impl Pass<'_> {
             self.leave_out();
         }
         self.follow_local_nodes();
+    }
+
+    /// Whether a removal waits for a proof that is neither running nor finished (D8).
+    fn is_needed_anew(&self, layout_changed: bool) -> bool {
+        let v = &self.verification;
+        self.facts.site.needed_since.is_some_and(|since| {
+            layout_changed || v.phase == Phase::Idle || v.started_at.is_none_or(|started| started < since)
+        })
     }
 
     /// Whoever has a disk in his hands may change what is on it, and only a new proof of all tells then. Until that one, the

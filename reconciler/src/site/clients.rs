@@ -119,6 +119,7 @@ pub(crate) fn plan(
     let (mut stays, mut leave) = (false, Vec::new());
     for pod in input.observation.kubernetes.pods.iter().map(|pod| &**pod).filter(|pod| is_of_storage(pod)) {
         let judged = match own.get(&pod.metadata.uid) {
+            _ if super::removed::is_pod_leaving(&input.observation.kubernetes, pod) => Judged::Away,
             Some(member) if member.is_left_alone() => Judged::Unknown,
             Some(member) if member.held || is_renewed(input, pod) => Judged::Away,
             _ => judge(pod, input),

@@ -216,7 +216,10 @@ pub(crate) fn waiting(
 ) -> Option<SignedDuration> {
     let mut wake = None;
     let mut silent = false;
-    for member in members.all.values() {
+    // MemberRemoved reports on the member that is being removed.
+    let stays =
+        |member: &&Member<'_>| !super::removed::is_leaving(&input.observation.kubernetes, &member.pair);
+    for member in members.all.values().filter(stays) {
         if member.record.is_some_and(Record::is_suspended) {
             problems.push(Problem::new(
                 PoolsReason::Suspended,

@@ -73,6 +73,10 @@ pub(crate) fn plan(
             problems.push(Problem::new(PoolsReason::RemovalNotManaged, why));
             continue;
         }
+        if member.record.is_some_and(|record| record.is_to_be_removed) && !core.layout.roles.contains_key(&id)
+        {
+            continue;
+        }
         // Persisted in a pass of its own before the first layout write, so that a role never lacks its record.
         if member.record.and_then(super::record::Record::node_id) != Some(id) {
             continue;

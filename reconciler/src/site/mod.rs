@@ -21,6 +21,7 @@ pub(crate) mod node_status;
 pub(crate) mod objects;
 pub(crate) mod pods;
 pub mod record;
+pub(crate) mod removed;
 pub mod render;
 pub(crate) mod rolling;
 pub(crate) mod running;

@@ -24,6 +24,8 @@ pub struct Record {
     pub name: String,
     /// The pair it stands for.
     pub pair: Pair,
+    /// This operator is asked to remove the member, so its removal annotations are not those of another operator.
+    pub(crate) is_to_be_removed: bool,
 }
 
 /// The records of the pool members, by name; `None` where the GarageNodes could not be read.
@@ -43,7 +45,8 @@ fn read_some(
     let read = |node: &Arc<GarageNode>| {
         let pair = name(node)?;
         let value = serde_json::to_value(node.as_ref()).ok()?;
-        Some((pair.clone(), Record { value, name: node.metadata.name.clone()?, pair }))
+        let is_to_be_removed = holdfast_crds::removal::is_ours(&kubernetes.cluster, node);
+        Some((pair.clone(), Record { value, name: node.metadata.name.clone()?, pair, is_to_be_removed }))
     };
     Some(kubernetes.garage_nodes.as_ref()?.values().filter_map(read).collect())
 }
@@ -115,7 +118,9 @@ impl Record {
     /// Whether another operator has this member in its hands.
     pub fn other_hand(&self) -> Option<&'static str> {
         let set = |key: &str| self.annotation(key).is_some_and(|value| !value.is_empty() && value != "false");
-        if set(annotation::node::DRAIN) {
+        if self.is_to_be_removed {
+            None
+        } else if set(annotation::node::DRAIN) {
             Some("drain")
         } else if set(annotation::node::ACKNOWLEDGE_LOST_SOURCE) {
             Some("acknowledge-lost-source")

@@ -91,14 +91,17 @@ impl<'a> ClusterView<'a> {
 
     /// A hold or a refill that is not finished.
     pub(crate) fn service_in_progress(&self) -> Option<&'static str> {
+        if self.cluster.exclusive_removal().is_some() {
+            return Some("a removal");
+        }
         // A request that still waits for its gate has changed nothing yet.
         let service = self.cluster.service().filter(|service| service.is_under_way())?;
         Some(if service.is_hold() { "a hold" } else { "a replacement" })
     }
 
-    /// Whether the role of this identity went to a member on another Node.
+    /// Whether the role of this identity went to a member on another Node, or was removed.
     pub(crate) fn gave_its_role_away(&self, id: NodeId) -> bool {
-        self.cluster.replaced_identities().contains(&id)
+        self.cluster.replaced_identities().contains(&id) || self.cluster.has_removed(id)
     }
 
     /// The member that returns from a hold just now.

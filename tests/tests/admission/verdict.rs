@@ -2,7 +2,7 @@
 
 use holdfast_crds::convert::{self, Version};
 use holdfast_crds::validate::{
-    self, ClusterView, Fact, Kind, Lookup, Member, NodeView, Operation, Parent, Request, Verdict,
+    self, ClusterView, Fact, Kind, Lookup, Member, NodeView, Operation, Parent, Request, StoredSite, Verdict,
 };
 use serde_json::json;
 
@@ -20,7 +20,22 @@ fn lookup(case: &Case) -> Lookup {
         lookup.parent =
             Fact::Known(parent.map(|text| Parent::from(&ClusterView::from_json("parent", &text).unwrap())));
     }
+    if !case.unknown.iter().any(|u| u == "site") {
+        lookup.site = Fact::Known(site(case));
+    }
     lookup
+}
+
+fn site(case: &Case) -> Option<StoredSite> {
+    let (mut nodes, old) = (case.garage_nodes().unwrap(), case.old_object().unwrap());
+    let cluster = if case.is_node() {
+        nodes.extend(old);
+        case.parent_object().unwrap()?
+    } else {
+        convert::convert_value(&old?, Version::V1beta2).ok()?
+    };
+    let nodes = nodes.into_iter().filter_map(|node| serde_json::from_value(node).ok()).collect();
+    Some(StoredSite { cluster: serde_json::from_value(cluster).ok()?, nodes })
 }
 
 /// The verdict of the rules alone. `seen_as` converts the objects first, as the API server does for a webhook whose

@@ -2280,6 +2280,128 @@ spec:
                 description: 'Deprecated: never populated.'
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              memberRemoval:
+                description: The removal of storage members.
+                properties:
+                  acceptsRequests:
+                    description: This operator runs the members and removes them on request. Otherwise, a request is meant for another operator.
+                    type: boolean
+                  current:
+                    description: The current or last removal.
+                    properties:
+                      emptiedAt:
+                        description: Since when the member's tables have been empty.
+                        format: date-time
+                        type: string
+                      garageNode:
+                        description: The name of its GarageNode.
+                        type: string
+                      lastProgressAt:
+                        description: When `remaining` was last recorded.
+                        format: date-time
+                        type: string
+                      layoutVersion:
+                        description: The highest layout version that the removal has seen. An answer from an older one is not believed.
+                        format: int64
+                        minimum: 0.0
+                        type: integer
+                      member:
+                        description: The member, as `pool/kubernetes-node` or as the name of its GarageNode.
+                        type: string
+                      nodeId:
+                        description: Its identity. Unset if it never recorded one.
+                        pattern: '^[0-9a-f]{64}$'
+                        type: string
+                      phase:
+                        description: The current phase.
+                        enum:
+                        - Waiting
+                        - Applying
+                        - Settling
+                        - Moving
+                        - Verifying
+                        - Stopping
+                        - Cleaning
+                        - Removed
+                        - Withdrawn
+                        type: string
+                      podUid:
+                        description: The UID of the Pod that served clients when the removal began.
+                        type: string
+                      proofAfter:
+                        description: Only a proof that started at or after this time counts.
+                        format: date-time
+                        type: string
+                      remaining:
+                        description: The table rows or, once they are gone, the blocks that the member has yet to hand over.
+                        format: int64
+                        type: integer
+                      since:
+                        description: When this phase started.
+                        format: date-time
+                        type: string
+                      skippedAt:
+                        description: When the operator last asked Garage to skip the dead identity.
+                        format: date-time
+                        type: string
+                    required:
+                    - garageNode
+                    - member
+                    - phase
+                    - since
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  ignoredRequests:
+                    description: Requests that were already present when this operator began to accept them. They have no effect.
+                    items:
+                      description: A request to remove a member.
+                      properties:
+                        byReplicas:
+                          description: True if `spec.storage.replicas` requests it, and false if the annotation `drain` does.
+                          type: boolean
+                        garageNode:
+                          description: The name of the member's GarageNode.
+                          type: string
+                      required:
+                      - byReplicas
+                      - garageNode
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  minZones:
+                    description: The number of zones that the spec or the layout requires. If unset, a removal must keep the zone redundancy as it is.
+                    format: int32
+                    type: integer
+                  removed:
+                    description: Members that were removed, oldest first. Their identities never get a role again automatically.
+                    items:
+                      description: A member that was removed.
+                      properties:
+                        excluded:
+                          description: The spec still describes this member, and the operator does not start it.
+                          type: boolean
+                        member:
+                          description: The member, as `pool/kubernetes-node` or as the name of its GarageNode.
+                          type: string
+                        nodeId:
+                          description: The identity that it had.
+                          pattern: '^[0-9a-f]{64}$'
+                          type: string
+                        stoppedAt:
+                          description: When it was stopped.
+                          format: date-time
+                          type: string
+                      required:
+                      - excluded
+                      - member
+                      - stoppedAt
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                required:
+                - acceptsRequests
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               memberRollout:
                 description: The progress of a rollout to the pool members.
                 properties:
@@ -7510,6 +7632,128 @@ spec:
                 type: integer
               lifecycleStatus:
                 description: 'Deprecated: never populated.'
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              memberRemoval:
+                description: The removal of storage members.
+                properties:
+                  acceptsRequests:
+                    description: This operator runs the members and removes them on request. Otherwise, a request is meant for another operator.
+                    type: boolean
+                  current:
+                    description: The current or last removal.
+                    properties:
+                      emptiedAt:
+                        description: Since when the member's tables have been empty.
+                        format: date-time
+                        type: string
+                      garageNode:
+                        description: The name of its GarageNode.
+                        type: string
+                      lastProgressAt:
+                        description: When `remaining` was last recorded.
+                        format: date-time
+                        type: string
+                      layoutVersion:
+                        description: The highest layout version that the removal has seen. An answer from an older one is not believed.
+                        format: int64
+                        minimum: 0.0
+                        type: integer
+                      member:
+                        description: The member, as `pool/kubernetes-node` or as the name of its GarageNode.
+                        type: string
+                      nodeId:
+                        description: Its identity. Unset if it never recorded one.
+                        pattern: '^[0-9a-f]{64}$'
+                        type: string
+                      phase:
+                        description: The current phase.
+                        enum:
+                        - Waiting
+                        - Applying
+                        - Settling
+                        - Moving
+                        - Verifying
+                        - Stopping
+                        - Cleaning
+                        - Removed
+                        - Withdrawn
+                        type: string
+                      podUid:
+                        description: The UID of the Pod that served clients when the removal began.
+                        type: string
+                      proofAfter:
+                        description: Only a proof that started at or after this time counts.
+                        format: date-time
+                        type: string
+                      remaining:
+                        description: The table rows or, once they are gone, the blocks that the member has yet to hand over.
+                        format: int64
+                        type: integer
+                      since:
+                        description: When this phase started.
+                        format: date-time
+                        type: string
+                      skippedAt:
+                        description: When the operator last asked Garage to skip the dead identity.
+                        format: date-time
+                        type: string
+                    required:
+                    - garageNode
+                    - member
+                    - phase
+                    - since
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  ignoredRequests:
+                    description: Requests that were already present when this operator began to accept them. They have no effect.
+                    items:
+                      description: A request to remove a member.
+                      properties:
+                        byReplicas:
+                          description: True if `spec.storage.replicas` requests it, and false if the annotation `drain` does.
+                          type: boolean
+                        garageNode:
+                          description: The name of the member's GarageNode.
+                          type: string
+                      required:
+                      - byReplicas
+                      - garageNode
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  minZones:
+                    description: The number of zones that the spec or the layout requires. If unset, a removal must keep the zone redundancy as it is.
+                    format: int32
+                    type: integer
+                  removed:
+                    description: Members that were removed, oldest first. Their identities never get a role again automatically.
+                    items:
+                      description: A member that was removed.
+                      properties:
+                        excluded:
+                          description: The spec still describes this member, and the operator does not start it.
+                          type: boolean
+                        member:
+                          description: The member, as `pool/kubernetes-node` or as the name of its GarageNode.
+                          type: string
+                        nodeId:
+                          description: The identity that it had.
+                          pattern: '^[0-9a-f]{64}$'
+                          type: string
+                        stoppedAt:
+                          description: When it was stopped.
+                          format: date-time
+                          type: string
+                      required:
+                      - excluded
+                      - member
+                      - stoppedAt
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                required:
+                - acceptsRequests
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               memberRollout:

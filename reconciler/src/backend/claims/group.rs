@@ -17,6 +17,7 @@ use crate::site::condition::Problem;
 use crate::site::model::Site;
 use crate::site::objects::is_ours;
 use crate::site::record::Record;
+use crate::site::removed;
 use crate::site::render::labels;
 use crate::site::start::waits;
 
@@ -55,12 +56,14 @@ pub(crate) fn plan(
         return;
     }
     let slots: Vec<String> = (0..replicas).map(|ordinal| slot_name(&site.id.name, ordinal)).collect();
-    for record in generated().filter(|record| !slots.iter().any(|name| name == slot(record))) {
+    let is_left_out =
+        |record: &&Record| !record.is_to_be_removed && !slots.iter().any(|name| name == slot(record));
+    for record in generated().filter(is_left_out) {
         problems.push(Problem::new(
             PoolsReason::RemovalNotManaged,
             format!(
                 "spec.storage.replicas is {replicas}, which leaves out {}. The operator keeps that member running, because it may \
-                 hold data: raise spec.storage.replicas again",
+                 hold data: raise spec.storage.replicas again, or run `kubectl holdfast remove`",
                 record.pair
             ),
         ));
@@ -88,7 +91,12 @@ pub(crate) fn plan(
         let message = format!("the default storage group keeps its members and their volumes, because {why}");
         problems.push(Problem::new(PoolsReason::UnsafeChange, message));
     }
+    let excluded = removed::excluded(view);
     for (ordinal, name) in slots.iter().enumerate() {
+        if excluded.iter().any(|member| member.garage_node() == Some(name)) {
+            problems.extend(removed::in_the_way(view, name));
+            continue;
+        }
         let filled = generated().find(|record| slot(record) == name);
         let Some(record) = filled.or_else(|| on_claims.iter().copied().find(|record| record.name == *name))
         else {

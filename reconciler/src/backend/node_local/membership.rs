@@ -21,6 +21,7 @@ use crate::site::member::{self, Recorded, list};
 use crate::site::model::{Pool, Site};
 pub use crate::site::pods::is_pool_pod;
 use crate::site::record::Record;
+use crate::site::removed;
 use crate::site::{Input, PoolStep, identity};
 
 /// Most Nodes that the pools of a cluster may select.
@@ -149,6 +150,7 @@ impl<'a> Members<'a> {
                 ));
             }
         }
+        let excluded = removed::excluded(kubernetes);
         let succession = identity::succession(input);
         for (name, pools) in &selected {
             let (Some(node), Ok(node_name)) =
@@ -172,6 +174,9 @@ impl<'a> Members<'a> {
             }
             for pool in pools {
                 let pair = Pair { pool: pool.name.clone(), node: node_name.clone() };
+                if excluded.contains(&pair) {
+                    continue;
+                }
                 let mut member =
                     Member::read(site, input, records.get(&pair), pair.clone(), pool, node, problems);
                 member.skipped |=
@@ -249,6 +254,7 @@ impl<'a> Members<'a> {
                 }
             }
         }
+        gone.retain(|pair| !removed::is_leaving(&input.observation.kubernetes, pair));
         if let Some((old, successor)) = identity::succession(input) {
             gone.remove(&old);
             let message = format!("{successor} takes over the role of {old}");
@@ -265,8 +271,7 @@ impl<'a> Members<'a> {
             problems.push(Problem::new(
                 PoolsReason::RemovalNotManaged,
                 format!(
-                    "{} no longer selected. This operator does not remove (drain) members and leaves them \
-                     unchanged: select the Node again, or drain with the full operator",
+                    "{} no longer selected, which removes no member: select the Node again, or run `kubectl holdfast remove`",
                     list(&untold, "is", "are"),
                 ),
             ));

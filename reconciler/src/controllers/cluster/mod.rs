@@ -34,6 +34,7 @@ mod monitoring_pass;
 mod observation;
 mod pass;
 mod read;
+mod removal_pass;
 mod rollout_pass;
 mod service_pass;
 mod status_write;

@@ -36,7 +36,8 @@ pub(super) async fn observe(
             let site = cluster_facts::for_proof(&view, &memory.pool);
             let previous = view.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
             let proving = proof::needs_peer_views(&site, previous);
-            let serving = maintenance::subject(&view.cluster).is_some();
+            let serving =
+                maintenance::subject(&view.cluster).is_some() || maintenance::removal::is_active(&view);
             // One node's view hides a broken link between two others: a hold, a refill and whoever lets a machine go ask everybody.
             let everybody = serving || disruption::is_judged(&view.cluster);
             let refilling = shared.settings.pools.manage && site::speed::is_refilling(&view);

@@ -13,7 +13,7 @@ use super::memory::Memory;
 use super::observation::{observe, pairs};
 use super::read::{self, Live, Stored};
 use super::status_write::{unwatched, write};
-use super::{Error, Shared, disruption_pass, monitoring_pass, rollout_pass, service_pass};
+use super::{Error, Shared, disruption_pass, monitoring_pass, removal_pass, rollout_pass, service_pass};
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
 use crate::finalizers::waits_for;
 use crate::last_check::may_launch;
@@ -109,6 +109,7 @@ struct Decided {
     is_judged: bool,
     disruption: Option<disruption::Step>,
     rollout: Option<rollout::Step>,
+    removal: maintenance::removal::Outcome,
     /// All that is said of it, for the one write of a pass.
     parts: Parts,
     places: Places,
@@ -142,7 +143,7 @@ async fn decide(
     let proof = proof::step(&site, &observation.garage, previous, Time::new(now), &settings);
     let proof_due = proof::next_look(previous, proof.redundancy.as_ref(), Time::new(now), &settings.timings);
 
-    let input = maintenance::Input {
+    let maintained = maintenance::Input {
         observation,
         stored: &live.raw,
         live: pairs.as_ref(),
@@ -151,16 +152,22 @@ async fn decide(
         proof: &proof,
         dry_run: None,
     };
-    let mut service = maintenance::step(&input, Time::new(now));
+    let mut service = maintenance::step(&maintained, Time::new(now));
     let mut is_judged = true;
     if !service.checks.is_empty() {
         // Where nobody said no because an object changed since it was read, it is asked again.
         let judged = service_pass::check(shared, &service.checks).await?;
         is_judged = judged.is_some();
-        service = maintenance::step(&maintenance::Input { dry_run: judged, ..input }, Time::new(now));
+        service = maintenance::step(&maintenance::Input { dry_run: judged, ..maintained }, Time::new(now));
     }
 
     let next_service = if is_judged { service.service.as_ref() } else { live.cluster.service() };
+    let restarted = live.cluster.renewed_member();
+    let context =
+        maintenance::removal::Context { service: next_service, restarted, timings: &settings.timings };
+    let removal = maintenance::removal::plan(&maintained, &context, Time::new(now));
+    // From the reconciliation in which a removal begins, no node may go down and no rollout takes a member.
+    site.busy = site.busy.or_else(|| removal.busy());
     let mut disruption =
         disruption_pass::judge(observation, &site, &memory.pool, next_service, &proof, &settings, now);
     let input = rollout_pass::Input {
@@ -182,6 +189,7 @@ async fn decide(
     }
     if let Some(guard) = &pools.eviction {
         let is_busy = next_service.is_some_and(NodeLocalService::is_under_way)
+            || removal.busy().is_some()
             || rollout.as_ref().is_some_and(|step| step.record.member.is_some());
         let state = disruption_pass::eviction_state(&observation.kubernetes, disruption.as_ref());
         pools.actions.extend(guard.plan(&observation.kubernetes, state, is_busy));
@@ -196,12 +204,13 @@ async fn decide(
     }
     disruption_pass::add_to_status(disruption.as_ref(), &mut parts)?;
     rollout_pass::add_to_status(live, rollout.as_ref(), &mut parts)?;
+    removal_pass::add_to_status(&removal, &mut parts)?;
     memory.add_to_status(&mut parts, now);
     let places = Places::read(observation, &memory.pool);
     parts.name_places(&places);
     memory.pool.seen.clone_from(&pools.seen);
     memory.pool.requests.clone_from(&pools.requests);
-    Ok(Decided { pools, proof, proof_due, service, is_judged, disruption, rollout, parts, places })
+    Ok(Decided { pools, proof, proof_due, service, is_judged, disruption, rollout, removal, parts, places })
 }
 
 /// Does what was decided, after it was written, and says whether anything was done. Where a newer status was found instead of ours, only
@@ -225,6 +234,10 @@ async fn carry_out(
         let clients = clients(shared, &observation.kubernetes, memory);
         acted = service_pass::act(shared, live, service, &clients).await?;
     }
+    if is_stored && decided.removal.condition.is_some() {
+        let clients = clients(shared, &observation.kubernetes, memory);
+        acted |= removal_pass::act(shared, live, &decided.removal, &clients, places).await?;
+    }
     if let Some(rollout) = decided.rollout.as_ref().filter(|_| is_stored) {
         let copies = memory.copies.clone();
         acted |= rollout_pass::act(shared, live, rollout, observation, &memory.pool, &copies, places).await?;
@@ -245,7 +258,7 @@ impl Decided {
             within(AFTER_ACTION)
         } else if let Some(after) = self.service.wake_after {
             within(after)
-        } else if proving || !pools_ready.is_none_or(Condition::is_true) {
+        } else if proving || self.removal.is_open() || !pools_ready.is_none_or(Condition::is_true) {
             within(ACTIVE)
         } else {
             let wakes = [

@@ -96,6 +96,13 @@ fn first(cluster: &GarageCluster, service: Option<&NodeLocalService>, proof: &pr
             waits_for: service.successor().or_else(|| service.pair()).filter(|_| returns),
         });
     }
+    if let Some(removal) = cluster.exclusive_removal() {
+        return Some(First {
+            what: format!("{} is being removed", removal.member),
+            is_under_way: true,
+            waits_for: None,
+        });
+    }
     let asked = |what| First { what, is_under_way: false, waits_for: None };
     if let Some(pair) = maintenance::subject(cluster) {
         return Some(asked(format!("a hold or a replacement is requested for {pair}")));

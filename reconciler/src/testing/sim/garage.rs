@@ -1,6 +1,7 @@
 //! The Garage model: processes, links, disks, items, blocks, queues and workers.
 
 mod events;
+mod removal;
 mod work;
 
 use holdfast_crds::ids::NodeId;

@@ -63,7 +63,7 @@ pub fn observe(g: &mut Garage, ask_views: bool, fault: ReadFault) -> GarageView 
     }
     let mut workers = BTreeMap::new();
     let mut block_errors = BTreeMap::new();
-    for (i, node) in g.nodes.iter().enumerate().filter(|(_, n)| n.storage) {
+    for (i, node) in g.nodes.iter().enumerate().filter(|(_, n)| n.storage || n.alive == Alive::Up) {
         let answer = answers(g, at, i)
             .and_then(|()| if fault == ReadFault::Silent(i) { Err(Silence::TimedOut) } else { Ok(()) });
         workers.insert(node.id, answer.map(|()| list_workers(g, node)));

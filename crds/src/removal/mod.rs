@@ -1,0 +1,202 @@
+//! The removal of a storage member: what requests one, `status.memberRemoval`, and whether the remaining nodes suffice.
+//! The rules are in `docs/src/rules/removal.md`.
+
+pub mod fit;
+mod request;
+#[cfg(test)]
+mod tests;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+pub use request::{
+    Request, acknowledged, federation, is_ours, is_requested, needs_two_copies, ordinal, requests, written,
+};
+
+use crate::ids::{LayoutVersion, NodeId, Pair};
+use crate::status::Time;
+use crate::v1beta2::GarageCluster;
+
+/// The removal of storage members.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberRemoval {
+    /// This operator runs the members and removes them on request. Otherwise, a request is meant for another operator.
+    pub accepts_requests: bool,
+    /// Requests that were already present when this operator began to accept them. They have no effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ignored_requests: Vec<Request>,
+    /// The number of zones that the spec or the layout requires. If unset, a removal must keep the zone redundancy as it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min_zones: Option<i32>,
+    /// The current or last removal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub current: Option<Removal>,
+    /// Members that were removed, oldest first. Their identities never get a role again automatically.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub removed: Vec<RemovedMember>,
+}
+
+/// The removal of one member.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Removal {
+    /// The member, as `pool/kubernetes-node` or as the name of its GarageNode.
+    pub member: String,
+    /// The name of its GarageNode.
+    pub garage_node: String,
+    /// Its identity. Unset if it never recorded one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_id: Option<NodeId>,
+    /// The UID of the Pod that served clients when the removal began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod_uid: Option<String>,
+    /// The current phase.
+    pub phase: RemovalPhase,
+    /// When this phase started.
+    pub since: Time,
+    /// The highest layout version that the removal has seen. An answer from an older one is not believed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub layout_version: Option<LayoutVersion>,
+    /// When the operator last asked Garage to skip the dead identity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skipped_at: Option<Time>,
+    /// Since when the member's tables have been empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub emptied_at: Option<Time>,
+    /// Only a proof that started at or after this time counts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proof_after: Option<Time>,
+    /// The table rows or, once they are gone, the blocks that the member has yet to hand over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remaining: Option<i64>,
+    /// When `remaining` was last recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_progress_at: Option<Time>,
+}
+
+/// The phases of a removal, in order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub enum RemovalPhase {
+    /// Nothing has been changed.
+    Waiting,
+    /// The member's role is being removed from the layout.
+    Applying,
+    /// The old layout version is still active.
+    Settling,
+    /// The member hands over its metadata and blocks.
+    Moving,
+    /// The remaining nodes are being proven.
+    Verifying,
+    /// The member is being stopped.
+    Stopping,
+    /// Its records are being removed. The request can no longer be withdrawn.
+    Cleaning,
+    /// The member is gone.
+    Removed,
+    /// The request was withdrawn, and the member has yet to get its role back.
+    Withdrawn,
+}
+
+/// A member that was removed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RemovedMember {
+    /// The member, as `pool/kubernetes-node` or as the name of its GarageNode.
+    pub member: String,
+    /// The identity that it had.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_id: Option<NodeId>,
+    /// When it was stopped.
+    pub stopped_at: Time,
+    /// The spec still describes this member, and the operator does not start it.
+    pub excluded: bool,
+}
+
+impl RemovalPhase {
+    /// Whether no other operation may begin. `Cleaning` does not count: it waits for a proof, which a failed member would
+    /// prevent until it is replaced.
+    pub const fn is_exclusive(self) -> bool {
+        matches!(self, Self::Applying | Self::Settling | Self::Moving | Self::Verifying | Self::Stopping)
+    }
+
+    /// Whether data is changing places, so that a proof must wait.
+    pub const fn moves_data(self) -> bool {
+        matches!(self, Self::Applying | Self::Settling | Self::Moving)
+    }
+
+    /// Whether the removal has begun and not ended.
+    pub const fn is_under_way(self) -> bool {
+        self.is_exclusive() || matches!(self, Self::Cleaning)
+    }
+}
+
+fn pair_of(member: &str) -> Option<Pair> {
+    match member.split_once('/') {
+        Some((pool, node)) => Pair::of_record(None, pool, node),
+        None => Pair::on_claims(member),
+    }
+}
+
+impl Removal {
+    /// The earliest start of the proof that it needs now.
+    pub fn needed_proof(&self) -> Option<Time> {
+        self.proof_after.filter(|_| self.phase.is_under_way())
+    }
+
+    /// The member; `None` if the record names none.
+    pub fn pair(&self) -> Option<Pair> {
+        pair_of(&self.member)
+    }
+}
+
+impl RemovedMember {
+    /// The member; `None` if the record names none.
+    pub fn pair(&self) -> Option<Pair> {
+        pair_of(&self.member)
+    }
+}
+
+impl GarageCluster {
+    /// `status.memberRemoval`.
+    pub fn member_removal(&self) -> Option<&MemberRemoval> {
+        self.status.as_ref()?.member_removal.as_ref()
+    }
+
+    /// The current or last removal.
+    pub fn removal(&self) -> Option<&Removal> {
+        self.member_removal()?.current.as_ref()
+    }
+
+    /// The removal that this operator is carrying out.
+    pub fn removal_under_way(&self) -> Option<&Removal> {
+        let record = self.member_removal().filter(|record| record.accepts_requests)?;
+        record.current.as_ref().filter(|removal| removal.phase.is_under_way())
+    }
+
+    /// The removal that keeps every other operation waiting.
+    pub fn exclusive_removal(&self) -> Option<&Removal> {
+        self.removal_under_way().filter(|removal| removal.phase.is_exclusive())
+    }
+
+    /// The members that the operator must not run although the spec may describe them.
+    pub fn excluded_members(&self) -> Vec<Pair> {
+        let is_stopped = |it: &&Removal| matches!(it.phase, RemovalPhase::Stopping | RemovalPhase::Cleaning);
+        let stopped = self.removal().filter(is_stopped).and_then(Removal::pair);
+        let removed = self.member_removal().into_iter().flat_map(|record| &record.removed);
+        removed.filter(|it| it.excluded).filter_map(RemovedMember::pair).chain(stopped).collect()
+    }
+
+    /// Whether this identity belongs to a member that was removed.
+    pub fn has_removed(&self, id: NodeId) -> bool {
+        self.member_removal().is_some_and(|record| record.removed.iter().any(|it| it.node_id == Some(id)))
+    }
+}
+
+/// A record of another release counts as none, so the requests that are present are then ignored.
+pub(crate) fn read<'de, D: serde::Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<MemberRemoval>, D::Error> {
+    let value = Option::<serde_json::Value>::deserialize(deserializer)?;
+    Ok(value.and_then(|value| serde_json::from_value(value).ok()))
+}

@@ -1,0 +1,247 @@
+//! V30 to V32: requests to remove a member.
+
+use std::fmt;
+
+use super::about::{About, Refused};
+use super::cluster::Edit;
+use super::view::{ClusterView, NodeView};
+use super::{Change, Fact, Lookup, Refusal, Rule};
+use crate::ids::{NodeId, Quoted};
+use crate::names::annotation::cluster::OUT_OF_SERVICE;
+use crate::names::annotation::node::{ACKNOWLEDGE_LOST_SOURCE, DRAIN};
+use crate::node::GarageNode;
+use crate::removal::{self, fit};
+use crate::status::ServicePhase;
+use crate::v1beta2::GarageCluster;
+
+/// A GarageCluster as the API server has it, with its GarageNodes.
+#[derive(Debug, Clone)]
+pub struct StoredSite {
+    /// The cluster.
+    pub cluster: GarageCluster,
+    /// Its GarageNodes.
+    pub nodes: Vec<GarageNode>,
+}
+
+/// The value of an annotation that this update sets to something that has a meaning.
+fn set<'v>(old: Option<&str>, new: Option<&'v str>) -> Option<&'v str> {
+    new.filter(|value| old != new && !matches!(*value, "" | "false"))
+}
+
+/// The values of `drain` and `acknowledge-lost-source` that an update sets.
+fn edits<'v>(change: &'v Change<NodeView<'_>>) -> Option<(Option<&'v str>, Option<&'v str>)> {
+    let (old, new) = (change.old.as_ref()?, change.new.as_ref()?);
+    let edits =
+        (set(old.drain.as_deref(), new.drain.as_deref()), set(old.lost.as_deref(), new.lost.as_deref()));
+    (edits != (None, None) && !new.foreign_namespace).then_some(edits)
+}
+
+/// The site that the rules need for this change of a GarageNode.
+pub(super) fn needs_site<'r>(change: &'r Change<NodeView<'_>>) -> Option<(&'r str, &'r str)> {
+    let new = change.new.as_ref()?;
+    edits(change).map(|_| (&*new.namespace, &*new.cluster))
+}
+
+/// The site, unless its removals are another operator's.
+fn managed(lookup: &Lookup) -> Result<Option<&StoredSite>, Refusal> {
+    match &lookup.site {
+        _ if lookup.unmanaged => Ok(None),
+        Fact::Unknown(why) => Err(Refusal::undecided(Rule::V30, why)),
+        Fact::Known(site) => Ok(site
+            .as_ref()
+            .filter(|site| site.cluster.member_removal().is_some_and(|it| it.accepts_requests))),
+    }
+}
+
+/// Whether a lower `replicas` is a request to this operator. A `scale` has no status, so the stored site decides then.
+pub(super) fn is_accepted(old: &ClusterView<'_>, lookup: &Lookup) -> bool {
+    old.accepts_removals || matches!(managed(lookup), Ok(Some(_)))
+}
+
+/// Validates the annotations of a GarageNode.
+pub(super) fn of_node(change: &Change<NodeView<'_>>, lookup: &Lookup) -> Result<(), Refusal> {
+    let (Some((drain, lost)), Some(new)) = (edits(change), &change.new) else { return Ok(()) };
+    let Some(site) = managed(lookup)? else { return Ok(()) };
+    let Some(stored) = site.nodes.iter().find(|node| node.metadata.name.as_deref() == Some(&new.name)) else {
+        return Err(Refusal::undecided(Rule::V30, "the operator has not seen this GarageNode yet"));
+    };
+    if stored.member().is_none() {
+        return Ok(());
+    }
+    if let Some(value) = drain.filter(|value| *value != "true") {
+        let value = Quoted(value);
+        return Err(Refusal::new(
+            Rule::V1,
+            format_args!("{DRAIN} is {value}; use \"true\", or remove the annotation"),
+        ));
+    }
+    let mut node = stored.clone();
+    let values = [(DRAIN, &new.drain), (ACKNOWLEDGE_LOST_SOURCE, &new.lost)];
+    let values =
+        values.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value.as_deref()?.to_owned())));
+    node.metadata.annotations = Some(values.collect());
+    if drain.is_some() && !removal::is_ours(&site.cluster, &node) {
+        return Err(Refusal::undecided(
+            Rule::V31,
+            "the operator has not yet seen that an earlier request was removed",
+        ));
+    }
+    if lost.is_some() {
+        acknowledgement(&site.cluster, &node)?;
+    }
+    // A removal that has begun has passed these checks, and its member may no longer have a role.
+    let is_begun = site.cluster.removal_under_way().is_some_and(|it| it.garage_node == new.name);
+    if is_begun { Ok(()) } else { request(site, &node) }
+}
+
+/// The size of the default group, if this change lowers it.
+fn lowered(old: &ClusterView<'_>, new: &ClusterView<'_>) -> Option<usize> {
+    let is_lowered = new.storage && !new.manual && new.replicas < old.replicas;
+    usize::try_from(new.replicas).ok().filter(|_| is_lowered)
+}
+
+/// The site that the rules need for this change of a GarageCluster.
+pub(super) fn needs_site_of_cluster<'r>(change: &'r Change<ClusterView<'_>>) -> Option<(&'r str, &'r str)> {
+    let (old, new) = (change.old.as_ref()?, change.new.as_ref()?);
+    lowered(old, new).map(|_| (&*new.namespace, &*new.name))
+}
+
+/// Validates a lower `spec.storage.replicas`.
+pub(super) fn of_cluster(
+    old: &ClusterView<'_>,
+    new: &ClusterView<'_>,
+    lookup: &Lookup,
+) -> Result<(), Refused> {
+    let judged = lowered(old, new).map_or(Ok(()), |replicas| of_replicas(replicas, lookup));
+    judged.map_err(|refusal| Refused { about: About::Field(&["spec", "storage", "replicas"]), refusal })
+}
+
+/// V31 for a hold or a replacement that is being requested.
+pub(super) fn none_under_way(cluster: &ClusterView<'_>, edit: Edit<'_>) -> Result<(), Refused> {
+    cluster.removing.as_deref().map_or(Ok(()), |member| {
+        Err(edit.about().refuse(
+            Rule::V31,
+            format_args!(
+                "{} cannot be set while {} is being removed; wait until MemberRemoved is True, or withdraw the removal",
+                edit.key,
+                Quoted(member)
+            ),
+        ))
+    })
+}
+
+fn of_replicas(replicas: usize, lookup: &Lookup) -> Result<(), Refusal> {
+    let Some(site) = managed(lookup)? else { return Ok(()) };
+    let before = crate::claims::group_size(&site.cluster.spec);
+    let leaves = |node: &&GarageNode| {
+        removal::ordinal(&site.cluster, node).is_some_and(|n| (replicas..before).contains(&n))
+    };
+    let is_begun = |node: &GarageNode| {
+        site.cluster
+            .removal_under_way()
+            .is_some_and(|it| node.metadata.name.as_ref() == Some(&it.garage_node))
+    };
+    // Members that never started hold nothing, so any number of them may go.
+    match site.nodes.iter().filter(leaves).filter(|node| node.node_id().is_some()).collect::<Vec<_>>()[..] {
+        [] => Ok(()),
+        [node] if is_begun(node) => Ok(()),
+        [node] => request(site, node),
+        ref nodes => Err(Refusal::new(
+            Rule::V31,
+            format_args!(
+                "lowering spec.storage.replicas from {before} to {replicas} would remove {} members at once; lower it by one, and \
+                 wait until MemberRemoved is True before the next step",
+                nodes.len()
+            ),
+        )),
+    }
+}
+
+fn name(node: &GarageNode) -> String {
+    node.member().map(|pair| pair.to_string()).unwrap_or_default()
+}
+
+/// V32.
+fn acknowledgement(cluster: &GarageCluster, node: &GarageNode) -> Result<(), Refusal> {
+    let member = name(node);
+    let refuse = |why: fmt::Arguments<'_>| {
+        Err(Refusal::new(
+            Rule::V32,
+            format_args!("{ACKNOWLEDGE_LOST_SOURCE} cannot be set on {}: {why}", Quoted(&member)),
+        ))
+    };
+    let Some(id) = node.node_id() else {
+        return refuse(format_args!("it records no identity, so its removal needs no acknowledgement"));
+    };
+    if removal::acknowledged(node) != Some(id) {
+        let value = Quoted(node.annotation(ACKNOWLEDGE_LOST_SOURCE).unwrap_or_default());
+        return refuse(format_args!("{value} is not its identity; only if its disk is lost, use {id}"));
+    }
+    if !removal::is_requested(cluster, node) {
+        return refuse(format_args!("its removal is not requested; also set {DRAIN} to \"true\""));
+    }
+    // Once it has handed over its data, the proof of the others decides.
+    let is_emptied =
+        cluster.removal_under_way().is_some_and(|it| it.node_id == Some(id) && it.proof_after.is_some());
+    match removal::needs_two_copies(cluster).filter(|_| !is_emptied) {
+        Some(why) => refuse(format_args!("{why}; bring the member back")),
+        None => Ok(()),
+    }
+}
+
+/// V30 and V31.
+fn request(site: &StoredSite, node: &GarageNode) -> Result<(), Refusal> {
+    let (cluster, member) = (&site.cluster, name(node));
+    let refuse =
+        |rule, why: &str| Refusal::new(rule, format_args!("{} cannot be removed: {why}", Quoted(&member)));
+    if let Some(fact) = removal::federation(cluster) {
+        return Err(refuse(
+            Rule::V30,
+            &format!("{fact}, so the site is federated; see 'What is not supported' in the manual"),
+        ));
+    }
+    let others = || site.nodes.iter().filter(|other| other.metadata.name != node.metadata.name);
+    let requested = removal::requests(cluster, others().filter(|other| other.node_id().is_some()))
+        .first()
+        .map(|other| name(other));
+    if let Some(other) = cluster.removal_under_way().map(|it| it.member.clone()).or(requested) {
+        let why = format!(
+            "the removal of {} has not ended; wait until MemberRemoved is True, or withdraw it",
+            Quoted(&other)
+        );
+        return Err(refuse(Rule::V31, &why));
+    }
+    if let Some(service) = cluster.service().filter(|service| service.is_under_way()) {
+        // A held member that is dead never returns, so its removal ends the hold.
+        let is_released = service.is_hold()
+            && service.phase == ServicePhase::Restoring
+            && cluster.annotation(OUT_OF_SERVICE).is_none();
+        if !(is_released && service.member() == member && removal::acknowledged(node).is_some()) {
+            let what = if service.is_hold() { "hold" } else { "replacement" };
+            return Err(refuse(
+                Rule::V31,
+                &format!("the {what} of {} has not ended; finish it first", Quoted(&service.member())),
+            ));
+        }
+    }
+    let Some(leaving) = holder(cluster, node) else { return Ok(()) };
+    let rest: Vec<fit::Holder> = others().filter_map(|other| holder(cluster, other)).collect();
+    let min_zones = cluster.member_removal().and_then(|record| record.min_zones);
+    fit::check(fit::factor(cluster), min_zones, &leaving, &rest).map_err(|why| refuse(Rule::V30, &why))
+}
+
+/// The storage role of a GarageNode, as its status shows it.
+fn holder(cluster: &GarageCluster, node: &GarageNode) -> Option<fit::Holder> {
+    let status = node.status.as_ref().filter(|status| status.in_layout)?;
+    let disk = |id: NodeId| {
+        let partition = status.data_partition.as_ref()?;
+        let (available, total) = (partition.available.as_ref()?, partition.total.as_ref()?);
+        Some(fit::Disk::of(cluster, id, available.bytes().ok()?, total.bytes().ok()?))
+    };
+    Some(fit::Holder {
+        name: Quoted(&node.member()?.to_string()).to_string(),
+        zone: status.zone.clone().unwrap_or_else(|| node.spec.zone.clone()),
+        capacity: node.spec.capacity.as_ref().and_then(|capacity| capacity.bytes().ok()).unwrap_or(1),
+        disk: node.node_id().and_then(disk),
+    })
+}

@@ -1,0 +1,126 @@
+//! Derives the inputs of a removal from an observation.
+
+use holdfast_crds::conditions::FullyReplicatedReason;
+use holdfast_crds::node::GarageNode;
+use holdfast_crds::removal::fit::{self, Disk};
+use holdfast_crds::removal::{self, MemberRemoval, Removal};
+use holdfast_crds::rollout::RenewedMember;
+use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
+use kube::ResourceExt as _;
+
+use super::{Facts, Judged, Proof, member};
+use crate::cluster_facts;
+use crate::maintenance::Input;
+use crate::observe::Observation;
+use crate::proof::{self, Timings};
+
+/// What the other operations decided in this reconciliation, so that no two of them begin together.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Context<'a> {
+    /// The hold or the replacement.
+    pub(crate) service: Option<&'a NodeLocalService>,
+    /// The member that a rollout restarts.
+    pub(crate) restarted: Option<&'a RenewedMember>,
+    /// The waiting times.
+    pub(crate) timings: &'a Timings,
+}
+
+pub(super) fn read<'a>(
+    input: &Input<'a>,
+    context: &Context<'a>,
+    record: &MemberRemoval,
+    current: &Removal,
+    now: Time,
+) -> Facts<'a> {
+    let Observation { kubernetes, garage } = input.observation;
+    let cluster = &kubernetes.cluster;
+    let nodes: Vec<&GarageNode> =
+        kubernetes.garage_nodes.iter().flat_map(|all| all.values()).map(AsRef::as_ref).collect();
+    let (own, others): (Vec<&GarageNode>, Vec<&GarageNode>) =
+        nodes.iter().partition(|node| node.name_any() == current.garage_node);
+    let own = own.first().copied();
+    let acknowledged = own.and_then(removal::acknowledged);
+    let states = garage.core.iter().flat_map(|core| &core.nodes);
+    let disks = states.filter_map(|(id, state)| {
+        let partition = state.data_partition?;
+        Some((*id, Disk::of(cluster, *id, partition.available, partition.total)))
+    });
+    let given_away = cluster.replaced_identities();
+    let databases = input.proof.redundancy.iter().flat_map(|redundancy| &redundancy.databases);
+    let busy = cluster_facts::outside_hands(kubernetes).map(|busy| busy.what);
+    Facts {
+        now,
+        timings: context.timings,
+        garage,
+        requested: own.is_some_and(|node| removal::is_requested(cluster, node)),
+        acknowledged,
+        allowed: allowed(input, current, &others),
+        idle: idle(context, current, acknowledged.is_some() && acknowledged == current.node_id),
+        free: busy.or(kubernetes.clock.map(str::to_owned)).map_or(Ok(()), Err),
+        spares_a_dead_node: removal::needs_two_copies(cluster).map_or(Ok(()), Err),
+        factor: fit::factor(cluster),
+        min_zones: record.min_zones,
+        disks: disks.collect(),
+        others: others
+            .iter()
+            .filter(|node| node.member().is_some())
+            .filter_map(|node| member::identity(node))
+            .filter(|id| !given_away.contains(id) && !cluster.has_removed(*id))
+            .collect(),
+        suspects: databases.filter(|it| it.suspected_loss.is_some()).map(|it| it.node_id).collect(),
+        proof: Proof::of(input.proof),
+        member: member::read(input, current, own),
+    }
+}
+
+impl Proof {
+    pub(super) fn of(step: &proof::Step) -> Self {
+        use FullyReplicatedReason as Reason;
+        let reason = step.condition.as_ref().map(|condition| condition.reason);
+        let verification = step.redundancy.as_ref().and_then(|redundancy| redundancy.verification.as_ref());
+        let verified = verification.filter(|_| reason == Some(Reason::Verified));
+        Self {
+            verified: verified.and_then(|it| it.layout_version.zip(it.started_at)),
+            is_stuck: matches!(
+                reason,
+                Some(
+                    Reason::Stalled
+                        | Reason::Partial
+                        | Reason::MetadataMayBeLost
+                        | Reason::VerifiedLocal
+                        | Reason::SiteRoleUnset
+                )
+            ),
+        }
+    }
+}
+
+fn allowed(input: &Input<'_>, current: &Removal, others: &[&GarageNode]) -> Judged {
+    let cluster = &input.observation.kubernetes.cluster;
+    if let Some(fact) = removal::federation(cluster) {
+        return Err(format!("{fact}, so the site is federated; see 'What is not supported' in the manual"));
+    }
+    let rivals =
+        others.iter().copied().filter(|node| current.node_id.is_some() && member::identity(node).is_some());
+    if let Some(other) = removal::requests(cluster, rivals).first().and_then(|node| node.member()) {
+        return Err(format!("the removal of {other} is requested too; withdraw all requests but one"));
+    }
+    if let Some(busy) = cluster_facts::uncounted(cluster) {
+        return Err(format!("the remaining nodes could not be proven, because {}", busy.what));
+    }
+    member::is_run_here(input, current)
+}
+
+/// A dead member never returns from a hold or a restart, so those do not keep its own removal waiting.
+fn idle(context: &Context<'_>, current: &Removal, is_acknowledged: bool) -> Judged {
+    let is_own = |member: String| is_acknowledged && member == current.member;
+    let is_open = |it: &&NodeLocalService| it.is_under_way() || it.phase == ServicePhase::Waiting;
+    if let Some(service) = context.service.filter(is_open)
+        && !(service.is_hold() && service.phase == ServicePhase::Restoring && is_own(service.member()))
+    {
+        let what = if service.is_hold() { "hold" } else { "replacement" };
+        return Err(format!("the {what} of {} has not ended", service.member()));
+    }
+    let restarted = context.restarted.filter(|it| !is_own(it.member()));
+    restarted.map_or(Ok(()), |it| Err(format!("a rollout is restarting {}", it.member())))
+}

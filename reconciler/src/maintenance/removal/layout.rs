@@ -1,0 +1,87 @@
+//! Removes the member's role in one layout version, and follows that version until it has settled (D5, D7).
+
+use holdfast_crds::conditions::RemovalReason as Reason;
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::removal::{Removal, RemovalPhase as Phase};
+
+use super::preconditions::{self, is_anything_staged};
+use super::{Facts, Step, Waits, enter, is_lost};
+use crate::act::Action;
+use crate::observe::{Core, judge};
+use crate::site::layout::unsettled;
+
+/// A skip that has changed nothing is repeated after this many seconds.
+const SKIP_AGAIN: i64 = 10;
+const APPLYING: &str = "its role is being removed from the layout";
+
+/// Writes the intent.
+pub(super) fn begin(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<Step, Waits> {
+    preconditions::check(facts, core, removal, id)?;
+    Ok(Step::keep(&enter(removal, Phase::Applying, facts.now), Reason::Applying, APPLYING))
+}
+
+/// What became of earlier calls is read from the roles.
+pub(super) fn apply(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<Step, Waits> {
+    let version = core.layout.version;
+    if !core.layout.roles.contains_key(&id) {
+        // A version that only one node knows is lost with that node.
+        let confirms = |other: &NodeId| core.answering.is_some_and(|answering| answering != *other);
+        let trackers = core.history.trackers.as_ref();
+        if trackers.is_some_and(|all| !all.iter().any(|(other, it)| confirms(other) && it.ack >= version)) {
+            return Err((
+                Reason::Applying,
+                format!("no second node has confirmed layout version {version} yet"),
+            ));
+        }
+        let next = Removal { layout_version: Some(version), ..enter(removal, Phase::Settling, facts.now) };
+        return Ok(Step::keep(&next, Reason::Settling, &format!("layout version {version} is settling")));
+    }
+    if let Err((reason, why)) = preconditions::check(facts, core, removal, id) {
+        if is_anything_staged(core) {
+            return Err((
+                reason,
+                format!("{why}; to cancel, withdraw the request and run `garage layout revert --yes`"),
+            ));
+        }
+        return Ok(Step::keep(&enter(removal, Phase::Waiting, facts.now), reason, &why));
+    }
+    if facts.member.has_clients {
+        return Err((Reason::Applying, "its clients are being sent to the other members".to_owned()));
+    }
+    // Always the same node: a call without an answer may still run there, and two nodes would make the version twice.
+    let at = judge::storage_nodes(core).find(|other| *other != id);
+    let staged = preconditions::change(id);
+    Ok(Step::keep(removal, Reason::Applying, APPLYING).with([
+        Action::UpdateLayout { at, base: version, changes: staged.clone(), staged: staged.clone() },
+        Action::ApplyLayout { at, version: version.next(), staged },
+    ]))
+}
+
+pub(super) fn settle(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<Step, Waits> {
+    let Some(why) = unsettled(core) else {
+        let next = enter(removal, Phase::Moving, facts.now);
+        return Ok(Step::keep(
+            &next,
+            Reason::MovingData,
+            "the layout has settled, but its data has yet to move",
+        ));
+    };
+    let lost = is_lost(facts, core, removal, id)?;
+    // The skip acknowledges the version for every node that is down, so that must be this member alone.
+    preconditions::nodes_up(facts, core, id)?;
+    let waits = |removal: &Removal| {
+        Step::keep(removal, Reason::Settling, &format!("do not stop another node ({why})"))
+    };
+    if !lost {
+        return Ok(waits(removal));
+    }
+    let version = core.layout.version;
+    let tracker = core.history.trackers.as_ref().and_then(|trackers| trackers.get(&id));
+    let was_asked =
+        removal.skipped_at.is_some_and(|at| (0..SKIP_AGAIN).contains(&facts.now.seconds_since(at)));
+    if was_asked || core.answering.is_none() || tracker.is_none_or(|tracker| tracker.ack >= version) {
+        return Ok(waits(removal));
+    }
+    let next = Removal { skipped_at: Some(facts.now), ..removal.clone() };
+    Ok(waits(&next).with([Action::SkipDeadNodes { at: core.answering, version }]))
+}

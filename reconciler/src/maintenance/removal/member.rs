@@ -1,0 +1,217 @@
+//! The member under removal in Kubernetes: how it is stopped, and which records it leaves (D9, D11).
+
+use holdfast_crds::claims::{self, Volumes};
+use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::names::ClusterId;
+use holdfast_crds::node::GarageNode;
+use holdfast_crds::removal::{self, Removal};
+use holdfast_crds::spec::PvcRetention;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kube::ResourceExt as _;
+use kube::core::{Selector, SelectorExt as _};
+use serde_json::json;
+
+use super::{Judged, Member};
+use crate::act::{Action, Kind, PatchBuilder, Target};
+use crate::backend::claims::{opt_in, switch};
+use crate::maintenance::Input;
+use crate::observe::KubernetesView;
+use crate::site::{self, clients};
+
+/// The identity on record.
+pub(super) fn identity(node: &GarageNode) -> Option<NodeId> {
+    node.node_id().or_else(|| node.recovery_pin().ok().flatten())
+}
+
+/// The member's Pods, including those that are terminating.
+pub(super) fn pods<'k>(kubernetes: &'k KubernetesView, pair: &Pair) -> Vec<&'k Pod> {
+    kubernetes
+        .pods
+        .iter()
+        .map(AsRef::as_ref)
+        .filter(|pod| site::pods::member_of(pod).as_ref() == Some(pair))
+        .collect()
+}
+
+/// The position that a member on claims has in the default group, by its name.
+fn slot(kubernetes: &KubernetesView, name: &str) -> Option<usize> {
+    let number = name.rsplit_once('-')?.1.parse().ok()?;
+    let cluster = &kubernetes.cluster;
+    (!claims::is_manual(&cluster.spec) && claims::slot_name(&cluster.name_any(), number) == name)
+        .then_some(number)
+}
+
+/// Whether a pool or the default group asks for this member now.
+pub(super) fn is_selected(kubernetes: &KubernetesView, pair: &Pair) -> bool {
+    let spec = &kubernetes.cluster.spec;
+    if let Some(name) = pair.garage_node() {
+        return slot(kubernetes, name).is_some_and(|number| number < claims::group_size(spec));
+    }
+    let pool = spec.node_local_pools().iter().find(|pool| pool.name == pair.pool);
+    pool.zip(kubernetes.nodes.get(pair.node.as_str())).is_some_and(|(pool, node)| {
+        Selector::try_from(pool.selector.clone()).map_or(true, |selector| selector.matches(node.labels()))
+    })
+}
+
+/// D11: whether a removed member could come back without anybody asking for it. A Node that is gone can register again with its
+/// labels, and a GitOps tool can recreate a GarageNode that the user wrote.
+pub(super) fn is_described(kubernetes: &KubernetesView, pair: &Pair) -> bool {
+    let may_return = match pair.garage_node() {
+        Some(name) => slot(kubernetes, name).is_none(),
+        None => !kubernetes.nodes.contains_key(pair.node.as_str()),
+    };
+    may_return || is_selected(kubernetes, pair)
+}
+
+/// A member on claims that the operator does not run cannot be stopped by it either.
+pub(super) fn is_run_here(input: &Input<'_>, current: &Removal) -> Judged {
+    let is_on_claims = current.pair().is_some_and(|pair| pair.garage_node().is_some());
+    if is_on_claims && !opt_in::is_allowed(&input.observation.kubernetes) {
+        return Err("the operator does not run the members on claims of this site; see NodeLocalPoolsReady"
+            .to_owned());
+    }
+    Ok(())
+}
+
+fn target(kind: Kind, object: &impl kube::Resource) -> Target {
+    Target::namespaced(kind, &object.namespace().unwrap_or_default(), &object.name_any())
+}
+
+/// Deletes exactly this object, unless its deletion has begun.
+fn delete(kind: Kind, object: &impl kube::Resource) -> Option<Action> {
+    let uid = object.uid().filter(|_| object.meta().deletion_timestamp.is_none())?;
+    Some(Action::Delete { target: target(kind, object), uid, dry_run: false })
+}
+
+pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode>) -> Member {
+    let kubernetes = &input.observation.kubernetes;
+    let Some((pair, id)) = current.pair().zip(kubernetes.cluster.id()) else {
+        let why = "status.memberRemoval.current names no member".to_owned();
+        return Member {
+            has_clients: false,
+            disconnect: None,
+            stop: Vec::new(),
+            stopped: Err(why.clone()),
+            cleanup: Err(why),
+        };
+    };
+    let pods = pods(kubernetes, &pair);
+    // Without its tables it answers 403 on the connections that clients keep open. A restart ends them, where the site can spare
+    // the member and would start it again.
+    let may_restart = removal::needs_two_copies(&kubernetes.cluster).is_none()
+        && own.and_then(removal::acknowledged).is_none()
+        && (pair.garage_node().is_some() || is_selected(kubernetes, &pair));
+    let served = pods.iter().find(|pod| may_restart && pod.metadata.uid == current.pod_uid);
+    let (stop, records) = match pair.garage_node() {
+        Some(name) => on_claims(kubernetes, name, current, own),
+        None => in_a_pool(kubernetes, &pair, &id),
+    };
+    // The GarageNode goes last: it names the claims, and Kubernetes deletes what it owns with it.
+    let last = own.and_then(|own| delete(Kind::GarageNode, own));
+    Member {
+        has_clients: clients::can_leave(kubernetes, &pair),
+        disconnect: served.and_then(|pod| delete(Kind::Pod, *pod)),
+        stop: stop.into_iter().collect(),
+        stopped: pods.first().map_or(Ok(()), |pod| Err(format!("Pod {} has not terminated", pod.name_any()))),
+        cleanup: Ok(if records.is_empty() { last.into_iter().collect() } else { records }),
+    }
+}
+
+/// What stops a pool member, and what removes its records from its Node.
+fn in_a_pool(kubernetes: &KubernetesView, pair: &Pair, id: &ClusterId) -> (Option<Action>, Vec<Action>) {
+    let Some(node) = kubernetes.nodes.get(pair.node.as_str()) else { return (None, Vec::new()) };
+    let label = ("labels", id.activation_label(&pair.pool));
+    let claim = ("annotations", id.host_path_claim_annotation(&pair.pool));
+    let identity = ("annotations", id.identity_annotation(&pair.pool));
+    (
+        without(node, std::slice::from_ref(&label)),
+        without(node, &[label, claim, identity]).into_iter().collect(),
+    )
+}
+
+/// Removes these labels or annotations from a Node, if it has any of them.
+fn without(node: &Node, entries: &[(&str, String)]) -> Option<Action> {
+    let of = |map: &str| if map == "labels" { node.labels() } else { node.annotations() };
+    let present: Vec<_> = entries.iter().filter(|(map, key)| of(map).contains_key(key)).collect();
+    let same = PatchBuilder::new().test(["metadata", "uid"], node.uid().unwrap_or_default());
+    let patch = present.iter().fold(same, |patch, (map, key)| patch.remove(["metadata", *map, key.as_str()]));
+    let target = Target::node(&node.name_any());
+    (!present.is_empty()).then(|| Action::Patch {
+        target,
+        status: false,
+        patch: patch.build(),
+        dry_run: false,
+    })
+}
+
+/// What stops a member on claims, and what removes its StatefulSet and follows the retention policy.
+fn on_claims(
+    kubernetes: &KubernetesView,
+    name: &str,
+    current: &Removal,
+    own: Option<&GarageNode>,
+) -> (Option<Action>, Vec<Action>) {
+    let set = kubernetes.stateful_sets.get(name).map(AsRef::as_ref);
+    let stop = set.and_then(scale_down);
+    // With whenDeleted: Delete, the StatefulSet owns its claims. Only whenScaled decides about those of a removed member.
+    let is_set = |owner: &OwnerReference| owner.kind == "StatefulSet" && owner.name == name;
+    let disown =
+        kubernetes.claims.values().filter(|claim| claim.owner_references().iter().any(is_set)).map(|claim| {
+            let others: Vec<_> = claim.owner_references().iter().filter(|owner| !is_set(owner)).collect();
+            let patch = PatchBuilder::new()
+                .unchanged(&claim.uid().unwrap_or_default(), &claim.resource_version().unwrap_or_default())
+                .replace(["metadata", "ownerReferences"], json!(others));
+            let target = target(Kind::PersistentVolumeClaim, claim.as_ref());
+            Action::Patch { target, status: false, patch: patch.build(), dry_run: false }
+        });
+    let mut records: Vec<Action> = stop.clone().into_iter().chain(disown).collect();
+    if records.is_empty() {
+        records.extend(set.and_then(|set| delete(Kind::StatefulSet, set)));
+        let given_up = own.filter(|_| current.node_id.is_some()).map(|own| given_up(kubernetes, own));
+        let claims = given_up.iter().flatten().filter_map(|name| kubernetes.claims.get(name));
+        records.extend(claims.filter_map(|claim| delete(Kind::PersistentVolumeClaim, claim.as_ref())));
+    }
+    (stop, records)
+}
+
+/// Scales a StatefulSet to 0, and keeps Kubernetes from deleting its claims.
+fn scale_down(set: &StatefulSet) -> Option<Action> {
+    let policy = set.spec.as_ref()?.persistent_volume_claim_retention_policy.as_ref();
+    let deletes = policy.is_some_and(|it| {
+        [&it.when_deleted, &it.when_scaled].iter().any(|it| it.as_deref() == Some("Delete"))
+    });
+    let patch = PatchBuilder::new()
+        .test(["metadata", "uid"], set.uid().unwrap_or_default())
+        .add(
+            ["spec", "persistentVolumeClaimRetentionPolicy"],
+            json!({"whenDeleted": "Retain", "whenScaled": "Retain"}),
+        )
+        .add(["spec", "replicas"], 0);
+    let target = target(Kind::StatefulSet, set);
+    (deletes || switch::replicas(set) != 0).then(|| Action::Patch {
+        target,
+        status: false,
+        patch: patch.build(),
+        dry_run: false,
+    })
+}
+
+/// The claims that `whenScaled: Delete` gives up: those that the spec made for this member, unless another one uses them.
+fn given_up(kubernetes: &KubernetesView, own: &GarageNode) -> Vec<String> {
+    let policy = kubernetes.cluster.spec.storage.as_ref().and_then(|tier| tier.pvc_retention_policy.as_ref());
+    if policy.and_then(|policy| policy.when_scaled) != Some(PvcRetention::Delete) {
+        return Vec::new();
+    }
+    let names = |node: &GarageNode, only_managed: bool| -> Vec<String> {
+        let volumes = Volumes::of_node(node.spec.storage.as_ref());
+        let volumes =
+            volumes.iter().flat_map(Volumes::all).filter(|it| !only_managed || it.managed().is_some());
+        volumes.map(|volume| volume.claim_name(&node.name_any())).collect()
+    };
+    let nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    let used: Vec<String> =
+        nodes.filter(|it| it.metadata.name != own.metadata.name).flat_map(|it| names(it, false)).collect();
+    names(own, true).into_iter().filter(|name| !used.contains(name)).collect()
+}

@@ -1,0 +1,148 @@
+//! What must hold before a member's role is removed (D3, D4). It is checked before the intent is written, and again in the
+//! reconciliation that changes the layout.
+
+use std::collections::BTreeSet;
+
+use holdfast_crds::conditions::RemovalReason as Reason;
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::removal::Removal;
+use holdfast_crds::removal::fit::{self, Holder};
+use holdfast_crds::units::count;
+
+use super::{Facts, Judged, Waits, is_lost};
+use crate::act::is_exactly_staged;
+use crate::observe::{Core, StagedChange, judge};
+use crate::site::layout::unsettled;
+
+/// The one change of the new layout version.
+pub(super) fn change(id: NodeId) -> Vec<StagedChange> {
+    vec![StagedChange { id, role: None }]
+}
+
+pub(super) fn check(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<(), Waits> {
+    facts.allowed.clone().map_err(|why| (Reason::Refused, why))?;
+    facts.idle.clone().map_err(|why| (Reason::WaitingForOtherOperation, why))?;
+    if let Some(other) = facts.others.iter().find(|other| !core.layout.roles.contains_key(other)) {
+        return Err((Reason::WaitingForLayout, format!("node {} has yet to get its role", other.short())));
+    }
+    roles_are_owned(facts, core, Some(id)).map_err(|why| (Reason::Refused, why))?;
+    nodes_up(facts, core, id)?;
+    rest_suffices(facts, core, id)?;
+    let lost = is_lost(facts, core, removal, id)?;
+    if !lost {
+        can_hand_over(facts, core, id)?;
+    }
+    nothing_is_missing(facts, core, id)?;
+    // A role that is already gone may have left a version that only this removal can settle.
+    let is_kept_by_it = !core.layout.roles.contains_key(&id) || lost && is_the_only_one_behind(core, id);
+    if let Some(why) = unsettled(core).filter(|_| !is_kept_by_it) {
+        return Err((Reason::WaitingForLayout, why));
+    }
+    if is_anything_staged(core) && !is_exactly_staged(&core.layout, &change(id)) {
+        let why = "another client has staged layout changes; apply or revert them";
+        return Err((Reason::WaitingForLayout, why.to_owned()));
+    }
+    Ok(())
+}
+
+/// Every other storage role belongs to another member. Otherwise this member's disk may serve a role under an identity that its
+/// records do not show.
+pub(super) fn roles_are_owned(facts: &Facts<'_>, core: &Core, own: Option<NodeId>) -> Judged {
+    if let Some(id) = own.filter(|id| facts.others.contains(id)) {
+        return Err(format!(
+            "another GarageNode records its identity ({}) too; see NodeLocalPoolsReady",
+            id.short()
+        ));
+    }
+    let unowned = judge::storage_nodes(core).find(|id| Some(*id) != own && !facts.others.contains(id));
+    unowned.map_or(Ok(()), |id| {
+        Err(format!(
+            "no other member records storage node {}, so it may run on this disk; see NodeLocalPoolsReady",
+            id.short()
+        ))
+    })
+}
+
+pub(super) const fn is_anything_staged(core: &Core) -> bool {
+    !core.layout.staged.is_empty() || core.layout.staged_parameters.is_some()
+}
+
+/// Whether the dead member alone holds up a version that has the same nodes as the one before it.
+fn is_the_only_one_behind(core: &Core, id: NodeId) -> bool {
+    core.history.trackers.as_ref().is_some_and(|trackers| {
+        let late =
+            trackers.iter().filter(|(_, tracker)| tracker.ack < core.layout.version).map(|(id, _)| *id);
+        trackers.keys().eq(core.layout.roles.keys()) && late.eq([id])
+    })
+}
+
+/// Every other node of every active version is up in the view of every remaining storage node. Gateways count, because no
+/// version settles without them.
+pub(super) fn nodes_up(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits> {
+    let tracked = core.history.trackers.iter().flat_map(|trackers| trackers.keys());
+    let others: BTreeSet<NodeId> =
+        core.layout.roles.keys().chain(tracked).copied().filter(|other| *other != id).collect();
+    let is_there =
+        |id: NodeId| judge::is_up(core, id) && judge::is_heard(facts.garage, core, id, judge::SILENT_AFTER);
+    if let Some(down) = others.iter().find(|other| !is_there(**other)) {
+        return Err((Reason::WaitingForNodes, format!("node {} is down", down.short())));
+    }
+    seen_by_the_rest(facts, core, id, &others)
+}
+
+fn seen_by_the_rest(
+    facts: &Facts<'_>,
+    core: &Core,
+    id: NodeId,
+    nodes: &BTreeSet<NodeId>,
+) -> Result<(), Waits> {
+    let viewers = judge::storage_nodes(core).filter(|other| *other != id);
+    let missed = judge::peers_missed(facts.garage.peer_views.as_ref(), viewers, nodes);
+    missed.first().map_or(Ok(()), |missed| Err((Reason::WaitingForNodes, missed.to_string())))
+}
+
+fn rest_suffices(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits> {
+    let holder = |id: NodeId| {
+        let role = core.layout.roles.get(&id)?;
+        let (name, disk) = (format!("node {}", id.short()), facts.disks.get(&id).copied());
+        Some(Holder { name, zone: role.zone.clone(), capacity: role.capacity?, disk })
+    };
+    let Some(leaving) = holder(id) else { return Ok(()) };
+    let rest: Vec<NodeId> = judge::storage_nodes(core).filter(|other| *other != id).collect();
+    let holders: Vec<Holder> = rest.iter().copied().filter_map(holder).collect();
+    fit::check(facts.factor, facts.min_zones, &leaving, &holders).map_err(|why| (Reason::Refused, why))?;
+    for other in rest {
+        if let Some(judge::Room::None(disk)) = core.nodes.get(&other).map(judge::room) {
+            return Err((
+                Reason::Refused,
+                format!("node {} has no free space in its {disk}; free some", other.short()),
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn can_hand_over(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits> {
+    if facts.suspects.contains(&id) || judge::database_fault(facts.garage, core, id).is_some() {
+        let why = "its metadata database fails or may be lost, so it cannot hand over its data; repair it, or stop its machine and \
+                   acknowledge the loss";
+        return Err((Reason::Refused, why.to_owned()));
+    }
+    seen_by_the_rest(facts, core, id, &BTreeSet::from([id]))
+}
+
+/// The member's disk may have the last copy of what another node lacks.
+fn nothing_is_missing(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits> {
+    for other in judge::storage_nodes(core).filter(|other| *other != id) {
+        let lacks = |what: &str| Err((Reason::WaitingForNodes, format!("node {} {what}", other.short())));
+        if facts.suspects.contains(&other) {
+            return lacks("may have lost its metadata; see FullyReplicated");
+        }
+        match facts.garage.block_errors.get(&other) {
+            Some(Ok(errors)) if errors.missing == 0 => {}
+            Some(Ok(errors)) => return lacks(&format!("is missing {}", count(errors.missing, "block"))),
+            _ => return lacks("does not report its block errors"),
+        }
+    }
+    Ok(())
+}

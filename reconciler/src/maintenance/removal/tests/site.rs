@@ -1,0 +1,233 @@
+//! Removals together with the objects of a site.
+
+use holdfast_crds::conditions::FullyReplicatedReason;
+use holdfast_crds::names::annotation::node::DRAIN;
+use holdfast_crds::status::{Redundancy, Verification};
+use rstest::rstest;
+use serde_json::{Value, json};
+
+use super::super::*;
+use super::world::at;
+use crate::act::Kind;
+use crate::maintenance::Input;
+use crate::testing::sim::pools::{NAME, World, id};
+use crate::{cluster_facts, proof};
+
+const FOURTH: &str = "site-a-node-local-fast-kn-4";
+
+fn four() -> World {
+    let mut world = World::new(&["kn-1", "kn-2", "kn-3", "kn-4"]);
+    world.settle();
+    world
+}
+
+/// One reconciliation of the removal under a proof that is True. Its record is stored and its actions are performed.
+fn reconcile(world: &mut World) -> Outcome {
+    let observation = world.observe_views();
+    let verification = Verification {
+        layout_version: Some(world.layout.version),
+        started_at: Some(at(0)),
+        ..Verification::default()
+    };
+    let proof = proof::Step {
+        redundancy: Some(Redundancy { verification: Some(verification), ..Redundancy::default() }),
+        condition: Some(proof::Condition::yes(FullyReplicatedReason::Verified, String::new())),
+        actions: Vec::new(),
+        made_up_after: 0,
+    };
+    let (memory, settings) = (world.memory(&observation), world.settings.clone());
+    let input = Input {
+        observation: &observation,
+        stored: &Value::Null,
+        live: None,
+        memory: &memory,
+        settings: &settings,
+        proof: &proof,
+        dry_run: None,
+    };
+    let outcome =
+        plan(&input, &Context { service: None, restarted: None, timings: &Timings::default() }, at(0));
+    world.edit(Kind::GarageCluster, NAME, |cluster| {
+        cluster["status"]["memberRemoval"] = json!(outcome.record)
+    });
+    outcome.actions.iter().for_each(|action| world.perform(action));
+    outcome
+}
+
+fn reason(outcome: &Outcome) -> Option<Reason> {
+    outcome.condition.as_ref().map(|condition| condition.reason)
+}
+
+fn drain(world: &mut World, name: &str, value: &str) {
+    world.edit(Kind::GarageNode, name, |node| node["metadata"]["annotations"][DRAIN] = value.into());
+}
+
+fn is_anothers(world: &World) -> bool {
+    cluster_facts::outside_hands(&world.kubernetes()).is_some()
+}
+
+#[test]
+fn a_request_that_was_there_before_the_operator_accepted_requests_changes_nothing() {
+    let mut world = four();
+    drain(&mut world, FOURTH, "true");
+    for _ in 0..3 {
+        let outcome = reconcile(&mut world);
+        assert_eq!(
+            (reason(&outcome), outcome.is_open(), is_anothers(&world)),
+            (Some(Reason::RequestIgnored), false, true)
+        );
+    }
+    drain(&mut world, FOURTH, "false");
+    assert_eq!(reason(&reconcile(&mut world)), None);
+    drain(&mut world, FOURTH, "true");
+    assert!(reconcile(&mut world).is_open() && !is_anothers(&world));
+}
+
+#[test]
+fn beside_another_operator_a_drain_is_that_operators_work() {
+    let mut world = four();
+    reconcile(&mut world);
+    world.settings.manage = false;
+    reconcile(&mut world);
+    drain(&mut world, FOURTH, "true");
+    let outcome = reconcile(&mut world);
+    assert_eq!((reason(&outcome), outcome.is_open(), is_anothers(&world)), (None, false, true));
+    world.settings.manage = true;
+    assert_eq!(reason(&reconcile(&mut world)), Some(Reason::RequestIgnored));
+}
+
+#[test]
+fn two_requests_at_once_remove_no_member() {
+    let mut world = four();
+    reconcile(&mut world);
+    drain(&mut world, FOURTH, "true");
+    drain(&mut world, "site-a-node-local-fast-kn-3", "true");
+    let outcome = reconcile(&mut world);
+    assert_eq!((reason(&outcome), outcome.busy()), (Some(Reason::Refused), None));
+}
+
+/// The fourth member has lost its role, and its removal is in this phase.
+fn without_its_role(phase: &str) -> World {
+    let mut world = four();
+    reconcile(&mut world);
+    drain(&mut world, FOURTH, "true");
+    let identity = world.disks["kn-4"].id;
+    world.layout.roles.remove(&identity);
+    let current = json!({
+        "member": "fast/kn-4", "garageNode": FOURTH, "nodeId": identity, "phase": phase, "since": at(0), "proofAfter": at(0),
+    });
+    world.edit(Kind::GarageCluster, NAME, |cluster| cluster["status"]["memberRemoval"]["current"] = current);
+    world
+}
+
+fn run(world: &mut World) -> Outcome {
+    for _ in 0..8 {
+        reconcile(world);
+        world.settle();
+    }
+    reconcile(world)
+}
+
+#[test]
+fn a_member_that_is_being_removed_keeps_running_and_gets_no_role() {
+    let mut world = without_its_role("Moving");
+    world.settle();
+    assert_eq!((world.running().len(), world.layout.roles.len()), (4, 3));
+    assert!(world.plan().condition.unwrap().is_true());
+    assert!(cluster_facts::other_hands(&world.kubernetes()).is_some());
+}
+
+#[rstest]
+#[case::while_its_data_moves("Moving")]
+#[case::while_it_is_stopped("Stopping")]
+fn a_member_whose_removal_is_withdrawn_runs_and_gets_its_role_back(#[case] phase: &str) {
+    let mut world = without_its_role(phase);
+    reconcile(&mut world);
+    world.settle();
+    drain(&mut world, FOURTH, "false");
+    assert_eq!(reason(&reconcile(&mut world)), Some(Reason::Withdrawn));
+    assert_eq!(reason(&run(&mut world)), None);
+    assert_eq!((world.running().len(), world.layout.roles.len()), (4, 4));
+}
+
+#[test]
+fn a_removed_member_of_a_pool_stays_away_until_its_node_is_selected_anew() {
+    let mut world = without_its_role("Stopping");
+    assert_eq!(reason(&run(&mut world)), Some(Reason::Removed));
+    assert_eq!((world.running().len(), world.of(Kind::GarageNode).len()), (3, 3));
+    let left = world.get(Kind::Node, "kn-4").unwrap()["metadata"].to_string();
+    assert!(!left.contains("garage.rajsingh.info"), "{left}");
+    let ready = world.plan().condition.unwrap();
+    assert!(ready.is_true() && ready.message.contains("fast/kn-4 was removed"), "{ready:?}");
+
+    let select = |world: &mut World, disk: &str| {
+        world.edit(Kind::Node, "kn-4", |node| node["metadata"]["labels"]["disk"] = disk.into());
+        reason(&run(world))
+    };
+    assert_eq!(select(&mut world, "none"), Some(Reason::Removed));
+    assert_eq!(select(&mut world, "fast"), None, "its disk is in use again");
+    assert_eq!(world.layout.roles.len(), 3, "the old identity got a role");
+    world.disks.get_mut("kn-4").unwrap().id = id(0xc4);
+    world.objects.retain(|target, _| !(target.kind == Kind::Pod && target.name.ends_with("kn-4")));
+    run(&mut world);
+    assert!(world.layout.roles.contains_key(&id(0xc4)), "{:?}", world.plan().condition);
+}
+
+/// A site with a member on claims whose StatefulSet owns one of them, and that uses a claim of the user's.
+fn on_claims(when_scaled: &str, node_id: Option<NodeId>) -> World {
+    let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
+    world.settle();
+    let meta = |name: &str| json!({"name": name, "namespace": "objects", "uid": name, "labels": {"garage.rajsingh.info/node": "extra"}});
+    let storage = json!({"metadata": {"size": "1Gi"}, "data": {"existingClaim": "own"}});
+    let spec = json!({"clusterRef": {"name": NAME}, "zone": "z", "storage": storage});
+    world.put(Kind::GarageNode, json!({"apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageNode", "metadata": meta("extra"), "spec": spec}));
+    let policy = json!({"whenDeleted": "Delete", "whenScaled": "Retain"});
+    let spec = json!({"replicas": 0, "selector": {}, "template": {}, "persistentVolumeClaimRetentionPolicy": policy});
+    world.put(Kind::StatefulSet, json!({"metadata": meta("extra"), "spec": spec}));
+    let mut owned = meta("metadata-extra-0");
+    owned["ownerReferences"] =
+        json!([{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "extra", "uid": "extra"}]);
+    for metadata in [owned, meta("own")] {
+        world.put(Kind::PersistentVolumeClaim, json!({"metadata": metadata}));
+    }
+    let current = json!({
+        "member": "extra", "garageNode": "extra", "nodeId": node_id, "phase": "Cleaning", "since": at(0), "proofAfter": at(0),
+    });
+    world.edit(Kind::GarageCluster, NAME, |cluster| {
+        cluster["spec"]["storage"]["pvcRetentionPolicy"] =
+            json!({"whenScaled": when_scaled, "whenDeleted": "Delete"});
+        cluster["status"]["memberRemoval"] = json!({"acceptsRequests": true, "current": current});
+    });
+    world
+}
+
+#[rstest]
+#[case::retain("Retain", Some(id(0x77)), &["metadata-extra-0", "own"])]
+#[case::delete("Delete", Some(id(0x77)), &["own"])]
+#[case::never_examined("Delete", None, &["metadata-extra-0", "own"])]
+fn only_when_scaled_decides_about_the_claims_of_a_removed_member(
+    #[case] when_scaled: &str,
+    #[case] node_id: Option<NodeId>,
+    #[case] kept: &[&str],
+) {
+    let mut world = on_claims(when_scaled, node_id);
+    let is_owned = |world: &World| {
+        world.of(Kind::PersistentVolumeClaim).iter().any(|claim| claim.to_string().contains("StatefulSet"))
+    };
+    let outcomes: Vec<Outcome> = (0..5)
+        .map(|_| {
+            assert!(
+                !is_owned(&world) || world.get(Kind::StatefulSet, "extra").is_some(),
+                "Kubernetes deletes the claim"
+            );
+            reconcile(&mut world)
+        })
+        .collect();
+    assert_eq!(outcomes.last().and_then(reason), Some(Reason::Removed), "{outcomes:?}");
+    let left = world.of(Kind::PersistentVolumeClaim);
+    assert_eq!(
+        left.iter().map(|claim| claim["metadata"]["name"].as_str().unwrap()).collect::<Vec<_>>(),
+        kept
+    );
+    assert!(world.of(Kind::StatefulSet).is_empty() && world.get(Kind::GarageNode, "extra").is_none());
+}

@@ -1,0 +1,238 @@
+//! `remove` and `wait --for removal`. The request is an annotation of the member's GarageNode, which the webhook validates.
+
+use holdfast_crds::conditions::ConditionType;
+use holdfast_crds::names::annotation::node::{ACKNOWLEDGE_LOST_SOURCE, DRAIN};
+use holdfast_crds::node::GarageNode;
+use holdfast_crds::removal::{self, RemovalPhase};
+use kube::ResourceExt as _;
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, Site};
+use crate::request::{self, Plan};
+use crate::verdict::{Verdict, condition, not_yet, words};
+use crate::{Failure, code, print};
+
+/// The arguments of `remove`.
+#[derive(Debug, clap::Args)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
+pub struct Arguments {
+    /// Name of the GarageCluster
+    cluster: String,
+    /// Member as POOL/NODE, as NODE, or as the name of its GarageNode
+    member: String,
+    /// The member is dead and its disk is lost. Sets acknowledge-lost-source to the member's identity
+    #[arg(long, conflicts_with = "withdraw")]
+    lost: bool,
+    /// Withdraw the request, so that the member gets its role back
+    #[arg(long)]
+    withdraw: bool,
+    /// Do not prompt for confirmation
+    #[arg(short = 'y', long)]
+    yes: bool,
+    /// Submit a server-side dry run without persisting the change
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
+    let site = Box::pin(api.site(&arguments.cluster)).await?;
+    let node = find(&site, &arguments.member)?;
+    let plan = if arguments.withdraw { withdraw(&site, node) } else { ask(&site, node, arguments.lost) }?;
+    if !(arguments.withdraw || arguments.yes || arguments.dry_run) {
+        request::confirm(&plan)?;
+    }
+    api.patch_garage_node(&node.name_any(), &patch(node, &plan), arguments.dry_run).await?;
+    let then = if arguments.dry_run {
+        "dry run: nothing was stored".to_owned()
+    } else {
+        format!("next: {}", plan.then)
+    };
+    print(&format!("{}: {}\n  {then}\n", site.name(), plan.means))
+}
+
+/// The UID makes the patch fail if the GarageNode was recreated meanwhile.
+fn patch(node: &GarageNode, plan: &Plan) -> Value {
+    let mut annotations = json!({plan.key: plan.value});
+    for (key, value) in &plan.also {
+        annotations[key] = json!(value);
+    }
+    json!({"metadata": {"uid": node.uid(), "annotations": annotations}})
+}
+
+fn name(node: &GarageNode) -> String {
+    node.member().map(|pair| pair.to_string()).unwrap_or_default()
+}
+
+fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Failure> {
+    let members: Vec<&GarageNode> = site.members().filter(|node| node.member().is_some()).collect();
+    let is_meant = |node: &&&GarageNode| {
+        name(node) == word
+            || node.name_any() == word
+            || node.pair().is_some_and(|pair| pair.node.as_str() == word)
+    };
+    if let [node] = members.iter().filter(is_meant).collect::<Vec<_>>()[..] {
+        return Ok(node);
+    }
+    let known: Vec<String> = members.iter().map(|node| name(node)).collect();
+    let word: String = word.chars().take(128).collect();
+    Err(Failure::error(format!(
+        "{word:?} does not name exactly one member of {}; its members are [{}]",
+        site.name(),
+        known.join(", ")
+    )))
+}
+
+fn ask(site: &Site, node: &GarageNode, lost: bool) -> Result<Plan, Failure> {
+    let (member, refuse) = (name(node), |why: String| Failure::with(code::ACT, why));
+    let Some(record) = site.cluster.member_removal().filter(|record| record.accepts_requests) else {
+        return Err(refuse(format!(
+            "the operator does not remove members of {}: it is older than this plugin, has not reconciled the site yet, or runs \
+             with pools.manage=false",
+            site.name()
+        )));
+    };
+    if record.ignored_requests.iter().any(|it| !it.by_replicas && it.garage_node == node.name_any()) {
+        return Err(refuse(format!(
+            "{member} has an earlier {DRAIN} annotation that the operator ignores: remove it with --withdraw, wait a few seconds and \
+             try again"
+        )));
+    }
+    let identity = node.node_id().filter(|_| lost);
+    if lost && identity.is_none() {
+        return Err(refuse(format!("{member} records no identity, so its removal needs no --lost")));
+    }
+    let (means, cost) = match identity {
+        Some(id) => (
+            format!("{member} will be removed, and the disk of its identity {id} is given up"),
+            "The other members restore the missing copies among themselves. Keep the disk until the removal completes, if you can.",
+        ),
+        None => (
+            format!("{member} will be removed"),
+            "Its data moves to the other members. Then it is stopped, and claims follow pvcRetentionPolicy.whenScaled.",
+        ),
+    };
+    Ok(Plan {
+        key: DRAIN,
+        value: Some("true".to_owned()),
+        also: identity.map(|id| (ACKNOWLEDGE_LOST_SOURCE, Some(id.to_string()))).into_iter().collect(),
+        means,
+        then: format!(
+            "keep its disk until `kubectl holdfast wait{} --for removal` reports that it is free",
+            site.arguments()
+        ),
+        warnings: Vec::new(),
+        cost,
+    })
+}
+
+fn withdraw(site: &Site, node: &GarageNode) -> Result<Plan, Failure> {
+    let (cluster, member) = (&site.cluster, name(node));
+    let is_own = |garage_node: &str| garage_node == node.name_any();
+    if cluster.removal().is_some_and(|it| it.phase == RemovalPhase::Cleaning && is_own(&it.garage_node)) {
+        return Err(Failure::with(
+            code::ACT,
+            format!("{member} is already stopped, so its removal can no longer be withdrawn"),
+        ));
+    }
+    let ignored = cluster.member_removal().map_or(&[][..], |record| &record.ignored_requests);
+    if removal::written(cluster, node).iter().any(|it| it.by_replicas && !ignored.contains(it)) {
+        return Err(Failure::with(
+            code::ACT,
+            format!("spec.storage.replicas requests the removal of {member}: raise it first"),
+        ));
+    }
+    if node.annotation(DRAIN).or(node.annotation(ACKNOWLEDGE_LOST_SOURCE)).is_none() {
+        return Err(Failure::with(code::NOTHING, format!("the removal of {member} is not requested")));
+    }
+    Ok(Plan {
+        key: DRAIN,
+        value: None,
+        also: vec![(ACKNOWLEDGE_LOST_SOURCE, None)],
+        means: format!("the removal of {member} is withdrawn"),
+        then: "when it has its role back, request a proof".to_owned(),
+        warnings: Vec::new(),
+        cost: "",
+    })
+}
+
+/// The result of an earlier removal never answers a request that stands now.
+pub fn verdict(site: &Site) -> Verdict {
+    let cluster = &site.cluster;
+    let said = condition(cluster, ConditionType::MemberRemoved);
+    let requests = removal::requests(cluster, site.members());
+    let is_answered = cluster.removal().is_some_and(|it| {
+        it.phase == RemovalPhase::Waiting && requests.iter().any(|node| node.name_any() == it.garage_node)
+    });
+    match said {
+        _ if is_answered || cluster.removal_under_way().is_some() => not_yet(cluster, said),
+        _ if !requests.is_empty() => Verdict::Waiting("the operator has not seen the request yet".to_owned()),
+        Some(said) if said.status == "True" => Verdict::Reached(words(said)),
+        Some(said) => Verdict::Nothing(words(said)),
+        None => {
+            Verdict::Nothing("no removal is requested; request one with `kubectl holdfast remove`".to_owned())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::report::tests::{cluster, id, member};
+
+    /// A site on which the removal of `fast/kn-1` has this phase, and those of `drained` are requested.
+    fn site(phase: &str, status: &str, reason: &str, drained: &[u8]) -> Site {
+        let time = "2026-01-01T00:00:00Z";
+        let current =
+            json!({"member": "fast/kn-1", "garageNode": member(1).name_any(), "phase": phase, "since": time});
+        let status = json!({
+            "memberRemoval": {"acceptsRequests": true, "current": current},
+            "conditions": [{"type": "MemberRemoved", "status": status, "reason": reason, "message": "m", "lastTransitionTime": time}],
+        });
+        let nodes = (1..=3).map(|n| {
+            let mut node = member(n);
+            node.annotations_mut()
+                .extend(drained.contains(&n).then(|| (DRAIN.to_owned(), "true".to_owned())));
+            node
+        });
+        Site::new(cluster(&json!({}), &status), nodes.collect())
+    }
+
+    #[test]
+    fn a_finished_removal_does_not_answer_the_next_request() {
+        assert!(matches!(verdict(&site("Removed", "True", "Removed", &[])), Verdict::Reached(_)));
+        assert!(matches!(verdict(&site("Removed", "True", "Removed", &[2])), Verdict::Waiting(_)));
+        assert!(matches!(verdict(&site("Moving", "False", "MovingData", &[1])), Verdict::Waiting(_)));
+        assert!(matches!(verdict(&site("Waiting", "False", "Refused", &[1])), Verdict::Act(_)));
+        assert!(matches!(verdict(&site("Withdrawn", "False", "Withdrawn", &[])), Verdict::Nothing(_)));
+    }
+
+    #[test]
+    fn a_lost_member_is_named_by_its_identity_and_a_withdrawal_removes_both_annotations() {
+        let site = site("Moving", "False", "MovingData", &[1]);
+        let node = find(&site, "kn-1").unwrap();
+        let annotations = |plan| patch(node, &plan)["metadata"]["annotations"].clone();
+        assert_eq!(annotations(ask(&site, node, false).unwrap()), json!({DRAIN: "true"}));
+        assert_eq!(
+            annotations(ask(&site, node, true).unwrap()),
+            json!({DRAIN: "true", ACKNOWLEDGE_LOST_SOURCE: id(1)})
+        );
+        assert_eq!(
+            annotations(withdraw(&site, node).unwrap()),
+            json!({DRAIN: null, ACKNOWLEDGE_LOST_SOURCE: null})
+        );
+        assert!(find(&site, "kn-9").unwrap_err().what.contains("fast/kn-1, fast/kn-2, fast/kn-3"));
+    }
+
+    #[test]
+    fn nothing_is_requested_from_an_operator_that_would_take_it_for_another_operators_work() {
+        let site = Site::new(cluster(&json!({}), &json!({})), vec![member(1)]);
+        assert!(ask(&site, &site.nodes[0], false).unwrap_err().what.contains("pools.manage=false"));
+    }
+
+    #[test]
+    fn a_stopped_member_cannot_be_withdrawn() {
+        let site = site("Cleaning", "False", "Cleaning", &[1]);
+        assert_eq!(withdraw(&site, &site.nodes[0]).unwrap_err().code, code::ACT);
+    }
+}
