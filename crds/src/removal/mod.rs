@@ -21,18 +21,18 @@ use crate::v1beta2::GarageCluster;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberRemoval {
-    /// This operator runs the members and removes them on request. Otherwise, a request is meant for another operator.
+    /// Whether this operator removes members on request.
     pub accepts_requests: bool,
-    /// Requests that were already present when this operator began to accept them. They have no effect.
+    /// Requests from before it did. They have no effect.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ignored_requests: Vec<Request>,
-    /// The number of zones that the spec or the layout requires. If unset, a removal must keep the zone redundancy as it is.
+    /// The number of zones that the spec or the layout requires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_zones: Option<i32>,
     /// The current or last removal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current: Option<Removal>,
-    /// Members that were removed, oldest first. Their identities never get a role again automatically.
+    /// Members that were removed, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed: Vec<RemovedMember>,
 }
@@ -41,7 +41,7 @@ pub struct MemberRemoval {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Removal {
-    /// The member, as `pool/kubernetes-node` or as the name of its GarageNode.
+    /// The name of the member.
     pub member: String,
     /// The name of its GarageNode.
     pub garage_node: String,
@@ -55,7 +55,7 @@ pub struct Removal {
     pub phase: RemovalPhase,
     /// When this phase started.
     pub since: Time,
-    /// The highest layout version that the removal has seen. An answer from an older one is not believed.
+    /// The layout version without its role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layout_version: Option<LayoutVersion>,
     /// When the operator last asked Garage to skip the dead identity.
@@ -67,7 +67,7 @@ pub struct Removal {
     /// Only a proof that started at or after this time counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof_after: Option<Time>,
-    /// The table rows or, once they are gone, the blocks that the member has yet to hand over.
+    /// The rows or blocks that it has yet to hand over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining: Option<i64>,
     /// When `remaining` was last recorded.
@@ -102,7 +102,7 @@ pub enum RemovalPhase {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RemovedMember {
-    /// The member, as `pool/kubernetes-node` or as the name of its GarageNode.
+    /// The name of the member.
     pub member: String,
     /// The identity that it had.
     #[serde(default, skip_serializing_if = "Option::is_none")]

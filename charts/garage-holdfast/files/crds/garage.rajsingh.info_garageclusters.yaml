@@ -2284,7 +2284,7 @@ spec:
                 description: The removal of storage members.
                 properties:
                   acceptsRequests:
-                    description: This operator runs the members and removes them on request. Otherwise, a request is meant for another operator.
+                    description: Whether this operator removes members on request.
                     type: boolean
                   current:
                     description: The current or last removal.
@@ -2301,12 +2301,12 @@ spec:
                         format: date-time
                         type: string
                       layoutVersion:
-                        description: The highest layout version that the removal has seen. An answer from an older one is not believed.
+                        description: The layout version without its role.
                         format: int64
                         minimum: 0.0
                         type: integer
                       member:
-                        description: The member, as `pool/kubernetes-node` or as the name of its GarageNode.
+                        description: The name of the member.
                         type: string
                       nodeId:
                         description: Its identity. Unset if it never recorded one.
@@ -2333,7 +2333,7 @@ spec:
                         format: date-time
                         type: string
                       remaining:
-                        description: The table rows or, once they are gone, the blocks that the member has yet to hand over.
+                        description: The rows or blocks that it has yet to hand over.
                         format: int64
                         type: integer
                       since:
@@ -2352,7 +2352,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   ignoredRequests:
-                    description: Requests that were already present when this operator began to accept them. They have no effect.
+                    description: Requests from before it did. They have no effect.
                     items:
                       description: A request to remove a member.
                       properties:
@@ -2369,11 +2369,11 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   minZones:
-                    description: The number of zones that the spec or the layout requires. If unset, a removal must keep the zone redundancy as it is.
+                    description: The number of zones that the spec or the layout requires.
                     format: int32
                     type: integer
                   removed:
-                    description: Members that were removed, oldest first. Their identities never get a role again automatically.
+                    description: Members that were removed, oldest first.
                     items:
                       description: A member that was removed.
                       properties:
@@ -2381,7 +2381,7 @@ spec:
                           description: The spec still describes this member, and the operator does not start it.
                           type: boolean
                         member:
-                          description: The member, as `pool/kubernetes-node` or as the name of its GarageNode.
+                          description: The name of the member.
                           type: string
                         nodeId:
                           description: The identity that it had.
@@ -7638,7 +7638,7 @@ spec:
                 description: The removal of storage members.
                 properties:
                   acceptsRequests:
-                    description: This operator runs the members and removes them on request. Otherwise, a request is meant for another operator.
+                    description: Whether this operator removes members on request.
                     type: boolean
                   current:
                     description: The current or last removal.
@@ -7655,12 +7655,12 @@ spec:
                         format: date-time
                         type: string
                       layoutVersion:
-                        description: The highest layout version that the removal has seen. An answer from an older one is not believed.
+                        description: The layout version without its role.
                         format: int64
                         minimum: 0.0
                         type: integer
                       member:
-                        description: The member, as `pool/kubernetes-node` or as the name of its GarageNode.
+                        description: The name of the member.
                         type: string
                       nodeId:
                         description: Its identity. Unset if it never recorded one.
@@ -7687,7 +7687,7 @@ spec:
                         format: date-time
                         type: string
                       remaining:
-                        description: The table rows or, once they are gone, the blocks that the member has yet to hand over.
+                        description: The rows or blocks that it has yet to hand over.
                         format: int64
                         type: integer
                       since:
@@ -7706,7 +7706,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   ignoredRequests:
-                    description: Requests that were already present when this operator began to accept them. They have no effect.
+                    description: Requests from before it did. They have no effect.
                     items:
                       description: A request to remove a member.
                       properties:
@@ -7723,11 +7723,11 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   minZones:
-                    description: The number of zones that the spec or the layout requires. If unset, a removal must keep the zone redundancy as it is.
+                    description: The number of zones that the spec or the layout requires.
                     format: int32
                     type: integer
                   removed:
-                    description: Members that were removed, oldest first. Their identities never get a role again automatically.
+                    description: Members that were removed, oldest first.
                     items:
                       description: A member that was removed.
                       properties:
@@ -7735,7 +7735,7 @@ spec:
                           description: The spec still describes this member, and the operator does not start it.
                           type: boolean
                         member:
-                          description: The member, as `pool/kubernetes-node` or as the name of its GarageNode.
+                          description: The name of the member.
                           type: string
                         nodeId:
                           description: The identity that it had.
