@@ -123,3 +123,4 @@ soak: ## Disrupt a site for MINUTES (default 60, from SEED), then run the long s
 	HOLDFAST_KUBERNETES=1.34.4 cargo test --locked --workspace --test site -- the_crds_are_accepted
 	HOLDFAST_KUBERNETES=1.34.3 $(MAKE) suite NAME=kubelet
 	$(MAKE) suite NAME=kubelet_claims
+	$(MAKE) suite NAME=kubelet_migrate

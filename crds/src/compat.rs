@@ -7,12 +7,12 @@ use crate::names::{ClusterId, PREFIX, h16, sha256_hex};
 use crate::validate::Annotations;
 
 /// The finalizers that garage-operator adds and removes.
-#[deprecated(note = "this operator neither adds nor removes these finalizers")]
+#[deprecated(note = "use `names::previous`")]
 pub mod finalizer {
     /// On a GarageCluster.
-    pub const GARAGE_CLUSTER: &str = "garagecluster.garage.rajsingh.info/finalizer";
+    pub const GARAGE_CLUSTER: &str = crate::names::previous::CLUSTER_FINALIZER;
     /// On a GarageNode.
-    pub const GARAGE_NODE: &str = "garagenode.garage.rajsingh.info/finalizer";
+    pub const GARAGE_NODE: &str = crate::names::previous::NODE_FINALIZER;
 }
 
 /// The names of leader Leases.

@@ -238,6 +238,10 @@ pub struct GarageNodeStatus {
     /// Written only by another operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent_deletion_request_generation: Option<i64>,
+    /// The name and UID of each claim, as garage-operator records them. It is not in the schema, which preserves unknown fields.
+    #[serde(default, rename = "managedPVCs", skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub managed_pvcs: Option<Value>,
     /// The number of partitions that the node stores.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<i64>,

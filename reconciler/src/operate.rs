@@ -22,8 +22,8 @@ use crate::site::model::Site;
 use crate::site::record::{self, Record};
 use crate::site::secrets::{self, Ready};
 use crate::site::{
-    Input, PoolStep, Settings, clients, connect, eviction, image, layout, lifecycle_guard, node_status,
-    objects, removed, rolling, running, spec, speed, status, upgrade, workers,
+    Input, PoolStep, Settings, adoption, clients, connect, eviction, image, layout, lifecycle_guard,
+    node_status, objects, removed, rolling, running, spec, speed, status, upgrade, workers,
 };
 
 /// The names of the Secrets that a reconcile must read for this cluster, given those that it has. None if the operator runs no
@@ -39,7 +39,8 @@ pub fn secrets_to_read(
     }
     let Ok(site) = spec::read(&view, settings) else { return BTreeSet::new() };
     let kept = running::as_recorded(&site, cluster);
-    kept.iter().chain([&site]).flat_map(|site| secrets::to_read(site, have)).collect()
+    let inherited = adoption::other_form(kept.as_ref().unwrap_or(&site), cluster);
+    kept.iter().chain(&inherited).chain([&site]).flat_map(|site| secrets::to_read(site, have)).collect()
 }
 
 /// Takes back what the spec asks for where it would cost data, and says so.
@@ -49,6 +50,7 @@ pub fn keep(
     records: &BTreeMap<Pair, Record>,
     problems: &mut Vec<Problem>,
 ) {
+    adoption::keep_config(site, kubernetes);
     image::keep(site, kubernetes, records, problems);
     node_local::disks::keep(site, kubernetes, records, problems);
     running::keep(site, kubernetes, records, problems);
@@ -206,6 +208,9 @@ fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> P
     step.status = Some(status);
     step.condition = Some(condition);
     node_status::plan(site, &members, input, &refills, now, &mut step.actions);
+    if hands.is_empty() {
+        adoption::plan(input.observation, records, &mut step.actions);
+    }
     step
 }
 

@@ -78,6 +78,9 @@ impl Parts {
     pub fn pools(&mut self, step: &crate::site::PoolStep) {
         self.set_or_remove(ConditionType::NodeLocalPoolsReady, step.condition.clone());
         self.removed_conditions.extend(step.left_behind.iter().map(ToString::to_string));
+        if !step.left_behind.is_empty() {
+            self.records.extend(crate::site::adoption::UNMAINTAINED.map(|field| (field, None)));
+        }
         self.records.insert("runningConfig", step.running.as_ref().map(|running| serde_json::json!(running)));
         self.pool.clone_from(&step.status);
         for (kind, condition) in step.status.iter().flat_map(|part| &part.conditions) {

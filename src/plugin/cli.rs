@@ -234,6 +234,21 @@ pub enum Command {
         #[arg(long)]
         dry_run: bool,
     },
+    /// Check a migration from garage-operator, print its steps, and confirm the result
+    ///
+    /// Reads all namespaces and changes nothing. Run it before you install the operator, and again afterwards. Exit codes: 0 nothing
+    /// forbids the migration; 3 do not migrate yet; 5 nothing to migrate.
+    #[command(after_help = "Examples:
+  kubectl holdfast migrate
+  kubectl holdfast migrate --verify")]
+    Migrate {
+        /// Exit with code 3 unless the migration is complete
+        #[arg(long)]
+        verify: bool,
+        /// Where the operator is.
+        #[command(flatten)]
+        operator: Operator,
+    },
     /// Explain a condition or a reason, and what to do next
     #[command(after_help = "Examples:
   kubectl holdfast explain MarkerMissing

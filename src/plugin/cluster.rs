@@ -1,6 +1,7 @@
 //! All of the plugin's calls to the API server.
 
 mod claims;
+mod inventory;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config};
 
 pub use self::claims::Namespaced;
+pub use self::inventory::Resource;
 use crate::cli::Target;
 use crate::machines::{Machines, last_node, node_of};
 use crate::notice::Notice;

@@ -9,6 +9,7 @@ mod explain;
 mod freshness;
 mod generate;
 mod machines;
+mod migrate;
 mod next;
 mod notice;
 mod operator;
@@ -102,7 +103,7 @@ fn run(cli: cli::Cli) -> Result<(), Failure> {
 
 async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(), Failure> {
     use cli::Command;
-    if target.all_namespaces && !matches!(command, Command::Status { .. }) {
+    if target.all_namespaces && !matches!(command, Command::Status { .. } | Command::Migrate { .. }) {
         return Err(Failure::with(
             code::USAGE,
             "-A works only with status: other commands act on one GarageCluster, so select its namespace with -n",
@@ -155,6 +156,9 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
         Command::ReplaceClaims { cluster, member, new, image, yes, dry_run } => {
             let options = claims::Options { new, image, yes, dry_run };
             Box::pin(claims::replace(&api, &cluster, &member, &options)).await
+        }
+        Command::Migrate { verify, operator } => {
+            Box::pin(migrate::run(&api, target, verify, operator.lease)).await
         }
         Command::Explain { .. } | Command::Completions { .. } | Command::Man { .. } => Ok(()),
     }

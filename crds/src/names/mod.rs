@@ -5,6 +5,7 @@
 mod claim;
 mod computed;
 mod config;
+pub mod previous;
 
 pub use claim::{ClaimError, HostPathClaim, clean_path, overlap};
 pub use computed::{

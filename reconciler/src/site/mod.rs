@@ -3,6 +3,7 @@
 //!
 //! The planners here are pure functions from a [`member::Roster`] to actions. [`crate::operate`] calls them in order.
 
+pub(crate) mod adoption;
 pub mod clients;
 pub mod compare;
 pub mod condition;

@@ -179,16 +179,12 @@ pub fn plan(
         actions.push(Action::Create(credentials_object(&site.id, &name, &values)));
         return Plan::Making(actions);
     }
-    let sources: Vec<String> = values
-        .iter()
-        .map(|value| {
-            format!("{}={}/{}:{}", value.key, site.id.namespace, value.source.name, value.source.key)
-        })
-        .collect();
+    let sources =
+        sources(&site.id, &values, annotations.get(annotation::cluster::STATIC_CREDENTIALS_SOURCES));
     let wanted = [
         (annotation::cluster::STATIC_CREDENTIALS_SECRET, name.clone()),
         (annotation::cluster::STATIC_CREDENTIALS_REVISION, revision),
-        (annotation::cluster::STATIC_CREDENTIALS_SOURCES, sources.join(",")),
+        (annotation::cluster::STATIC_CREDENTIALS_SOURCES, sources),
     ];
     if recorded.is_some() && wanted.iter().any(|(key, value)| annotations.get(*key) != Some(value)) {
         actions.push(annotate(&site.id, annotations, resource_version, &wanted));
@@ -229,6 +225,15 @@ pub fn plan(
     }
     let token_key = consul_token.is_some().then_some(rpc);
     Plan::Ready(Ready { mounted: Mounted { files }, token_key, consul_token }, actions)
+}
+
+/// Where each credential comes from, as the JSON object that garage-operator needs to take a site back. A list as earlier releases
+/// wrote it stays while it is true.
+fn sources(id: &ClusterId, values: &[Credential<'_>], stored: Option<&String>) -> String {
+    let source = |it: &Credential<'_>| format!("{}/{}:{}", id.namespace, it.source.name, it.source.key);
+    let list: Vec<String> = values.iter().map(|it| format!("{}={}", it.key, source(it))).collect();
+    let sorted: BTreeMap<&str, String> = values.iter().map(|it| (it.key, source(it))).collect();
+    stored.filter(|stored| **stored == list.join(",")).cloned().unwrap_or_else(|| json!(sorted).to_string())
 }
 
 /// Whether a Secret is owned by another object than this cluster, which is gone if it had the same name.

@@ -63,7 +63,7 @@ pub(super) async fn run(
         let why = waits.map_or_else(String::new, |waits| format!(": {waits}"));
         let parts = unwatched(&live.raw["status"], &format!("the GarageCluster is being deleted{why}"));
         write(shared, &live, &parts, memory, now).await?;
-        return Ok(Next::Idle);
+        return release_finalizers(shared, &live).await;
     }
 
     let live = service_pass::protect_from_flux(shared, live).await?;
@@ -96,6 +96,23 @@ fn report_unsupported(shared: &Shared, live: &Live, view: &KubernetesView, parts
     let nodes = nodes.values().map(AsRef::as_ref);
     let condition = shared.settings.pools.manage.then(|| site::unsupported::condition(&live.raw, nodes));
     parts.set_or_remove(ConditionType::UnsupportedFields, condition.flatten());
+}
+
+/// Lets a deleted cluster go that still has the finalizers of garage-operator.
+async fn release_finalizers(shared: &Shared, live: &Live) -> Result<Next, Error> {
+    if !shared.settings.pools.manage {
+        return Ok(Next::Idle);
+    }
+    let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
+    let (nodes, claims) =
+        (shared.stores.garage_nodes.of(&namespace, &name), shared.stores.claims.of(&namespace, &name));
+    let actions = site::adoption::on_deletion(&live.cluster, &nodes, &claims);
+    let mut next = Next::Idle;
+    for action in &actions {
+        let is_done = shared.context.write(action).await?.executed();
+        next = Next::Active(if is_done { AFTER_ACTION } else { ACTIVE });
+    }
+    Ok(next)
 }
 
 /// What a pass decided about one cluster.

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::pools::{NAMESPACE, World, cluster};
+use super::pools::{World, cluster};
 use crate::act::Kind;
 
 /// The storage class for which volumes exist.
@@ -65,7 +65,7 @@ impl World {
             if self.get(Kind::PersistentVolumeClaim, &claim_name).is_none() {
                 let mut claim = claim.clone();
                 claim["metadata"]["name"] = claim_name.clone().into();
-                claim["metadata"]["namespace"] = NAMESPACE.into();
+                claim["metadata"]["namespace"] = set["metadata"]["namespace"].clone();
                 claim["metadata"]["uid"] = format!("PersistentVolumeClaim-{claim_name}").into();
                 self.put(
                     Kind::PersistentVolumeClaim,
@@ -78,7 +78,7 @@ impl World {
         let pod = json!({
             "apiVersion": "v1", "kind": "Pod",
             "metadata": {
-                "name": name, "namespace": NAMESPACE, "uid": format!("pod-{}", self.version),
+                "name": name, "namespace": set["metadata"]["namespace"], "uid": format!("pod-{}", self.version),
                 "labels": template["metadata"]["labels"],
                 "annotations": template["metadata"]["annotations"],
                 "ownerReferences": [{ "apiVersion": "apps/v1", "kind": "StatefulSet", "name": set["metadata"]["name"],

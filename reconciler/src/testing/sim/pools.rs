@@ -405,7 +405,7 @@ impl World {
             .as_str()
             .unwrap()
             .to_owned();
-        self.perform(&write.action(NAMESPACE, &self.name, &version));
+        self.perform(&write.action(typed.metadata.namespace.as_deref().unwrap(), &self.name, &version));
         true
     }
 

@@ -1,0 +1,242 @@
+//! Decides what is adopted, what forbids a migration, and what is not confirmed yet. Pure.
+
+use holdfast_crds::buckets::names::COSI_MANAGED;
+use holdfast_crds::conditions::{ConditionType, OF_THE_FULL_OPERATOR};
+use holdfast_crds::names::{ONE_SHOT, PREFIX, previous};
+use holdfast_crds::node::GarageNode;
+use holdfast_crds::status::NodeLocalService;
+use holdfast_crds::support::unsupported;
+use holdfast_crds::v1beta2::GarageCluster;
+use serde::Deserialize as _;
+use serde_json::Value;
+
+use super::inventory::{
+    Inventory, annotation, belongs_to, condition, has_pods, items, name, namespace, text, title,
+};
+
+/// The lines of the report.
+#[derive(Debug, Default)]
+pub struct Findings {
+    /// What each site consists of.
+    pub sites: Vec<String>,
+    /// What could break a running site.
+    pub blockers: Vec<String>,
+    /// What stops working or stays behind, without harm to the data.
+    pub warnings: Vec<String>,
+    /// What this operator has yet to confirm.
+    pub pending: Vec<String>,
+}
+
+/// Which operators are installed.
+pub fn operators(inventory: &Inventory) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (product, deployments) in
+        [(previous::NAME, &inventory.previous), ("garage-holdfast", &inventory.ours)]
+    {
+        lines.extend(deployments.is_empty().then(|| format!("{product} is not installed")));
+        lines.extend(deployments.iter().map(|deployment| {
+            let state = if has_pods(deployment) { "runs" } else { "is scaled to 0" };
+            format!("{product} {state}: {}", title(deployment))
+        }));
+    }
+    let effect = if inventory.previous_runs() {
+        "must be removed with garage-operator"
+    } else {
+        "is left over, and can block changes to Garage objects and to every claim in the cluster"
+    };
+    lines.extend(inventory.webhooks.iter().map(|webhook| format!("{} {effect}", title(webhook))));
+    lines
+}
+
+pub fn check(inventory: &Inventory) -> Findings {
+    let mut found = Findings { pending: inventory.doubts.clone(), ..Findings::default() };
+    if inventory.cluster_crd().is_some() && !inventory.has_usable_crd() {
+        let what =
+            "GarageClusters are not stored as v1beta2: upgrade garage-operator to 0.7.5 or newer first";
+        found.blockers.push(what.to_owned());
+    }
+    for object in inventory.clusters.iter().chain(&inventory.nodes) {
+        for field in unsupported(object) {
+            let list = if field.forbids_migration { &mut found.blockers } else { &mut found.warnings };
+            list.push(format!("{}: {field}", title(object)));
+        }
+    }
+    for cluster in &inventory.clusters {
+        site(inventory, cluster, &mut found);
+    }
+    for object in &inventory.others {
+        other(inventory, object, &mut found);
+    }
+    found
+}
+
+fn is_deleted(object: &Value) -> bool {
+    !object["metadata"]["deletionTimestamp"].is_null()
+}
+
+fn site(inventory: &Inventory, cluster: &Value, found: &mut Findings) {
+    let site = format!("{}/{}", namespace(cluster), name(cluster));
+    let own = |all: &'_ [Value]| -> Vec<Value> {
+        all.iter().filter(|it| belongs_to(it, cluster)).cloned().collect()
+    };
+    let (nodes, claims, others) = (own(&inventory.nodes), own(&inventory.claims), own(&inventory.others));
+    let typed = match GarageCluster::deserialize(cluster) {
+        Ok(typed) => typed,
+        Err(error) => {
+            return found.blockers.push(format!("{}: this release cannot read it: {error}", title(cluster)));
+        }
+    };
+    let is_handle = typed.spec.storage.is_none();
+    let count = |kind: &str| others.iter().filter(|it| it["kind"] == kind).count();
+    let members = if is_handle {
+        "no storage members".to_owned()
+    } else {
+        format!(
+            "members {}, claims {}, layout version {}",
+            nodes.len(),
+            claims.len(),
+            cluster["status"]["layoutVersion"]
+        )
+    };
+    let (buckets, keys) = (count("GarageBucket"), count("GarageKey"));
+    found.sites.push(format!("{site}: {members}, buckets {buckets}, keys {keys}"));
+
+    // Once this operator runs the site, holds and deletions are its own.
+    let is_adopted = inventory.is_switched() && !cluster["status"]["memberRollout"].is_null();
+    let mut open: Vec<String> = typed.layout_in_other_hands().map(str::to_owned).into_iter().collect();
+    if !is_adopted {
+        open.extend(unfinished(cluster, &typed));
+        let deleted = [cluster].into_iter().chain(&nodes).chain(&claims).filter(|it| is_deleted(it));
+        open.extend(deleted.map(|it| format!("the deletion of {}", title(it))));
+        for node in &nodes {
+            member(node, &mut open, found);
+        }
+    }
+    let wait = |what| format!("{site}: {what} is not finished; let garage-operator finish it");
+    found.blockers.extend(open.into_iter().map(wait));
+
+    for request in ONE_SHOT.into_iter().filter(|it| annotation(cluster, &format!("{PREFIX}{it}")).is_some()) {
+        found.warnings.push(format!("{site}: this operator ignores the annotation {request}"));
+    }
+    if !is_handle && cluster["spec"]["layoutManagement"]["autoApply"] == false {
+        found.warnings.push(format!(
+            "{site}: spec.layoutManagement.autoApply is false, which garage-operator stores by default. This operator then leaves \
+             the roles of new members to you; set it to true to have them assigned"
+        ));
+    }
+    if let Some(secret) = inventory.token_secrets.iter().find(|it| belongs_to(it, cluster)) {
+        found.warnings.push(format!(
+            "{site}: garage-operator's own admin token, in {}, has full access and does not expire; revoke it after the migration",
+            title(secret)
+        ));
+    }
+    if inventory.is_switched() && !is_handle {
+        confirm(inventory, cluster, &site, is_adopted, found);
+    }
+}
+
+/// The operations of garage-operator that a cluster's status shows, apart from those that stop this operator too.
+fn unfinished(cluster: &Value, typed: &GarageCluster) -> Vec<String> {
+    let status = &cluster["status"];
+    let is_false = |kind| condition(cluster, kind).is_some_and(|it| it["status"] != "True");
+    let is_behind = status["observedGeneration"].as_i64() < cluster["metadata"]["generation"].as_i64();
+    [
+        (is_behind, "the latest change of the spec"),
+        (
+            items(&status["autoModePvcHandoffs"]).next().is_some(),
+            "a handover of claims (status.autoModePvcHandoffs)",
+        ),
+        (items(&status["layoutHistory"]["versions"]).any(|it| it["status"] == "Draining"), "a layout change"),
+        (is_false("LegacySTSMigrated"), "the move to one StatefulSet per member (LegacySTSMigrated)"),
+        (is_false("StorageTopologyReady"), "a change of the members (StorageTopologyReady)"),
+        (is_false("StorageRolloutReady"), "a rollout (StorageRolloutReady)"),
+        (typed.service().is_some_and(NodeLocalService::is_under_way), "a hold or a replacement"),
+    ]
+    .into_iter()
+    .filter(|(is_open, _)| *is_open)
+    .map(|(_, what)| what.to_owned())
+    .collect()
+}
+
+fn member(node: &Value, open: &mut Vec<String>, found: &mut Findings) {
+    let title = title(node);
+    match GarageNode::deserialize(node) {
+        Ok(typed) => open.extend(typed.in_other_hands().map(|what| format!("the {what} of {title}"))),
+        Err(error) => found.blockers.push(format!("{title}: this release cannot read it: {error}")),
+    }
+    let status = &node["status"];
+    if !text(&status["cyclePhase"]).is_empty() {
+        open.push(format!("the replacement of {title} (status.cyclePhase)"));
+    }
+    if status["inLayout"] != true || text(&status["nodeId"]).is_empty() {
+        open.push(format!("adding {title} to the layout"));
+    } else if status["connected"] != true {
+        found.warnings.push(format!("{title} is down; it is adopted as it is"));
+    }
+}
+
+fn confirm(inventory: &Inventory, cluster: &Value, site: &str, is_adopted: bool, found: &mut Findings) {
+    let ready = condition(cluster, ConditionType::NodeLocalPoolsReady.as_str()).filter(|_| is_adopted);
+    let Some(ready) = ready else {
+        return found.pending.push(format!(
+            "{site}: the operator does not run it yet. If that lasts, check the chart values pools.manage and watch.namespaces"
+        ));
+    };
+    if ready["status"] != "True" {
+        found.pending.push(format!("{site}: {}: {}", text(&ready["reason"]), text(&ready["message"])));
+    } else if let Some(kind) =
+        OF_THE_FULL_OPERATOR.into_iter().find(|kind| condition(cluster, kind).is_some())
+    {
+        found.pending.push(format!("{site}: it still has garage-operator's condition {kind}"));
+    }
+    let rollout = condition(cluster, ConditionType::StorageRolloutReady.as_str());
+    if let Some(rollout) = rollout.filter(|it| it["status"] != "True" && ready["status"] == "True") {
+        found.warnings.push(format!("{site}: {}", text(&rollout["message"])));
+    }
+    // The API server writes these times, in a form that sorts.
+    let created = |object: &Value| text(&object["metadata"]["creationTimestamp"]).to_owned();
+    let installed = inventory.ours.iter().map(created).min().unwrap_or_default();
+    let pods: Vec<&Value> = inventory.pods.iter().filter(|pod| belongs_to(pod, cluster)).collect();
+    let older = pods.iter().filter(|pod| created(pod) < installed).count();
+    found.sites.push(format!(
+        "{site}: adopted; {older} of {} Pods are older than this operator's installation",
+        pods.len()
+    ));
+}
+
+/// A bucket, key, grant or admin token.
+fn other(inventory: &Inventory, object: &Value, found: &mut Findings) {
+    let title = title(object);
+    if object["kind"] == "GarageReferenceGrant" {
+        return;
+    }
+    if object["kind"] == "GarageAdminToken" {
+        return found.warnings.push(format!(
+            "{title}: this kind is not run. Its Secret stays, but changes have no effect, and deleting it needs its finalizer \
+             removed by hand"
+        ));
+    }
+    if object["metadata"]["labels"][COSI_MANAGED] == "true" {
+        return found.blockers.push(format!(
+            "{title} belongs to garage-operator's COSI driver, which stops with it; declare it without COSI first"
+        ));
+    }
+    if !object["spec"]["websiteExposure"].is_null() {
+        found
+            .warnings
+            .push(format!("{title}: spec.websiteExposure is not supported; maintain its route yourself"));
+    }
+    match (inventory.is_switched(), condition(object, ConditionType::Adopted.as_str())) {
+        (false, _) if is_deleted(object) => found.blockers.push(format!("the deletion of {title} is not finished")),
+        (false, _) if object["status"]["phase"] != "Ready" => {
+            found.warnings.push(format!("{title} is not Ready under garage-operator"));
+        }
+        (true, Some(adopted)) if adopted["status"] != "True" => {
+            found.pending.push(format!("{title}: {}", text(&adopted["message"])));
+        }
+        (true, None) if object["status"]["phase"] == "Ready" => found.pending.push(format!(
+            "{title}: the operator has not checked it yet. If that lasts, check the chart value buckets.manage"
+        )),
+        _ => {}
+    }
+}

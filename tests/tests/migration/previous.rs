@@ -1,0 +1,176 @@
+//! Builds a site as garage-operator leaves it, from `tests/fixtures/migration`. No operator takes part.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use holdfast_crds::names::config_hash;
+use holdfast_tests::bed::{Bed, tools};
+use holdfast_tests::load::Store;
+use holdfast_tests::site::{Member, Site};
+use serde::Deserialize as _;
+use serde_json::{Value, json};
+
+use crate::steps::{Result, eventually};
+
+const SITE: &str = include_str!("../../fixtures/migration/site.yaml");
+const MEMBER: &str = include_str!("../../fixtures/migration/member.yaml");
+const BUCKET: &str = include_str!("../../fixtures/migration/bucket.yaml");
+/// The start of the hash of the fixture's garage.toml.
+const CONFIG_HASH: &str = "f88252cf72130734";
+const TOKEN_ID: &str = "58af76b13160ce857c597efb";
+
+fn documents(text: &str) -> Result<Vec<Value>> {
+    Ok(serde_norway::Deserializer::from_str(text)
+        .map(Value::deserialize)
+        .collect::<std::result::Result<_, _>>()?)
+}
+
+/// Installs a Helm release that owns the CRDs and a Deployment, as garage-operator's does.
+pub async fn install(bed: &Bed) -> Result<()> {
+    let chart = bed.root.join("garage-operator");
+    let templates = chart.join("templates");
+    fs::create_dir_all(&templates)?;
+    fs::write(chart.join("Chart.yaml"), "{apiVersion: v2, name: garage-operator, version: 0.7.5}")?;
+    fs::write(templates.join("operator.yaml"), include_str!("../../fixtures/migration/operator.yaml"))?;
+    fs::write(
+        templates.join("crds.yaml"),
+        "{{ range .Files.Glob \"*.crd\" }}\n---\n{{ toString . }}\n{{ end }}",
+    )?;
+    for file in fs::read_dir(tools::chart().join("files/crds"))? {
+        let mut crd: Value = serde_norway::from_str(&fs::read_to_string(file?.path())?)?;
+        crd["metadata"]["annotations"] = json!({"helm.sh/resource-policy": "keep"});
+        let name = format!("{}.crd", crd["spec"]["names"]["plural"].as_str().unwrap());
+        fs::write(chart.join(name), serde_norway::to_string(&crd)?)?;
+    }
+    let place = ["--namespace", "garage-operator-system", "--create-namespace", "--wait", "--timeout", "10m"];
+    bed.helm(&[&["install", "garage-operator", chart.to_str().unwrap()], &place[..]].concat()).await?;
+    Ok(())
+}
+
+/// Creates objects, and replaces the fixtures' placeholders with the values of this cluster.
+struct Builder<'a> {
+    bed: &'a Bed,
+    values: BTreeMap<String, String>,
+    /// The objects whose status has yet to be written.
+    created: Vec<Value>,
+}
+
+impl Builder<'_> {
+    fn fill(&self, object: &Value) -> String {
+        self.values.iter().rev().fold(object.to_string(), |text, (from, to)| text.replace(from, to))
+    }
+
+    async fn create(&mut self, objects: Vec<Value>) -> Result<()> {
+        for object in objects {
+            let mut new = object.clone();
+            new.as_object_mut().unwrap().remove("status");
+            new["metadata"].as_object_mut().unwrap().remove("uid");
+            let create = ["create", "-f", "-", "-o", "jsonpath={.metadata.uid}"];
+            let uid = self.bed.kubectl_with(&create, Some(&self.fill(&new))).await?;
+            let (kind, name) =
+                (object["kind"].as_str().unwrap(), object["metadata"]["name"].as_str().unwrap());
+            self.values.insert(format!("UID({kind}/{name})"), uid);
+            self.created.push(object);
+        }
+        Ok(())
+    }
+
+    async fn write_status(&self) -> Result<()> {
+        for object in self.created.iter().filter(|object| !object["status"].is_null()) {
+            let (kind, name) =
+                (object["kind"].as_str().unwrap(), object["metadata"]["name"].as_str().unwrap());
+            let patch = self.fill(&json!({"status": object["status"]}));
+            let args =
+                ["-n", "garage", "patch", kind, name, "--subresource=status", "--type=merge", "-p", &patch];
+            self.bed.kubectl(&args).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Builds the site, and returns its bucket with the credentials of its GarageKey.
+pub async fn build(bed: &Bed, site: &Site) -> Result<Store> {
+    let mut builder = Builder { bed, values: BTreeMap::new(), created: Vec::new() };
+    let mut objects = documents(SITE)?;
+    shorten_rpc_timeout(&mut objects, &mut builder.values);
+    builder.create(objects).await?;
+    let names = [0, 1, 2].map(|ordinal| site.garage_node(ordinal));
+    for name in &names {
+        builder.create(documents(&MEMBER.replace("IDENTITY", "ID(MEMBER)").replace("MEMBER", name))?).await?;
+    }
+
+    let (mut members, mut peers, mut roles) = (Vec::new(), Vec::new(), Vec::new());
+    for name in &names {
+        let (member, id) =
+            eventually(&format!("{name} runs"), async || identity(bed, site, name).await).await?;
+        let uid = &builder.values["UID(GarageCluster/garage)"];
+        let tags = ["cluster:garage/garage", &format!("cluster-uid:{uid}"), "tier:storage", &member.pod];
+        roles.push(json!({"id": id, "zone": "default", "capacity": 5_u64 << 30, "tags": tags}));
+        peers.push(format!("{id}@{}:3901", member.ip));
+        builder.values.insert(format!("ID({name})"), id);
+        members.push(member);
+    }
+    let first = &members[0];
+    site.tell(first, "UpdateClusterLayout", json!({"roles": roles})).await?;
+    site.tell(first, "ApplyClusterLayout", json!({"version": 1})).await?;
+    for member in &members {
+        eventually("the members are connected", async || {
+            site.tell(member, "ConnectClusterNodes", json!(peers)).await?;
+            let health = site.ask(member, "GetClusterHealth").await?;
+            if health["status"] == "healthy" && health["storageNodes"] == 3 {
+                Ok(())
+            } else {
+                Err(health.to_string().into())
+            }
+        })
+        .await?;
+    }
+
+    let token =
+        site.tell(first, "CreateAdminToken", json!({"name": "garage-operator", "scope": ["*"]})).await?;
+    let id = token["id"].as_str().ok_or("no token")?;
+    builder.values.insert(TOKEN_ID.to_owned(), id.to_owned());
+    site.annotate(bed, "garage.rajsingh.info/operator-admin-token-id", Some(id)).await?;
+
+    site.store(&members, "plain").await?;
+    let bucket = site.ask(first, "GetBucketInfo?globalAlias=plain").await?["id"].clone();
+    let objects = documents(BUCKET)?;
+    let [id, secret] = ["access-key-id", "secret-access-key"]
+        .map(|key| objects[2]["stringData"][key].as_str().unwrap().to_owned());
+    site.tell(first, "ImportKey", json!({"accessKeyId": id, "secretAccessKey": secret, "name": "writer"}))
+        .await?;
+    let allow = json!({"bucketId": bucket, "accessKeyId": id, "permissions": {"read": true, "write": true}});
+    site.tell(first, "AllowBucketKey", allow).await?;
+    builder.values.insert("BUCKET_ID".to_owned(), bucket.as_str().unwrap().to_owned());
+    builder.create(objects).await?;
+    builder.write_status().await?;
+    bed.apply(include_str!("../../fixtures/migration/webhooks.yaml")).await?;
+    for member in &members {
+        let store = Store::with_key("plain", &id, &secret, member.s3());
+        eventually("the member knows the key", async || Ok(store.put("probe", "text".into()).await?)).await?;
+    }
+    Ok(Store::with_key("plain", &id, &secret, first.s3()))
+}
+
+/// A proof waits for two RPC timeouts, which are 300 s by default. The names that depend on garage.toml follow the change.
+fn shorten_rpc_timeout(objects: &mut [Value], values: &mut BTreeMap<String, String>) {
+    for object in objects {
+        if object["kind"] == "GarageCluster" {
+            object["spec"]["network"]["rpcTimeout"] = json!("10s");
+        } else if let Some(toml) = object["data"]["garage.toml"].as_str() {
+            let toml = toml.replace("bootstrap_peers", "rpc_timeout_msec = 10000\nbootstrap_peers");
+            for length in [12, 16] {
+                values.insert(CONFIG_HASH[..length].to_owned(), config_hash(&toml)[..length].to_owned());
+            }
+            object["data"]["garage.toml"] = toml.into();
+        }
+    }
+}
+
+async fn identity(bed: &Bed, site: &Site, name: &str) -> Result<(Member, String)> {
+    let member = site.claim_member(bed, name).await?;
+    let info = site.ask(&member, "GetNodeInfo?node=self").await?;
+    let id =
+        info["success"].as_object().and_then(|nodes| nodes.keys().next()).ok_or_else(|| info.to_string())?;
+    Ok((member, id.clone()))
+}
