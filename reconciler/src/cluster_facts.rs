@@ -6,7 +6,7 @@ use std::sync::Arc;
 use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::ids::{NodeId, Pair, RequestToken};
 use holdfast_crds::names::{HostPathClaim, annotation};
-use holdfast_crds::removal::{self, Removal};
+use holdfast_crds::removal::{self, Removal, RemovalPhase};
 use holdfast_crds::rollout::RenewalPhase;
 use holdfast_crds::spec;
 use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
@@ -41,6 +41,12 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
             .and_then(|value| RequestToken::parse(value).ok().flatten())
             .map(|token| token.to_string()),
         needed_since: cluster.removal_under_way().and_then(Removal::needed_proof),
+        leaving: cluster
+            .removal()
+            .filter(|it| {
+                matches!(it.phase, RemovalPhase::Applying | RemovalPhase::Settling | RemovalPhase::Withdrawn)
+            })
+            .and_then(|it| it.node_id),
         accepted_loss: cluster.annotation(annotation::cluster::ACCEPT_METADATA_LOSS).map(str::to_owned),
         replication_factor: usize::try_from(
             running.map_or(spec.replication_factor().into(), |config| config.replication_factor),

@@ -11,7 +11,7 @@ use holdfast_crds::status::{Phase, Redundancy};
 use sha2::{Digest, Sha256};
 
 use super::facts::Facts;
-use crate::observe::Partition;
+use crate::observe::{Database, Partition};
 
 /// Bytes that one block is allowed to account for. Garage's default block size is 1 MiB.
 const LARGEST_BLOCK: i64 = 32 << 20;
@@ -71,7 +71,8 @@ impl Databases {
             }
         }
         if f.local.iter().any(|id| all.records.contains_key(id)) {
-            all.records.retain(|id, _| f.storage.contains(id) || f.without == Some(*id));
+            all.records
+                .retain(|id, _| f.storage.contains(id) || [f.without, f.site.leaving].contains(&Some(*id)));
         }
         all
     }
@@ -226,6 +227,16 @@ fn sign_of_loss(f: &Facts<'_>, record: &DatabaseRecord, seen: &Seen) -> Option<L
     // A running process keeps its database. A Pod's status is no proof of that, because it lags behind a restart.
     let same_process = f.site.alone && now.process.is_some() && now.process == then.process;
     (both && !same_process && !was_freed(record, then, seen)).then_some(LossSign::Shrunk)
+}
+
+/// Whether the database of a node that has lost its role is not the recorded one. A handover lowers the references first and the
+/// blocks ten minutes later, so only a loss shows both at once (D13).
+pub(crate) fn is_emptied(record: &DatabaseRecord, now: &Database) -> bool {
+    let has_shrunk = |then: &DatabaseState| {
+        is_far_below(signed(now.sizes.blocks), then.blocks)
+            && is_far_below(signed(now.sizes.block_refs), then.block_refs)
+    };
+    record.suspected_loss.is_some() || record.intact.as_ref().is_some_and(has_shrunk)
 }
 
 /// Whether the data disk shrank with the database, as it does when objects are deleted.

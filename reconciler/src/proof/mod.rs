@@ -47,6 +47,7 @@ use holdfast_crds::requests::RequestToken;
 use holdfast_crds::status::{Phase, Redundancy, Time};
 
 pub use condition::Condition;
+pub(crate) use databases::is_emptied;
 pub use expiry::{EXPIRES_AFTER, has_expired};
 pub use facts::{Facts, NodeFacts};
 pub use federation::hold_down;

@@ -28,6 +28,8 @@ pub struct Site {
     pub token: Option<String>,
     /// A removal needs a proof that started at or after this time.
     pub needed_since: Option<Time>,
+    /// The identity whose database record is kept although it has no role (D13).
+    pub leaving: Option<NodeId>,
     /// `accept-metadata-loss`, or the flag of that name.
     pub accepted_loss: Option<String>,
     /// The replication factor, where it is known.

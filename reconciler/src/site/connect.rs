@@ -17,7 +17,8 @@ const TOLD: usize = 4;
 pub(crate) fn plan(members: &Roster<'_>, apart: &[Apart<'_>], input: &Input<'_>, actions: &mut Vec<Action>) {
     let Ok(core) = &input.observation.garage.core else { return };
     // An identity that contradicts the records is introduced as well: a refill needs its peers to see it.
-    let running: Vec<(&Process, Peer)> = members.all.values().filter_map(process).collect();
+    let running: Vec<(&Process, Peer)> =
+        members.all.values().filter_map(|member| process(member, input)).collect();
     let hub = core
         .answering
         .and_then(|id| running.iter().find(|(process, _)| process.id == Some(id)))
@@ -34,8 +35,8 @@ pub(crate) fn plan(members: &Roster<'_>, apart: &[Apart<'_>], input: &Input<'_>,
         actions.push(Action::ConnectNodes { at: hub.admin, peers: strangers });
     }
     for (viewer, unseen) in apart.iter().take(TOLD) {
-        let Some((told, _)) = process(viewer) else { continue };
-        let peers = unseen.iter().filter_map(|member| process(member)).map(|(_, peer)| peer).collect();
+        let Some((told, _)) = process(viewer, input) else { continue };
+        let peers = unseen.iter().filter_map(|member| process(member, input)).map(|(_, peer)| peer).collect();
         actions.push(Action::ConnectNodes { at: told.admin, peers });
     }
 }
@@ -51,7 +52,7 @@ pub(crate) fn apart<'a>(members: &'a Roster<'_>, input: &Input<'_>) -> Vec<Apart
     let up: Vec<(&Member<'_>, NodeId)> = members
         .all
         .values()
-        .filter_map(|member| Some((member, process(member)?.1.id)))
+        .filter_map(|member| Some((member, process(member, input)?.1.id)))
         .filter(|(_, id)| core.nodes.get(id).is_some_and(|node| node.is_up))
         .collect();
     let sees = |viewer: &NodeId, id: &NodeId| match views.get(viewer) {
@@ -75,8 +76,10 @@ pub(crate) fn apart<'a>(members: &'a Roster<'_>, input: &Input<'_>) -> Vec<Apart
     apart
 }
 
-/// The process of a member that runs and has told its identity, and what its peers have to know of it.
-fn process<'a>(member: &'a Member<'_>) -> Option<(&'a Process, Peer)> {
+/// The process of a member that runs and has told its identity, and what its peers have to know of it. A removed identity is
+/// never introduced, because it would send its outdated tables to the others (D11).
+fn process<'a>(member: &'a Member<'_>, input: &Input<'_>) -> Option<(&'a Process, Peer)> {
     let process = member.process.as_ref()?;
-    Some((process, Peer { id: process.id?, address: process.rpc }))
+    let id = process.id.filter(|id| !input.observation.kubernetes.cluster.has_removed(*id))?;
+    Some((process, Peer { id, address: process.rpc }))
 }

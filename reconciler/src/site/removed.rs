@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::Pair;
 use holdfast_crds::names::label;
-use holdfast_crds::removal::RemovedMember;
+use holdfast_crds::removal::{RemovalPhase, RemovedMember};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
@@ -51,6 +51,12 @@ pub(crate) fn in_the_way(view: &KubernetesView, name: &str) -> Option<Problem> {
 /// Whether this member is being removed, so that it is meant to have no role.
 pub(crate) fn is_leaving(view: &KubernetesView, member: &Pair) -> bool {
     view.cluster.removal_under_way().is_some_and(|removal| removal.pair().as_ref() == Some(member))
+}
+
+/// D14: whether this member may have data but no role, so that deleting its GarageNode must not delete its claims.
+pub(crate) fn needs_its_disks(view: &KubernetesView, member: &Pair) -> bool {
+    let withdrawn = view.cluster.removal().filter(|it| it.phase == RemovalPhase::Withdrawn);
+    is_leaving(view, member) || withdrawn.is_some_and(|it| it.pair().as_ref() == Some(member))
 }
 
 /// Whether this Pod belongs to the member that is being removed.

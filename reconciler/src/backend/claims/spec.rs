@@ -14,7 +14,7 @@ use crate::observe::KubernetesView;
 use crate::site::condition::Problem;
 use crate::site::model::{Launch, OnClaims, PodTemplate, Settings, Site};
 use crate::site::render::toml::quoted;
-use crate::site::{identity, spec};
+use crate::site::{identity, removed, spec};
 
 /// Keys of a GarageNode's `storage` that override a line of garage.toml.
 const SETTINGS: [(&str, &str); 4] = [
@@ -35,7 +35,13 @@ pub(crate) fn read(
     let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
     let members =
         nodes.filter_map(|node| Some((node.member().filter(|it| it.garage_node().is_some())?, node)));
-    members.map(|(pair, node)| member(site, tier, settings, pair, node, problems)).collect()
+    members
+        .map(|(pair, node)| {
+            let mut member = member(site, tier, settings, pair, node, problems);
+            member.deletes_claims &= !removed::needs_its_disks(view, &member.pair);
+            member
+        })
+        .collect()
 }
 
 fn member(

@@ -36,6 +36,16 @@ pub(super) fn withdrawn(removal: &Removal) -> Condition {
     Condition::no(Reason::Withdrawn, message)
 }
 
+/// D14: the GarageNode was deleted while its member had no role.
+pub(super) fn abandoned(removal: &Removal) -> Condition {
+    let message = format!(
+        "keep the disk of {}: GarageNode {} was deleted before the removal ended, and the disk may have the only copy of some \
+         data. Recreate it without the annotation drain. If the disk is lost, request a proof",
+        removal.member, removal.garage_node
+    );
+    Condition::no(Reason::Stalled, message)
+}
+
 /// The operator does not fight another client over the layout. A member that is being stopped runs again.
 pub(super) fn has_a_role_again(facts: &Facts<'_>, removal: &Removal, id: NodeId) -> Step {
     let mut next = removal.clone();

@@ -67,6 +67,7 @@ pub(super) fn read<'a>(
             .filter_map(|node| member::identity(node))
             .filter(|id| !given_away.contains(id) && !cluster.has_removed(*id))
             .collect(),
+        database: databases.clone().find(|it| Some(it.node_id) == current.node_id).cloned(),
         suspects: databases.filter(|it| it.suspected_loss.is_some()).map(|it| it.node_id).collect(),
         proof: Proof::of(input.proof),
         member: member::read(input, current, own),

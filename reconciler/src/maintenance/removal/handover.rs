@@ -8,6 +8,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::removal::{Removal, RemovalPhase as Phase};
 use holdfast_crds::units::count;
 
+use super::preconditions::nodes_up;
 use super::{Facts, Step, Waits, enter, is_lost};
 use crate::observe::{Core, judge};
 use crate::proof::Workers;
@@ -94,7 +95,8 @@ pub(super) fn wait(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId
             at.plus_seconds(facts.timings.quiet_min)
         );
     }
-    Ok(Step::keep(&next, Reason::MovingData, &why).with(facts.member.disconnect.clone()))
+    let disconnect = facts.member.disconnect.clone().filter(|_| nodes_up(facts, core, id).is_ok());
+    Ok(Step::keep(&next, Reason::MovingData, &why).with(disconnect))
 }
 
 pub(super) fn verify(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<Step, Waits> {

@@ -8,6 +8,7 @@ use super::preconditions::{self, is_anything_staged};
 use super::{Facts, Step, Waits, enter, is_lost};
 use crate::act::Action;
 use crate::observe::{Core, judge};
+use crate::proof;
 use crate::site::layout::unsettled;
 
 /// A skip that has changed nothing is repeated after this many seconds.
@@ -22,6 +23,10 @@ pub(super) fn begin(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeI
 
 /// What became of earlier calls is read from the roles.
 pub(super) fn apply(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<Step, Waits> {
+    if !facts.member.retain.is_empty() {
+        let step = Step::keep(removal, Reason::Applying, "its claims are being protected from deletion");
+        return Ok(step.with(facts.member.retain.clone()));
+    }
     let version = core.layout.version;
     if !core.layout.roles.contains_key(&id) {
         // A version that only one node knows is lost with that node.
@@ -57,7 +62,25 @@ pub(super) fn apply(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeI
     ]))
 }
 
+/// D13: a member that restarts with an empty database lets the layout settle, and the others never learn what it had.
+fn kept_its_database(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<(), Waits> {
+    let Some(record) = facts.database.as_ref().filter(|_| facts.spares_a_dead_node.is_err()) else {
+        return Ok(());
+    };
+    is_lost(facts, core, removal, id)?;
+    let Some(database) = facts.garage.databases.get(&id) else {
+        return Err((Reason::Settling, "it does not report its tables".to_owned()));
+    };
+    if proof::is_emptied(record, database) {
+        let why = "its metadata database has less than half of what it had, and the other nodes may never have received the \
+                   rest. Restore it from a snapshot; see 'Remove a member' in the manual";
+        return Err((Reason::Stalled, why.to_owned()));
+    }
+    Ok(())
+}
+
 pub(super) fn settle(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<Step, Waits> {
+    kept_its_database(facts, core, removal, id)?;
     let Some(why) = unsettled(core) else {
         let next = enter(removal, Phase::Moving, facts.now);
         return Ok(Step::keep(

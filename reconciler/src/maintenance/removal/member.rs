@@ -3,6 +3,7 @@
 use holdfast_crds::claims::{self, Volumes};
 use holdfast_crds::ids::{NodeId, Pair};
 use holdfast_crds::names::ClusterId;
+use holdfast_crds::names::annotation::node::ACKNOWLEDGE_LOST_SOURCE;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::removal::{self, Removal};
 use holdfast_crds::spec::PvcRetention;
@@ -18,7 +19,7 @@ use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::backend::claims::{opt_in, switch};
 use crate::maintenance::Input;
 use crate::observe::KubernetesView;
-use crate::site::{self, clients};
+use crate::site::{self, clients, scheduling};
 
 /// The identity on record.
 pub(super) fn identity(node: &GarageNode) -> Option<NodeId> {
@@ -55,14 +56,17 @@ pub(super) fn is_selected(kubernetes: &KubernetesView, pair: &Pair) -> bool {
     })
 }
 
-/// D11: whether a removed member could come back without anybody asking for it. A Node that is gone can register again with its
-/// labels, and a GitOps tool can recreate a GarageNode that the user wrote.
-pub(super) fn is_described(kubernetes: &KubernetesView, pair: &Pair) -> bool {
-    let may_return = match pair.garage_node() {
-        Some(name) => slot(kubernetes, name).is_none(),
-        None => !kubernetes.nodes.contains_key(pair.node.as_str()),
-    };
-    may_return || is_selected(kubernetes, pair)
+/// D11: whether a removed member must still not be started. A GitOps tool can recreate a GarageNode that the user wrote, and
+/// restore a Node's label. The operator cannot look at a pool's disks before Garage starts on them, so only the administrator can
+/// say that the old identity is gone.
+pub(super) fn stays_excluded(kubernetes: &KubernetesView, pair: &Pair, id: Option<NodeId>) -> bool {
+    if let Some(name) = pair.garage_node() {
+        return slot(kubernetes, name).is_none() || is_selected(kubernetes, pair);
+    }
+    let Some(node) = kubernetes.nodes.get(pair.node.as_str()) else { return true };
+    let wiped =
+        node.annotations().get(ACKNOWLEDGE_LOST_SOURCE).and_then(|value| value.parse::<NodeId>().ok());
+    if id.is_some() { wiped != id } else { is_selected(kubernetes, pair) }
 }
 
 /// A member on claims that the operator does not run cannot be stopped by it either.
@@ -85,12 +89,36 @@ fn delete(kind: Kind, object: &impl kube::Resource) -> Option<Action> {
     Some(Action::Delete { target: target(kind, object), uid, dry_run: false })
 }
 
+/// Whether a new Pod could start on the Node and the claims of this one. The operator cannot tell which volumes are local.
+fn would_return(kubernetes: &KubernetesView, pair: &Pair, pod: &Pod) -> bool {
+    let node = site::pods::node_name(pod).and_then(|name| kubernetes.nodes.get(name));
+    let Some((spec, node)) = pod.spec.as_ref().zip(node) else { return false };
+    // A DaemonSet ignores a cordon.
+    let is_cordoned =
+        pair.garage_node().is_some() && node.spec.as_ref().and_then(|it| it.unschedulable) == Some(true);
+    let is_tolerated = node.spec.iter().flat_map(|it| it.taints.iter().flatten()).all(|taint| {
+        taint.effect == "PreferNoSchedule"
+            || spec.tolerations.iter().flatten().any(|it| scheduling::bears(it, taint))
+    });
+    let is_allowed =
+        spec.node_selector.iter().flatten().all(|(key, value)| node.labels().get(key) == Some(value))
+            && scheduling::allows(spec.affinity.as_ref(), node);
+    let loses_a_claim = spec
+        .volumes
+        .iter()
+        .flatten()
+        .filter_map(|volume| kubernetes.claims.get(&volume.persistent_volume_claim.as_ref()?.claim_name))
+        .any(|claim| claim.metadata.deletion_timestamp.is_some());
+    !is_cordoned && is_tolerated && is_allowed && !loses_a_claim
+}
+
 pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode>) -> Member {
     let kubernetes = &input.observation.kubernetes;
     let Some((pair, id)) = current.pair().zip(kubernetes.cluster.id()) else {
         let why = "status.memberRemoval.current names no member".to_owned();
         return Member {
             has_clients: false,
+            retain: Vec::new(),
             disconnect: None,
             stop: Vec::new(),
             stopped: Err(why.clone()),
@@ -103,7 +131,9 @@ pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode
     let may_restart = removal::needs_two_copies(&kubernetes.cluster).is_none()
         && own.and_then(removal::acknowledged).is_none()
         && (pair.garage_node().is_some() || is_selected(kubernetes, &pair));
-    let served = pods.iter().find(|pod| may_restart && pod.metadata.uid == current.pod_uid);
+    let served = pods.iter().find(|pod| {
+        may_restart && pod.metadata.uid == current.pod_uid && would_return(kubernetes, &pair, pod)
+    });
     let (stop, records) = match pair.garage_node() {
         Some(name) => on_claims(kubernetes, name, current, own),
         None => in_a_pool(kubernetes, &pair, &id),
@@ -112,6 +142,7 @@ pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode
     let last = own.and_then(|own| delete(Kind::GarageNode, own));
     Member {
         has_clients: clients::can_leave(kubernetes, &pair),
+        retain: pair.garage_node().map(|name| retain(kubernetes, name)).unwrap_or_default(),
         disconnect: served.and_then(|pod| delete(Kind::Pod, *pod)),
         stop: stop.into_iter().collect(),
         stopped: pods.first().map_or(Ok(()), |pod| Err(format!("Pod {} has not terminated", pod.name_any()))),
@@ -156,17 +187,7 @@ fn on_claims(
     let set = kubernetes.stateful_sets.get(name).map(AsRef::as_ref);
     let stop = set.and_then(scale_down);
     // With whenDeleted: Delete, the StatefulSet owns its claims. Only whenScaled decides about those of a removed member.
-    let is_set = |owner: &OwnerReference| owner.kind == "StatefulSet" && owner.name == name;
-    let disown =
-        kubernetes.claims.values().filter(|claim| claim.owner_references().iter().any(is_set)).map(|claim| {
-            let others: Vec<_> = claim.owner_references().iter().filter(|owner| !is_set(owner)).collect();
-            let patch = PatchBuilder::new()
-                .unchanged(&claim.uid().unwrap_or_default(), &claim.resource_version().unwrap_or_default())
-                .replace(["metadata", "ownerReferences"], json!(others));
-            let target = target(Kind::PersistentVolumeClaim, claim.as_ref());
-            Action::Patch { target, status: false, patch: patch.build(), dry_run: false }
-        });
-    let mut records: Vec<Action> = stop.clone().into_iter().chain(disown).collect();
+    let mut records: Vec<Action> = stop.clone().into_iter().chain(disown(kubernetes, name)).collect();
     if records.is_empty() {
         records.extend(set.and_then(|set| delete(Kind::StatefulSet, set)));
         let given_up = own.filter(|_| current.node_id.is_some()).map(|own| given_up(kubernetes, own));
@@ -174,6 +195,45 @@ fn on_claims(
         records.extend(claims.filter_map(|claim| delete(Kind::PersistentVolumeClaim, claim.as_ref())));
     }
     (stop, records)
+}
+
+/// Takes the claims out of the ownership of this StatefulSet.
+fn disown(kubernetes: &KubernetesView, name: &str) -> Vec<Action> {
+    let is_set = |owner: &OwnerReference| owner.kind == "StatefulSet" && owner.name == name;
+    kubernetes
+        .claims
+        .values()
+        .filter(|claim| claim.owner_references().iter().any(is_set))
+        .map(|claim| {
+            let others: Vec<_> = claim.owner_references().iter().filter(|owner| !is_set(owner)).collect();
+            let patch = PatchBuilder::new()
+                .unchanged(&claim.uid().unwrap_or_default(), &claim.resource_version().unwrap_or_default())
+                .replace(["metadata", "ownerReferences"], json!(others));
+            let target = target(Kind::PersistentVolumeClaim, claim.as_ref());
+            Action::Patch { target, status: false, patch: patch.build(), dry_run: false }
+        })
+        .collect()
+}
+
+/// D14: keeps Kubernetes from deleting the claims together with this StatefulSet. The policy goes first, or the StatefulSet would
+/// own them again.
+fn retain(kubernetes: &KubernetesView, name: &str) -> Vec<Action> {
+    let deletes = |set: &&StatefulSet| {
+        let policy = set.spec.as_ref().and_then(|it| it.persistent_volume_claim_retention_policy.as_ref());
+        policy.is_some_and(|it| it.when_deleted.as_deref() == Some("Delete"))
+    };
+    let Some(set) = kubernetes.stateful_sets.get(name).map(AsRef::as_ref).filter(deletes) else {
+        return disown(kubernetes, name);
+    };
+    let patch = PatchBuilder::new()
+        .test(["metadata", "uid"], set.uid().unwrap_or_default())
+        .add(["spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted"], "Retain");
+    vec![Action::Patch {
+        target: target(Kind::StatefulSet, set),
+        status: false,
+        patch: patch.build(),
+        dry_run: false,
+    }]
 }
 
 /// Scales a StatefulSet to 0, and keeps Kubernetes from deleting its claims.

@@ -1,4 +1,4 @@
-//! Removes a storage member from a site that has more nodes than it needs. Pure. The rules D1 to D12 are in
+//! Removes a storage member from a site that has more nodes than it needs. Pure. The rules D1 to D14 are in
 //! `docs/src/rules/removal.md`.
 //!
 //! ```text
@@ -22,6 +22,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::conditions::{self, RemovalReason as Reason};
+use holdfast_crds::databases::DatabaseRecord;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::names::annotation::node::ACKNOWLEDGE_LOST_SOURCE;
 use holdfast_crds::removal::fit::Disk;
@@ -69,6 +70,8 @@ struct Facts<'a> {
     others: BTreeSet<NodeId>,
     /// The nodes whose metadata may be lost.
     suspects: BTreeSet<NodeId>,
+    /// The member's database as it was recorded while it had its role.
+    database: Option<DatabaseRecord>,
     proof: Proof,
     member: Member,
 }
@@ -87,6 +90,8 @@ struct Proof {
 struct Member {
     /// The client Service routes to it, and could route to others instead.
     has_clients: bool,
+    /// What remains to be done so that its claims outlive its GarageNode.
+    retain: Vec<Action>,
     /// Deletes the Pod that may still have client connections.
     disconnect: Option<Action>,
     /// What remains to be done to stop it.
@@ -196,10 +201,15 @@ fn is_lost(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Res
     ))
 }
 
-/// D12: a removal that has begun and makes no progress needs an administrator. The proof has its own measure of progress.
+/// D12: a removal that makes no progress needs an administrator. The proof has its own measure of progress.
 fn mark_stalled(facts: &Facts<'_>, mut step: Step) -> Step {
     let (Some(removal), Some(condition)) = (&step.removal, &mut step.condition) else { return step };
-    if !removal.phase.is_under_way() || matches!(condition.reason, Reason::Verifying | Reason::Stalled) {
+    // A refusal and another operation have their own alerts.
+    let waits_for_the_site = removal.phase == Phase::Waiting
+        && matches!(condition.reason, Reason::WaitingForNodes | Reason::WaitingForLayout);
+    if !(removal.phase.is_under_way() || waits_for_the_site)
+        || matches!(condition.reason, Reason::Verifying | Reason::Stalled)
+    {
         return step;
     }
     let blocks_due = removal.emptied_at.map(|at| at.plus_seconds(facts.timings.quiet_min));

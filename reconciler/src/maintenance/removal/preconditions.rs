@@ -22,12 +22,21 @@ pub(super) fn change(id: NodeId) -> Vec<StagedChange> {
 pub(super) fn check(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<(), Waits> {
     facts.allowed.clone().map_err(|why| (Reason::Refused, why))?;
     facts.idle.clone().map_err(|why| (Reason::WaitingForOtherOperation, why))?;
-    if let Some(other) = facts.others.iter().find(|other| !core.layout.roles.contains_key(other)) {
+    // No member gets a role while this one is down, so waiting for that would never end.
+    let is_up = judge::is_seen_up(facts.garage, core, id);
+    if let Some(other) = facts.others.iter().find(|other| is_up && !core.layout.roles.contains_key(other)) {
         return Err((Reason::WaitingForLayout, format!("node {} has yet to get its role", other.short())));
     }
     roles_are_owned(facts, core, Some(id)).map_err(|why| (Reason::Refused, why))?;
     nodes_up(facts, core, id)?;
-    rest_suffices(facts, core, id)?;
+    rest_suffices(facts, core, id).map_err(|(reason, why)| {
+        let note = if is_up {
+            ""
+        } else {
+            ". A new member gets no role while this one is down: if it is lost, replace it instead"
+        };
+        (reason, format!("{why}{note}"))
+    })?;
     let lost = is_lost(facts, core, removal, id)?;
     if !lost {
         can_hand_over(facts, core, id)?;

@@ -8,7 +8,7 @@ use holdfast_crds::spec::ZoneRedundancyMode;
 use holdfast_crds::status::Time;
 use kube::ResourceExt as _;
 
-use super::{Condition, Context, end, facts, member};
+use super::{Condition, Context, Proof, end, facts, member};
 use crate::act::Action;
 use crate::cluster_facts;
 use crate::maintenance::Input;
@@ -132,28 +132,33 @@ fn current(kubernetes: &KubernetesView, record: &MemberRemoval, now: Time) -> Op
 fn at_rest(input: &Input<'_>, mut record: MemberRemoval) -> Outcome {
     let Observation { kubernetes, garage } = input.observation;
     for removed in record.removed.iter_mut().filter(|removed| removed.excluded) {
-        removed.excluded = removed.pair().is_some_and(|pair| member::is_described(kubernetes, &pair));
+        removed.excluded =
+            removed.pair().is_some_and(|pair| member::stays_excluded(kubernetes, &pair, removed.node_id));
     }
+    let exists = |it: &Removal| nodes(kubernetes).any(|node| node.name_any() == it.garage_node);
+    let is_proven =
+        |it: &Removal| Proof::of(input.proof).verified.is_some_and(|(_, started)| started >= it.since);
     let current = record.current.take().filter(|it| {
         let has_role = garage
             .core
             .as_ref()
             .is_ok_and(|core| it.node_id.is_some_and(|id| core.layout.roles.contains_key(&id)));
-        let exists = nodes(kubernetes).any(|node| node.name_any() == it.garage_node);
         let is_excluded =
             record.removed.iter().any(|removed| removed.excluded && removed.member == it.member);
         // A member of the same name may have new data on the same disk.
-        let is_back =
-            !is_excluded && (exists || it.pair().is_some_and(|pair| member::is_selected(kubernetes, &pair)));
+        let is_back = !is_excluded
+            && (exists(it) || it.pair().is_some_and(|pair| member::is_selected(kubernetes, &pair)));
         match it.phase {
             Phase::Removed => !has_role && !is_back,
-            Phase::Withdrawn => !has_role && exists && it.node_id.is_some(),
+            Phase::Withdrawn => !has_role && it.node_id.is_some() && (exists(it) || !is_proven(it)),
             _ => false,
         }
     });
-    let condition = current
-        .as_ref()
-        .map(|it| if it.phase == Phase::Removed { end::removed(it) } else { end::withdrawn(it) });
+    let condition = current.as_ref().map(|it| match it.phase {
+        Phase::Removed => end::removed(it),
+        _ if exists(it) => end::withdrawn(it),
+        _ => end::abandoned(it),
+    });
     record.current = current;
     Outcome { condition: condition.or_else(|| ignored(&record)), record: Some(record), actions: Vec::new() }
 }

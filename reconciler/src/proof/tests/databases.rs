@@ -347,3 +347,17 @@ fn a_node_that_does_not_report_its_database_is_scanned_only_on_confirmation() {
     w.accept_loss();
     assert_eq!(decide(&w).actions.len(), 1);
 }
+
+#[test]
+fn the_record_of_a_member_under_removal_outlives_its_role() {
+    let mut w = verified();
+    let id = w.garage.nodes[2].id;
+    let is_recorded = |w: &World| w.stored.as_ref().unwrap().databases.iter().any(|it| it.node_id == id);
+    w.site.leaving = Some(id);
+    w.garage.remove_role(2);
+    w.run(120, 60).unwrap();
+    assert!(is_recorded(&w));
+    w.site.leaving = None;
+    w.run(120, 60).unwrap();
+    assert!(!is_recorded(&w));
+}

@@ -1,9 +1,10 @@
 //! A removal from its request to its end, with each precondition broken and each write failing.
 
+use holdfast_crds::databases::DatabaseState;
 use rstest::rstest;
 
 use super::super::*;
-use super::world::{LEAVING, REST, World, at, id};
+use super::world::{LEAVING, REST, World, at, id, write};
 use crate::observe::{Role, StagedChange, Worker, WorkerState};
 use crate::testing::fixtures::faults::{Faults, pairs, sampled, singles};
 
@@ -292,4 +293,78 @@ fn a_member_without_an_identity_is_stopped_only_if_every_role_belongs_to_another
     assert_eq!(reason(&world.decide(|_| ())), Reason::Refused);
     world.garage.everywhere(|known| drop(known.roles.remove(&id(LEAVING))));
     assert_eq!(phase(&world.decide(|_| ())), Phase::Stopping);
+}
+
+#[rstest]
+#[case::intact(Some((40, 40)), Phase::Moving, Reason::MovingData)]
+#[case::its_tables_were_sent(Some((40, 0)), Phase::Moving, Reason::MovingData)]
+#[case::emptied(Some((0, 0)), Phase::Settling, Reason::Stalled)]
+#[case::not_reported(None, Phase::Settling, Reason::Settling)]
+fn an_emptied_database_does_not_count_as_handed_over(
+    #[case] counts: Option<(u64, u64)>,
+    #[case] next: Phase,
+    #[case] expected: Reason,
+) {
+    let mut world = World::new();
+    world.run_to(Phase::Moving);
+    let settling = enter(world.stored.as_ref().unwrap(), Phase::Settling, at(world.now));
+    let mut view = world.view();
+    let mut database = view.databases.remove(&id(LEAVING)).unwrap();
+    if let Some(counts) = counts {
+        (database.sizes.blocks, database.sizes.block_refs) = counts;
+        view.databases.insert(id(LEAVING), database);
+    }
+    let intact = Some(DatabaseState { engine: None, blocks: 40, block_refs: 40, process: None });
+    let facts = Facts {
+        database: Some(DatabaseRecord {
+            node_id: id(LEAVING),
+            intact,
+            data_used: None,
+            suspected_loss: None,
+        }),
+        spares_a_dead_node: Err("the factor is 1".to_owned()),
+        ..world.facts(&view)
+    };
+    let step = step(&facts, &settling);
+    assert_eq!((phase(&step), reason(&step)), (next, expected));
+}
+
+#[test]
+fn the_member_is_not_restarted_while_another_node_is_down() {
+    let mut world = World::new();
+    world.run_to(Phase::Moving);
+    let actions = |world: &World| {
+        let view = world.view();
+        let mut facts = world.facts(&view);
+        facts.member.disconnect = Some(write("restart"));
+        step(&facts, world.stored.as_ref().unwrap()).actions
+    };
+    assert_eq!(actions(&world), [write("restart")]);
+    world.garage.up.remove(&id(REST[2]));
+    assert_eq!(actions(&world), []);
+}
+
+#[test]
+fn a_lost_member_does_not_wait_for_a_member_that_cannot_get_its_role() {
+    let world = World::lost();
+    let view = world.view();
+    let mut facts = world.facts(&view);
+    facts.others.insert(id(0x77));
+    assert_eq!(phase(&step(&facts, world.stored.as_ref().unwrap())), Phase::Applying);
+    facts.factor = 4;
+    let refusal = step(&facts, world.stored.as_ref().unwrap()).condition.unwrap();
+    assert!(
+        refusal.reason == Reason::Refused && refusal.message.ends_with("replace it instead"),
+        "{refusal:?}"
+    );
+}
+
+#[test]
+fn a_request_that_waits_too_long_for_the_site_is_stalled() {
+    let mut world = World::new();
+    world.garage.up.remove(&id(REST[1]));
+    world.turns(100);
+    assert_eq!((world.phase(), world.reason()), (Some(Phase::Waiting), Reason::Stalled));
+    world.garage.up.insert(id(REST[1]));
+    world.run_to(Phase::Removed);
 }

@@ -23,6 +23,16 @@ fn four() -> World {
 
 /// One reconciliation of the removal under a proof that is True. Its record is stored and its actions are performed.
 fn reconcile(world: &mut World) -> Outcome {
+    let context = Context { service: None, restarted: None, timings: &Timings::default() };
+    let outcome = with_input(world, |input| plan(input, &context, at(0)));
+    world.edit(Kind::GarageCluster, NAME, |cluster| {
+        cluster["status"]["memberRemoval"] = json!(outcome.record);
+    });
+    outcome.actions.iter().for_each(|action| world.perform(action));
+    outcome
+}
+
+fn with_input<T>(world: &World, decide: impl FnOnce(&Input<'_>) -> T) -> T {
     let observation = world.observe_views();
     let verification = Verification {
         layout_version: Some(world.layout.version),
@@ -45,13 +55,7 @@ fn reconcile(world: &mut World) -> Outcome {
         proof: &proof,
         dry_run: None,
     };
-    let outcome =
-        plan(&input, &Context { service: None, restarted: None, timings: &Timings::default() }, at(0));
-    world.edit(Kind::GarageCluster, NAME, |cluster| {
-        cluster["status"]["memberRemoval"] = json!(outcome.record)
-    });
-    outcome.actions.iter().for_each(|action| world.perform(action));
-    outcome
+    decide(&input)
 }
 
 fn reason(outcome: &Outcome) -> Option<Reason> {
@@ -151,7 +155,7 @@ fn a_member_whose_removal_is_withdrawn_runs_and_gets_its_role_back(#[case] phase
 }
 
 #[test]
-fn a_removed_member_of_a_pool_stays_away_until_its_node_is_selected_anew() {
+fn a_removed_member_of_a_pool_stays_away_until_its_disks_are_declared_wiped() {
     let mut world = without_its_role("Stopping");
     assert_eq!(reason(&run(&mut world)), Some(Reason::Removed));
     assert_eq!((world.running().len(), world.of(Kind::GarageNode).len()), (3, 3));
@@ -165,7 +169,19 @@ fn a_removed_member_of_a_pool_stays_away_until_its_node_is_selected_anew() {
         reason(&run(world))
     };
     assert_eq!(select(&mut world, "none"), Some(Reason::Removed));
-    assert_eq!(select(&mut world, "fast"), None, "its disk is in use again");
+    assert_eq!((select(&mut world, "fast"), world.running().len()), (Some(Reason::Removed), 3));
+
+    let old = world.disks["kn-4"].id;
+    world.connected.remove(&old);
+    let wiped = |world: &mut World, id: NodeId| {
+        world.edit(Kind::Node, "kn-4", |node| {
+            node["metadata"]["annotations"][ACKNOWLEDGE_LOST_SOURCE] = json!(id);
+        });
+        (reason(&run(world)), world.running().len())
+    };
+    assert_eq!(wiped(&mut world, id(0x77)), (Some(Reason::Removed), 3));
+    assert_eq!(wiped(&mut world, old), (None, 4), "its disk is in use again");
+    assert!(!world.connected.contains(&old), "the old identity was introduced");
     assert_eq!(world.layout.roles.len(), 3, "the old identity got a role");
     world.disks.get_mut("kn-4").unwrap().id = id(0xc4);
     world.objects.retain(|target, _| !(target.kind == Kind::Pod && target.name.ends_with("kn-4")));
@@ -230,4 +246,96 @@ fn only_when_scaled_decides_about_the_claims_of_a_removed_member(
         kept
     );
     assert!(world.of(Kind::StatefulSet).is_empty() && world.get(Kind::GarageNode, "extra").is_none());
+}
+
+#[rstest]
+#[case("Applying", true)]
+#[case("Settling", true)]
+#[case("Withdrawn", true)]
+#[case("Moving", false)]
+fn the_database_record_is_wanted_until_the_layout_has_settled(#[case] phase: &str, #[case] is_kept: bool) {
+    let world = without_its_role(phase);
+    let site = cluster_facts::for_proof(&world.kubernetes(), &world.memory(&world.observe()));
+    assert_eq!(site.leaving, is_kept.then_some(world.disks["kn-4"].id));
+}
+
+#[test]
+fn the_claims_outlive_the_garage_node_before_the_role_is_removed() {
+    let mut world = on_claims("Delete", Some(id(0x77)));
+    drain(&mut world, "extra", "true");
+    world.edit(Kind::GarageCluster, NAME, |cluster| {
+        cluster["status"]["memberRemoval"]["current"]["phase"] = "Applying".into();
+    });
+    for _ in 0..2 {
+        assert_eq!(reason(&reconcile(&mut world)), Some(Reason::Applying));
+    }
+    let set = world.get(Kind::StatefulSet, "extra").unwrap();
+    assert_eq!(set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"], "Retain");
+    let claim = world.get(Kind::PersistentVolumeClaim, "metadata-extra-0").unwrap();
+    assert_eq!(claim["metadata"]["ownerReferences"], json!([]));
+    assert_eq!(reason(&reconcile(&mut world)), Some(Reason::Settling));
+}
+
+const FIRST: &str = "site-a-storage-0";
+
+/// A default group whose claims go with their GarageNodes, and a removal of its first member in this phase.
+fn group(phase: &str) -> World {
+    let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3"]);
+    world.edit(Kind::GarageCluster, NAME, |cluster| {
+        cluster["spec"]["storage"]["pvcRetentionPolicy"] = json!({"whenDeleted": "Delete"});
+    });
+    world.settle();
+    let pod = world.get(Kind::Pod, &format!("{FIRST}-0")).unwrap()["metadata"]["uid"].clone();
+    let current =
+        json!({"member": FIRST, "garageNode": FIRST, "podUid": pod, "phase": phase, "since": at(0)});
+    world.edit(Kind::GarageCluster, NAME, |cluster| {
+        cluster["status"]["memberRemoval"] = json!({"acceptsRequests": true, "current": current});
+    });
+    world
+}
+
+#[rstest]
+#[case("Waiting", "Delete")]
+#[case("Moving", "Retain")]
+#[case("Withdrawn", "Retain")]
+fn the_stateful_set_of_a_member_without_a_role_retains_its_claims(
+    #[case] phase: &str,
+    #[case] expected: &str,
+) {
+    let mut world = group(phase);
+    world.settle();
+    let policy = |name: &str| {
+        world.get(Kind::StatefulSet, name).unwrap()["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"].clone()
+    };
+    assert_eq!((policy(FIRST), policy("site-a-storage-1")), (json!(expected), json!("Delete")));
+}
+
+#[rstest]
+#[case::schedulable(json!({}), true)]
+#[case::cordoned(json!({"unschedulable": true}), false)]
+#[case::tainted(json!({"taints": [{"key": "retired", "effect": "NoSchedule"}]}), false)]
+fn the_member_is_restarted_only_if_its_pod_can_return(#[case] spec: Value, #[case] restarts: bool) {
+    let mut world = group("Moving");
+    for name in ["kn-1", "kn-2", "kn-3"] {
+        world.edit(Kind::Node, name, |node| node["spec"] = spec.clone());
+    }
+    let member = with_input(&world, |input| {
+        member::read(input, input.observation.kubernetes.cluster.removal().unwrap(), None)
+    });
+    assert_eq!(member.disconnect.is_some(), restarts);
+}
+
+#[test]
+fn a_garage_node_that_is_deleted_during_its_removal_is_reported_until_a_later_proof() {
+    let mut world = without_its_role("Moving");
+    world.objects.retain(|target, _| !(target.kind == Kind::GarageNode && target.name == FOURTH));
+    reconcile(&mut world);
+    let mut withdrawn_at = |second: i64| {
+        world.edit(Kind::GarageCluster, NAME, |cluster| {
+            cluster["status"]["memberRemoval"]["current"]["since"] = json!(at(second));
+        });
+        reason(&reconcile(&mut world))
+    };
+    // The proof started at second 0.
+    assert_eq!((withdrawn_at(1), withdrawn_at(-1)), (Some(Reason::Stalled), None));
 }

@@ -39,7 +39,7 @@ pub fn waiting(node_id: NodeId, since: Time) -> Removal {
     }
 }
 
-fn write(name: &str) -> Action {
+pub fn write(name: &str) -> Action {
     Action::Delete { target: Target::namespaced(Kind::Pod, "n", name), uid: String::new(), dry_run: false }
 }
 
@@ -67,9 +67,11 @@ pub fn facts<'a>(
         disks: view.core.iter().flat_map(|core| core.nodes.keys()).map(|id| (*id, disk)).collect(),
         others: BTreeSet::new(),
         suspects: BTreeSet::new(),
+        database: None,
         proof: Proof::default(),
         member: Member {
             has_clients: false,
+            retain: Vec::new(),
             disconnect: None,
             stop: runs.then(|| write("stop")).into_iter().collect(),
             stopped: if runs { Err("it runs".to_owned()) } else { Ok(()) },
