@@ -61,6 +61,16 @@ pub(crate) struct Plan {
     pub after: GarageBucketStatus,
     /// An entry of the spec that cannot be applied. The rest is.
     pub failure: Option<Failure>,
+    /// A GarageKey of a managed pair that cannot be parsed.
+    unreadable: Option<Name>,
+}
+
+impl Plan {
+    /// What keeps an inherited object from being adopted.
+    pub(crate) fn differences(&self) -> Vec<String> {
+        let skipped = self.failure.as_ref().map(|failure| failure.message.as_str());
+        super::differences(&self.changes, skipped, self.unreadable.as_ref())
+    }
 }
 
 pub(crate) fn plan(bucket: &GarageBucket, info: &BucketInfo, catalog: &Catalog) -> Plan {
@@ -68,7 +78,7 @@ pub(crate) fn plan(bucket: &GarageBucket, info: &BucketInfo, catalog: &Catalog) 
     let is_settled =
         stored.observed_generation == bucket.metadata.generation && bucket.id() == Some(&info.id);
     let (mut before, mut after) = (stored.clone(), stored.clone());
-    let (mut changes, mut failure) = (Vec::new(), None);
+    let (mut changes, mut failure, mut unreadable) = (Vec::new(), None, None);
     let id = || info.id.clone();
 
     let mut key_id = |name: &Name| {
@@ -98,7 +108,8 @@ pub(crate) fn plan(bucket: &GarageBucket, info: &BucketInfo, catalog: &Catalog) 
             continue;
         }
         let owner = catalog.key_with_id(&bucket.cluster(), key);
-        if owner.is_some_and(|owner| !catalog.is_readable(owner)) {
+        if let Some(owner) = owner.filter(|owner| !catalog.is_readable(*owner)) {
+            unreadable = Some(Name::of(owner));
             after.managed_key_grants = union(&after.managed_key_grants, std::slice::from_ref(key));
         }
         let pair = Pair {
@@ -114,9 +125,10 @@ pub(crate) fn plan(bucket: &GarageBucket, info: &BucketInfo, catalog: &Catalog) 
             own: declared.get(key).copied().unwrap_or_default(),
             other: owner.map(|owner| Other::key(catalog, owner, bucket, info)).unwrap_or_default(),
         };
-        changes.extend(
-            pair.changes().map(|change| Change { is_drift: change.is_drift && is_settled, ..change }),
-        );
+        // The deletion of a key revokes its permissions first, and that must last.
+        let is_deleting = owner.is_some_and(|owner| owner.metadata.deletion_timestamp.is_some());
+        let needed = pair.changes().filter(|change| !is_deleting || matches!(change.call, Call::Deny { .. }));
+        changes.extend(needed.map(|change| Change { is_drift: change.is_drift && is_settled, ..change }));
     }
     revoke_first(&mut changes);
 
@@ -188,7 +200,7 @@ pub(crate) fn plan(bucket: &GarageBucket, info: &BucketInfo, catalog: &Catalog) 
         }
     }
     (before.bucket_id, after.bucket_id) = (Some(id()), Some(id()));
-    Plan { before, changes, after, failure }
+    Plan { before, changes, after, failure, unreadable }
 }
 
 fn key_id(bucket: &GarageBucket, name: &Name, catalog: &Catalog) -> Result<String, Failure> {
@@ -247,10 +259,17 @@ pub(crate) fn may_delete(bucket: &GarageBucket, catalog: &Catalog) -> bool {
     bucket.spec.deletion_policy == BucketDeletionPolicy::Delete
         && catalog.check_pinned_id(bucket).is_ok()
         && match bucket.id() {
-            Some(id) => catalog.check_bucket_owner(bucket, id).is_ok(),
+            Some(id) => catalog.check_bucket_owner(bucket, id).is_ok() && !is_shared(bucket, id, catalog),
             // It never managed the bucket that it names.
             None => bucket.pinned_id().is_none(),
         }
+}
+
+/// Whether an object names the bucket through another GarageCluster, such as a handle (B5). Bucket IDs are random, so
+/// the same ID is the same bucket.
+fn is_shared(bucket: &GarageBucket, id: &str, catalog: &Catalog) -> bool {
+    let mut all = catalog.buckets.values();
+    all.any(|other| other.id().or(other.pinned_id()) == Some(id) && other.cluster() != bucket.cluster())
 }
 
 /// Adds what Garage reports. `web_domain` is the suffix of website host names.

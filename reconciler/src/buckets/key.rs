@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::buckets::names::{Credentials, REPLACEMENT_NONCE, derive};
 use holdfast_crds::buckets::{
-    BucketTarget, Catalog, GarageKey, GarageKeyStatus, KeyBucketStatus, Name, Permissions, Problem,
+    BucketScope, BucketTarget, Catalog, GarageBucket, GarageKey, GarageKeyStatus, KeyBucketStatus, Name,
+    Permissions, Problem,
 };
 use holdfast_crds::ids::Quoted;
 use kube::ResourceExt as _;
@@ -58,6 +59,22 @@ pub(crate) struct Plan {
     pub denied: Option<Problem>,
     /// An entry whose bucket was not found. The rest is applied.
     pub unresolved: Option<Failure>,
+    /// A GarageBucket of a managed pair that cannot be parsed.
+    unreadable: Option<Name>,
+}
+
+impl Plan {
+    /// What keeps an inherited object from being adopted.
+    pub(crate) fn differences(&self) -> Vec<String> {
+        let denied = self.denied.as_ref().map(|problem| problem.message.as_str());
+        let skipped = denied.or(self.unresolved.as_ref().map(|failure| failure.message.as_str()));
+        super::differences(&self.changes, skipped, self.unreadable.as_ref())
+    }
+}
+
+/// Whether a GarageBucket gives this key access. One that may no longer use its `spec.bucketId` does not (B4).
+fn gives_access(bucket: &GarageBucket, key: &GarageKey, catalog: &Catalog) -> bool {
+    catalog.check_pinned_id(bucket).is_ok() || catalog.scope(key) == Some(BucketScope::Cluster)
 }
 
 enum Unusable {
@@ -87,6 +104,9 @@ fn resolve(
                 return Err(Unusable::Unresolved(Failure::new(message)));
             }
             let id = bucket.id().filter(|id| catalog.check_bucket_owner(bucket, id).is_ok());
+            if let Some(id) = id.filter(|_| !gives_access(bucket, key, catalog)) {
+                catalog.check_target(key, &BucketTarget::Id(id), None).map_err(Unusable::Denied)?;
+            }
             return id.map(str::to_owned).ok_or_else(|| {
                 waiting(format!("GarageBucket {name} has no bucket yet; see its Ready condition"))
             });
@@ -99,6 +119,7 @@ fn resolve(
         Some(id) => catalog.bucket_with_id(&cluster, id),
         None => catalog.bucket_for(&cluster, target),
     };
+    let owner = owner.filter(|owner| gives_access(owner, key, catalog));
     catalog.check_target(key, target, owner).map_err(Unusable::Denied)?;
     id.map(str::to_owned).ok_or_else(|| waiting(format!("Garage has no bucket {}; create it", Quoted(named))))
 }
@@ -130,12 +151,22 @@ pub(crate) fn plan(key: &GarageKey, info: &KeyInfo, listing: &Listing, catalog: 
     if before.cluster_wide {
         managed.extend(listing.keys().chain(info.buckets.iter().map(|bucket| &bucket.id)));
     }
+    // A GarageBucket that fails B4 changes nothing in Garage, so the key revokes what that object granted.
+    managed.extend(info.buckets.iter().map(|bucket| &bucket.id).filter(|id| {
+        catalog.bucket_with_id(&cluster, id).is_some_and(|owner| {
+            !gives_access(owner, key, catalog)
+                && owner.status.as_ref().is_some_and(|status| status.managed_key_grants.contains(key_id))
+        })
+    }));
     let have: BTreeMap<_, _> = info.buckets.iter().map(|bucket| (&bucket.id, bucket.permissions)).collect();
     let seen: BTreeMap<_, _> =
         stored.buckets.iter().map(|bucket| (&bucket.bucket_id, bucket.permissions)).collect();
-    let mut changes = Vec::new();
+    let (mut changes, mut unreadable) = (Vec::new(), None);
     for bucket in managed {
-        let owner = catalog.bucket_with_id(&cluster, bucket);
+        let owner =
+            catalog.bucket_with_id(&cluster, bucket).filter(|owner| gives_access(owner, key, catalog));
+        let unparsed = owner.filter(|owner| !catalog.is_readable(*owner));
+        unreadable = unreadable.or(unparsed.map(Name::of));
         let is_reached = catalog.reaches(key, owner);
         // The entry that was not found may have meant this bucket.
         let is_kept = unresolved.is_some()
@@ -143,7 +174,7 @@ pub(crate) fn plan(key: &GarageKey, info: &KeyInfo, listing: &Listing, catalog: 
             && is_reached
             && !declared.contains_key(bucket)
             && stored.managed_bucket_grants.contains(bucket);
-        if is_kept || owner.is_some_and(|owner| !catalog.is_readable(owner)) {
+        if is_kept || unparsed.is_some() {
             after.managed_bucket_grants = union(&after.managed_bucket_grants, std::slice::from_ref(bucket));
         }
         if is_kept {
@@ -180,7 +211,24 @@ pub(crate) fn plan(key: &GarageKey, info: &KeyInfo, listing: &Listing, catalog: 
     for status in [&mut before, &mut after] {
         (status.key_id, status.access_key_id) = (Some(key_id.clone()), Some(key_id.clone()));
     }
-    Plan { before, changes, after, denied, unresolved }
+    Plan { before, changes, after, denied, unresolved, unreadable }
+}
+
+/// A GarageKey that still uses this key through another GarageCluster, such as a handle (B5).
+///
+/// Separate Garages can have the same ID, so the creation time must not differ. A cluster of another namespace does
+/// not count: its owner could otherwise keep any key from being deleted.
+pub(crate) fn shared_with(key: &GarageKey, info: &KeyInfo, catalog: &Catalog) -> Option<Name> {
+    let cluster = key.cluster();
+    let mut users = catalog.keys.iter().filter(|(_, other)| other.id() == Some(&info.access_key_id));
+    let found = users.find(|(_, other)| {
+        let (there, created) = (other.cluster(), other.status.as_ref().and_then(|status| status.created_at));
+        there != cluster
+            && there.namespace == cluster.namespace
+            && other.metadata.deletion_timestamp.is_none()
+            && created.zip(info.created).is_none_or(|(a, b)| a == b)
+    });
+    found.map(|(name, _)| name.clone())
 }
 
 /// Adds what Garage reports.

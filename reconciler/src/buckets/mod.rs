@@ -14,11 +14,12 @@ pub(crate) mod trust;
 use std::collections::BTreeMap;
 
 use holdfast_crds::buckets::names::ACCEPT_DRIFT;
-use holdfast_crds::buckets::{Problem, Referrer};
+use holdfast_crds::buckets::{Name, Problem, Referrer};
 use holdfast_crds::conditions::{AccessReason, Condition, ConditionType};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as Stored;
 use kube::ResourceExt as _;
+use kube::core::ObjectMeta;
 use serde_json::json;
 
 use crate::garage::buckets::Call;
@@ -38,11 +39,18 @@ pub(crate) struct Failure {
     pub message: String,
     /// It usually resolves without help, so the phase is `Pending` and not `Failed`.
     pub is_waiting: bool,
+    /// A request to the API server failed, so nothing is known about what it asked for.
+    pub is_api_error: bool,
 }
 
 impl Failure {
     pub(crate) fn new(message: impl Into<String>) -> Self {
-        Self { reason: AccessReason::ReconcileFailed, message: message.into(), is_waiting: false }
+        Self {
+            reason: AccessReason::ReconcileFailed,
+            message: message.into(),
+            is_waiting: false,
+            is_api_error: false,
+        }
     }
 
     pub(crate) fn waiting(message: impl Into<String>) -> Self {
@@ -73,6 +81,25 @@ pub(crate) fn is_inherited(object: &impl Referrer, conditions: &[Stored]) -> boo
         condition(conditions, ConditionType::Adopted).is_some_and(|adopted| adopted.status == "True");
     let is_accepted = object.annotations().get(ACCEPT_DRIFT).is_some_and(|value| value == "true");
     object.garage_id().is_some() && !is_managed && !is_accepted
+}
+
+/// What keeps an inherited object from being adopted: the changes, and whatever could not be compared (B10).
+fn differences(changes: &[Change], skipped: Option<&str>, unreadable: Option<&Name>) -> Vec<String> {
+    let skipped = skipped.map(|why| format!("apply an entry that cannot be compared yet ({why})"));
+    let unreadable = unreadable
+        .map(|name| format!("apply permissions that cannot be compared yet ({name} cannot be parsed)"));
+    skipped
+        .into_iter()
+        .chain(unreadable)
+        .chain(changes.iter().map(|change| change.call.to_string()))
+        .collect()
+}
+
+/// Whether deleting an object may change Garage. Deleting a GarageCluster never does, even if the garbage collector
+/// reaches its objects only after another cluster has taken its name (B11).
+pub(crate) fn may_clean_up(object: &ObjectMeta, cluster: &ObjectMeta) -> bool {
+    let mut owners = object.owner_references.iter().flatten().filter(|owner| owner.kind == "GarageCluster");
+    cluster.deletion_timestamp.is_none() && owners.all(|owner| Some(&owner.uid) == cluster.uid.as_ref())
 }
 
 pub(crate) fn condition(conditions: &[Stored], kind: ConditionType) -> Option<&Stored> {

@@ -102,11 +102,12 @@ pub(crate) fn snapshot(key: &GarageKey, credentials: &Credentials) -> Secret {
     }
 }
 
-/// The Secret that the spec asks for.
+/// The Secret that the spec asks for. While its GarageBucket is missing, the entries about it stay as in `stored`.
 pub(crate) fn render(
     key: &GarageKey,
     credentials: &Credentials,
     addresses: &Addresses,
+    stored: Option<&Secret>,
     catalog: &Catalog,
 ) -> Result<Secret, Failure> {
     let template = key.spec.secret_template.clone().unwrap_or_default();
@@ -127,8 +128,19 @@ pub(crate) fn render(
         }
         _ => None,
     };
+    let is_pending =
+        matches!(only, Some(BucketTarget::Object(_))) && object.is_none_or(|bucket| bucket.id().is_none());
+    let kept = |name: &str| entry(stored.filter(|_| is_pending)?, name);
     let bucket = match &only {
-        Some(BucketTarget::Object(name)) => Some(object.map_or(name.name.as_str(), |bucket| bucket.alias())),
+        Some(BucketTarget::Object(name))
+            if object.is_none() && stored.is_none() && template.include_bucket_name == Some(true) =>
+        {
+            return Err(Failure::waiting(format!(
+                "the Secret needs the bucket's name, but GarageBucket {name} does not exist or no \
+                 GarageReferenceGrant allows it; create the missing object"
+            )));
+        }
+        Some(BucketTarget::Object(_)) => object.map(|bucket| bucket.alias()),
         Some(BucketTarget::Alias(alias)) => Some(*alias),
         _ => None,
     };
@@ -143,9 +155,11 @@ pub(crate) fn render(
             SecretEntry::Host => host?,
             SecretEntry::Scheme => scheme?,
             SecretEntry::Region => &addresses.region,
-            SecretEntry::Bucket => bucket?,
+            SecretEntry::Bucket => bucket.or_else(|| kept(name))?,
             SecretEntry::CredentialsFile => &file,
-            SecretEntry::WebsiteUrl => object?.status.as_ref()?.website_url.as_deref()?,
+            SecretEntry::WebsiteUrl => object
+                .and_then(|bucket| bucket.status.as_ref()?.website_url.as_deref())
+                .or_else(|| kept(name))?,
             SecretEntry::Fixed(value) => value,
         };
         Some((name.to_owned(), value.to_owned()))

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use holdfast_crds::buckets::{Catalog, GarageBucket, GarageKey, Name, Permissions};
+use holdfast_crds::buckets::names::Credentials;
+use holdfast_crds::buckets::{Catalog, GarageBucket, GarageKey, Name, Permissions, SecretKey};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -147,10 +148,10 @@ fn reconcile(bucket: &mut GarageBucket, info: &mut BucketInfo, key: &GarageKey, 
     for change in plan.changes.iter().take(writes) {
         match &change.call {
             Call::Allow { permissions, .. } => {
-                info.keys[0].permissions = info.keys[0].permissions.union(*permissions)
+                info.keys[0].permissions = info.keys[0].permissions.union(*permissions);
             }
             Call::Deny { permissions, .. } => {
-                info.keys[0].permissions = info.keys[0].permissions.without(*permissions)
+                info.keys[0].permissions = info.keys[0].permissions.without(*permissions);
             }
             Call::AddAlias { alias, key: None, .. } => info.global_aliases.push(alias.clone()),
             Call::AddAlias { alias, .. } => info.keys[0].bucket_local_aliases.push(alias.clone()),
@@ -226,4 +227,129 @@ fn a_missing_entry_is_doubted_on_a_cluster_that_is_not_whole() {
         ),
         (2, 3, 1)
     );
+}
+
+fn from<T: DeserializeOwned>(value: Value) -> T {
+    serde_json::from_value(value).unwrap()
+}
+
+const TIME: &str = "2026-01-01T00:00:00Z";
+
+#[test]
+fn a_pinned_bucket_gives_no_access_without_cluster_scope() {
+    for (bucket_spec, key_spec) in [
+        (json!([]), json!([{"bucketRef": {"name": "data"}, "read": true}])),
+        (json!([]), json!([{"bucketId": "B", "read": true}])),
+        (json!([]), json!([{"globalAlias": "data", "read": true}])),
+        (json!([{"keyRef": {"name": "app"}, "read": true}]), json!([])),
+    ] {
+        let (mut bucket, mut key) = recorded(
+            json!({"bucketId": "B", "keyPermissions": bucket_spec}),
+            json!({"bucketPermissions": key_spec}),
+        );
+        if key.spec.bucket_permissions.is_empty() {
+            key.status.as_mut().unwrap().managed_bucket_grants.clear();
+        }
+        (key.metadata.namespace, key.spec.cluster_ref.namespace) =
+            (Some("apps".into()), Some("garage".into()));
+        (bucket.metadata.namespace, bucket.spec.cluster_ref.namespace) =
+            (Some("apps".into()), Some("garage".into()));
+        let changes = |scope: &str, have| {
+            let spec = json!({
+                "from": [{"kind": "GarageKey", "namespace": "apps"}, {"kind": "GarageBucket", "namespace": "apps"}],
+                "to": [{"kind": "GarageCluster", "bucketScope": scope}],
+            });
+            let mut catalog = catalog(&bucket, &key);
+            catalog.grants.insert(Name::new("garage", "grant"), Arc::new(object("grant", spec, Value::Null)));
+            let [_, of_key] = both(&bucket, &key, &catalog, have);
+            of_key
+        };
+        assert_eq!(changes("Cluster", READ), [""; 0], "{key:?}");
+        assert_eq!(changes("Referenced", READ), ["revoke read on bucket B from key K"], "{key:?}");
+        assert_eq!(changes("Referenced", Permissions::default()), [""; 0], "{key:?}");
+    }
+}
+
+#[test]
+fn the_objects_of_a_deleted_cluster_delete_nothing_in_its_successor() {
+    let owner = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "name": "garage", "uid": "old"});
+    let object = from(json!({"ownerReferences": [owner]}));
+    assert!(may_clean_up(&object, &from(json!({"uid": "old"}))));
+    assert!(!may_clean_up(&object, &from(json!({"uid": "old", "deletionTimestamp": TIME}))));
+    assert!(!may_clean_up(&object, &from(json!({"uid": "new"}))));
+    assert!(may_clean_up(&from(json!({})), &from(json!({"uid": "new"}))));
+}
+
+#[test]
+fn what_another_object_uses_through_a_handle_is_not_deleted() {
+    let (bucket, key) = recorded(json!({}), json!({}));
+    let mut catalog = catalog(&bucket, &key);
+    let name = Name::new("garage", "moved");
+    let mut moved: GarageBucket = object("moved", json!({"bucketId": "B"}), Value::Null);
+    moved.spec.cluster_ref.name = "handle".into();
+    catalog.buckets.insert(name.clone(), Arc::new(moved));
+    assert!(!bucket::may_delete(&bucket, &catalog));
+
+    let info = KeyInfo { created: from(json!(TIME)), ..infos(READ).1 };
+    assert_eq!(key::shared_with(&key, &info, &catalog), None);
+    let mut is_shared = |change: fn(&mut GarageKey)| {
+        let mut moved: GarageKey = object("moved", json!({}), json!({"accessKeyId": "K", "createdAt": TIME}));
+        moved.spec.cluster_ref.name = "handle".into();
+        change(&mut moved);
+        catalog.keys.insert(name.clone(), Arc::new(moved));
+        key::shared_with(&key, &info, &catalog).is_some()
+    };
+    assert!(is_shared(|_| {}));
+    assert!(!is_shared(|key| key.status.as_mut().unwrap().created_at = from(json!("2025-01-01T00:00:00Z"))));
+    assert!(!is_shared(|key| key.spec.cluster_ref.namespace = Some("apps".into())));
+    assert!(!is_shared(|key| key.metadata.deletion_timestamp = from(json!(TIME))));
+}
+
+#[test]
+fn a_key_that_is_being_deleted_is_granted_nothing() {
+    let (bucket, mut key) = recorded(
+        json!({"keyPermissions": [{"keyRef": {"name": "app"}, "read": true}]}),
+        json!({"bucketPermissions": [{"bucketRef": {"name": "data"}, "write": true}]}),
+    );
+    key.metadata.deletion_timestamp = from(json!(TIME));
+    assert_eq!(both(&bucket, &key, &catalog(&bucket, &key), Permissions::default())[0], [""; 0]);
+}
+
+#[test]
+fn a_secret_never_guesses_the_name_of_its_bucket() {
+    let status = json!({"bucketId": "B", "websiteUrl": "http://www.example"});
+    let bucket = object("data", json!({"globalAlias": "www"}), status);
+    let spec = json!({
+        "bucketPermissions": [{"bucketRef": {"name": "data"}, "read": true}],
+        "secretTemplate": {"includeBucketName": true, "includeWebsiteUrl": true},
+    });
+    let key = object("app", spec, Value::Null);
+    let credentials = Credentials { id: "K".into(), secret: SecretKey("secret".into()) };
+    let addresses = secret::Addresses::default();
+    let first = secret::render(&key, &credentials, &addresses, None, &catalog(&bucket, &key)).unwrap();
+    assert_eq!(secret::entry(&first, "bucket"), Some("www"));
+    assert_eq!(secret::entry(&first, "website-url"), Some("http://www.example"));
+    let pruned = |stored| secret::render(&key, &credentials, &addresses, stored, &Catalog::default());
+    assert_eq!(pruned(Some(&first)).unwrap(), first);
+    assert!(pruned(None).unwrap_err().is_waiting);
+}
+
+#[test]
+fn an_incomplete_comparison_is_a_difference() {
+    let (bucket, key) = recorded(
+        json!({"keyPermissions": [{"keyRef": {"name": "app"}, "read": true}]}),
+        json!({"bucketPermissions": [{"bucketRef": {"name": "data"}, "read": true}]}),
+    );
+    let (bucket_info, key_info) = infos(READ);
+    let counts = |catalog: &Catalog| {
+        [
+            bucket::plan(&bucket, &bucket_info, catalog).differences().len(),
+            key::plan(&key, &key_info, &Listing::new(), catalog).differences().len(),
+        ]
+    };
+    let mut complete = catalog(&bucket, &key);
+    assert_eq!(counts(&complete), [0, 0]);
+    assert_eq!(counts(&Catalog::default()), [1, 1]);
+    complete.unreadable = ["data".to_owned(), "app".to_owned()].into();
+    assert_eq!(counts(&complete), [1, 1]);
 }

@@ -48,8 +48,8 @@ impl Managed for GarageBucket {
         };
         let web_domain = connection.addresses.web_domain.as_deref();
         let plan = run.shared.decide(|catalog| bucket::plan(&run.object, &info, catalog));
-        if run.is_inherited() && !plan.changes.is_empty() {
-            let differences: Vec<_> = plan.changes.iter().map(|change| change.call.to_string()).collect();
+        let differences = plan.differences();
+        if run.is_inherited() && !differences.is_empty() {
             bucket::observe(&mut run.status, &info, web_domain);
             run.report(&differences).await;
             run.ready_as_found(AccessReason::BucketReady);

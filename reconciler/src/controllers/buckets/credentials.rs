@@ -81,6 +81,15 @@ pub(super) async fn adopt_or_create(
     let is_import = run.object.spec.import_key.is_some();
     let rejected =
         |message: String| Failure { reason: AccessReason::ImportKeyRejected, ..Failure::new(message) };
+    let verified = |info: KeyInfo, credentials: &Credentials| {
+        if info.secret_access_key.as_ref() == Some(&credentials.secret) {
+            return Ok(info);
+        }
+        Err(rejected(format!(
+            "Garage has key {} with another secret; create this GarageKey again with the right credentials",
+            credentials.id
+        )))
+    };
     // The second round follows a new nonce.
     for _ in 0..2 {
         let candidates = candidates(run, connection).await?;
@@ -90,6 +99,10 @@ pub(super) async fn adopt_or_create(
         let credentials = candidates.current;
         let id = credentials.id.clone();
         run.shared.decide(|catalog| catalog.check_key_owner(&run.object, &id))?;
+        // An empty member would accept the import of an ID that the others have with another secret.
+        if let Some(info) = run.session.key(connection, &id).await? {
+            return verified(info, &credentials);
+        }
         if is_import && run.object.annotations().get(RESOLVED_IMPORT) != Some(&id) {
             run.patch_metadata(json!({"annotations": {RESOLVED_IMPORT: id}})).await?;
         }
@@ -106,19 +119,15 @@ pub(super) async fn adopt_or_create(
             Err(refused) => return Err(refused.into()),
         }
         match run.session.key(connection, &id).await? {
-            Some(info) if info.secret_access_key.as_ref() == Some(&credentials.secret) => return Ok(info),
-            Some(_) => {
-                return Err(rejected(format!(
-                    "Garage has key {id} with another secret; create this GarageKey again with the right credentials"
-                )));
-            }
+            Some(info) => return verified(info, &credentials),
             None if is_import => {
                 return Err(rejected(format!(
                     "key {id} was deleted in Garage, which never reuses an ID; create this GarageKey again with other credentials"
                 )));
             }
-            // Garage knows the ID but no member has the key, so it was deleted.
+            // Garage knows the ID but no member has the key, so it was deleted, unless a member is stale (B7).
             None => {
+                run.session.confirm_missing(connection, "key", &id)?;
                 run.patch_metadata(json!({"annotations": {REPLACEMENT_NONCE: uuid(rand::random())}})).await?;
             }
         }

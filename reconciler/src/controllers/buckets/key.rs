@@ -65,7 +65,7 @@ impl Managed for GarageKey {
             shared.secret(&Name::new(&Name::of(&run.object).namespace, run.object.secret_name())).await?;
         let wanted = wanted_secret(run, &connection, &info, stored.as_ref()).await;
         if run.is_inherited() {
-            let mut differences: Vec<_> = plan.changes.iter().map(|change| change.call.to_string()).collect();
+            let mut differences = plan.differences();
             differences
                 .extend(stored.as_ref().and_then(|stored| secret_change(stored, wanted.as_ref().ok()?)));
             if !differences.is_empty() {
@@ -137,14 +137,19 @@ impl Managed for GarageKey {
         if found.is_none() && may_have_created {
             match credentials::candidates(run, &connection).await {
                 Ok(candidates) => found = credentials::existing(run, &connection, &candidates).await?,
-                Err(failure) if failure.is_waiting && failure.reason != AccessReason::ClusterNotReady => {
-                    return Err(failure);
-                }
+                Err(failure) if failure.is_api_error => return Err(failure),
                 // Without credentials, nothing was created.
                 Err(_) => {}
             }
         }
-        let Some(KeyInfo { access_key_id: key, buckets, .. }) = found else { return Ok(()) };
+        let Some(info) = found else { return Ok(()) };
+        if let Some(other) = run.shared.decide(|catalog| key::shared_with(&run.object, &info, catalog)) {
+            let note =
+                format!("Key {} stays in Garage, because GarageKey {other} uses it", info.access_key_id);
+            run.event(true, "Retained", &note).await;
+            return Ok(());
+        }
+        let KeyInfo { access_key_id: key, buckets, .. } = info;
         // Revoking first ends access even if the deletion hangs on one bucket.
         for bucket in buckets.iter().filter(|bucket| bucket.permissions.any()) {
             let deny =
@@ -211,7 +216,8 @@ async fn wanted_secret(
             credentials.id
         )));
     }
-    run.shared.decide(|catalog| secret::render(&run.object, &credentials, &connection.addresses, catalog))
+    run.shared
+        .decide(|catalog| secret::render(&run.object, &credentials, &connection.addresses, stored, catalog))
 }
 
 fn secret_change(stored: &Secret, wanted: &Secret) -> Option<String> {

@@ -33,7 +33,7 @@ pub(super) async fn read<T>(
     request: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, Failure> {
     let failed = |why: &str| format!("could not {what}: {why}");
-    match tokio::time::timeout(DEADLINE, Box::pin(request)).await {
+    let result = match tokio::time::timeout(DEADLINE, Box::pin(request)).await {
         Ok(Ok(value)) => Ok(value),
         Ok(Err(kube::Error::Api(status))) if status.code == 409 => {
             Err(Failure::waiting(failed("it has just changed")))
@@ -53,7 +53,8 @@ pub(super) async fn read<T>(
             ))))
         }
         Ok(Err(_)) | Err(_) => Err(Failure::waiting(failed("the API server did not answer"))),
-    }
+    };
+    result.map_err(|failure| Failure { is_api_error: true, ..failure })
 }
 
 impl Shared {

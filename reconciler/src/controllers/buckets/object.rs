@@ -17,7 +17,7 @@ use super::connect::Connection;
 use super::session::{Refused, Session};
 use super::watch::{Cataloged, Source, face, file};
 use super::{Kind, Shared, lock};
-use crate::buckets::{Change, Failure, condition, is_inherited, set_condition};
+use crate::buckets::{Change, Failure, condition, is_inherited, may_clean_up, set_condition};
 use crate::garage::buckets::{Call, Reply};
 
 /// Between attempts while the cluster is not ready.
@@ -155,9 +155,8 @@ impl<K: Managed> Run<'_, K> {
         if !self.object.finalizers().iter().any(|one| one == K::FINALIZER) {
             return Ok(());
         }
-        // Deleting a GarageCluster, which may delete its objects too, never deletes anything in Garage.
         let cluster = self.shared.get(Kind::Handle, &self.object.cluster_name()).await?;
-        if cluster.is_some_and(|cluster| cluster.metadata.deletion_timestamp.is_none()) {
+        if cluster.is_some_and(|cluster| may_clean_up(self.object.meta(), &cluster.metadata)) {
             self.check_readable()?;
             K::clean_up(self).await?;
         }
