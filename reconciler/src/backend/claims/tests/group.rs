@@ -78,7 +78,7 @@ fn a_refused_expansion_is_reported_and_not_repeated_at_once() {
         claim["spec"]["resources"]["requests"]["storage"] = json!("4Gi");
     });
     world.edit(Kind::GarageNode, "site-a-storage-1", |node| {
-        node["status"]["boundVolumes"]["data"] = json!("4Gi")
+        node["status"]["boundVolumes"]["data"] = json!("4Gi");
     });
     let observation = world.observe();
     let mut memory = world.memory(&observation);
