@@ -451,7 +451,8 @@ mod tests {
             for (at, prefix) in text.match_indices("garage_holdfast_") {
                 let rest = &text[at + prefix.len()..];
                 let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(rest.len());
-                if end == 0 {
+                // The standalone `status` prints its own metrics.
+                if end == 0 || rest.starts_with("standalone_") {
                     continue;
                 }
                 seen += 1;

@@ -75,7 +75,8 @@ mod tests {
         assert!(text.contains("Refused NodeLocalOutOfService=False"), "{text}");
         assert!(text.contains("Refused NodeLocalIdentityReplaced=False"), "{text}");
         assert!(text.contains("Refused StorageRolloutReady=False"), "{text}");
-        assert_eq!(text.matches("what to do:").count(), 3);
+        assert!(text.contains("Refused MemberRemoved=False"), "{text}");
+        assert_eq!(text.matches("what to do:").count(), 4);
     }
 
     #[test]

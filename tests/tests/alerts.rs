@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
 
-use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, PoolsReason};
+use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, PoolsReason, RemovalReason};
 use holdfast_crds::status::{ServiceOperation, ServicePhase};
 use holdfast_tests::bed::{assets, tools::workspace};
 use holdfast_tests::chart::{EVERYTHING, built, of_kind, template};
@@ -90,6 +90,7 @@ fn the_words_that_alerts_look_for_are_words_that_the_product_writes() {
         check("reason", &|w| {
             FullyReplicatedReason::ALL.iter().any(|r| r.as_str() == w)
                 || PoolsReason::ALL.iter().any(|r| r.as_str() == w)
+                || RemovalReason::ALL.iter().any(|r| r.as_str() == w)
         });
         check("phase", &|w| serde_json::from_value::<ServicePhase>(word(w)).is_ok());
         check("operation", &|w| serde_json::from_value::<ServiceOperation>(word(w)).is_ok());

@@ -337,7 +337,7 @@ async fn keys_that_are_repeated_without_end_hold_nobody_up() {
     let bed = Bed::start();
     let mut object = cluster(json!({})).to_string();
     let at = object.find(r#""replicas":0"#).unwrap();
-    object.insert_str(at, &(r#""":0,"#.repeat(73_000) + &r#""replicas":0,"#.repeat(28_000)));
+    object.insert_str(at, &(r#""":0,"#.repeat(73_000) + &r#""notRead":0,"#.repeat(28_000)));
     let gvk = r#"{"group":"garage.rajsingh.info","version":"v1beta2","kind":"GarageCluster"}"#;
     let body = format!(
         r#"{{"kind":"AdmissionReview","apiVersion":"admission.k8s.io/v1","request":{{"uid":"{UID}","kind":{gvk},"operation":"CREATE","object":{object}}}}}"#

@@ -2,6 +2,7 @@
 //! those of garage-operator, so each operator understands the other's objects. No other module may define such a string,
 //! which `crds/tests/names.rs` checks.
 
+pub mod buckets;
 mod claim;
 mod computed;
 mod config;

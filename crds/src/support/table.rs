@@ -299,6 +299,7 @@ pub static NODE: &[Row] = &[
         &["backing", "kubernetesNodeName", "nodeLocalPoolName"],
         "The operator sets them for pool members.",
     ),
+    run(TOP, &["nodeId"]),
     run(TOP, IMAGE),
     run(TOP, POD),
     run(&["storage"], DURABILITY),
@@ -330,13 +331,6 @@ pub static NODE: &[Row] = &[
     )
     .when("for another namespace", names_another_namespace),
     breaks(NODE_VOLUMES, &["type"], Only("EmptyDir"), EMPTY_DIR).only_if(is_storage_node),
-    ignored(
-        TOP,
-        &["nodeId"],
-        Any,
-        "the operator learns a member's identity from its Pod and does not compare it with this value",
-    )
-    .only_if(is_storage_node),
     ignored(NODE_VOLUMES, &["volumeClaimTemplateSpec"], Any, CLAIM_TEMPLATE),
     ignored(NODE_VOLUMES, &["dataSourceRef"], Any, DATA_SOURCE),
     ignored(NODE_VOLUMES, &["volumeAttributesClassName"], Any, ATTRIBUTES_CLASS),

@@ -122,12 +122,12 @@ async fn oldest_or_newest(version: &str) -> Result<(), Error> {
     )
     .await?;
     // The admin token is tried after a wrong metrics token.
-    let stale = || {
+    let with_old_token = || {
         let mut command = with("status", &full, &[]);
         command.env("GARAGE_METRICS_TOKEN", "stale");
         command
     };
-    status_shows(stale, &[ALL_QUERIED]).await?;
+    status_shows(with_old_token, &[ALL_QUERIED]).await?;
 
     reconfigure(&mut ground, 2, |text| text.replace(TOKEN, "its-own")).await?;
     let own = [

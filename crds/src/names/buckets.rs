@@ -1,0 +1,28 @@
+//! Finalizers, annotations and labels of buckets and keys.
+
+/// The finalizer of a GarageBucket.
+pub const BUCKET_FINALIZER: &str = "garagebucket.garage.rajsingh.info/finalizer";
+/// The finalizer of a GarageKey.
+pub const KEY_FINALIZER: &str = "garagekey.garage.rajsingh.info/finalizer";
+
+/// Annotation: `true` applies the spec of an object that another operator left, although Garage differs.
+pub const ACCEPT_DRIFT: &str = "garage.rajsingh.info/accept-drift";
+/// Annotation: removes the incomplete uploads of a bucket once.
+pub const CLEANUP_UPLOADS: &str = "garage.rajsingh.info/cleanup-mpu";
+/// Annotation: the minimum age of those uploads.
+pub const CLEANUP_OLDER_THAN: &str = "garage.rajsingh.info/cleanup-mpu-older-than";
+/// Annotation: changes a derived key after Garage has deleted the previous one.
+pub const REPLACEMENT_NONCE: &str = "garage.rajsingh.info/key-replacement-nonce";
+/// Annotation: the access key ID that was imported.
+pub const RESOLVED_IMPORT: &str = "garage.rajsingh.info/resolved-import-access-key-id";
+/// Annotation of a generated Secret: the labels and annotations that came from the template.
+pub const TEMPLATE_KEYS: &str = "garage.rajsingh.info/secret-template-keys";
+
+/// Label: the object belongs to a COSI driver.
+pub const COSI_MANAGED: &str = "garage.rajsingh.info/cosi-managed";
+/// Label of a generated Secret: the name of its GarageKey.
+pub const KEY: &str = "garage.rajsingh.info/key";
+/// Label of a generated Secret: the UID of its GarageKey.
+pub const SECRET_OWNER: &str = "garage.rajsingh.info/generated-key-secret-owner";
+/// Label of the copy of imported credentials.
+pub const IMPORT_SNAPSHOT: &str = "garage.rajsingh.info/key-import-snapshot";
