@@ -6,6 +6,7 @@ use holdfast_crds::buckets::names::{self, Credentials};
 use holdfast_crds::buckets::{
     BucketTarget, Catalog, GarageKey, ImportKey, Name, SecretEntry, SecretKey, check_key_material, set,
 };
+use holdfast_crds::names::label;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
@@ -56,7 +57,7 @@ fn owned(
     data: BTreeMap<String, String>,
 ) -> Secret {
     // Applications and policies select Secrets by this value.
-    labels.entry("app.kubernetes.io/managed-by".to_owned()).or_insert_with(|| "garage-operator".to_owned());
+    labels.entry(label::APP_MANAGED_BY.to_owned()).or_insert_with(|| label::MANAGED_BY_WORKLOAD.to_owned());
     let owner = key
         .controller_owner_ref(&())
         .map(|owner| OwnerReference { block_owner_deletion: Some(true), ..owner });

@@ -49,10 +49,11 @@ pub async fn an_idle_leader_does_not_read_the_bundles(bed: Arc<Bed>) -> TestResu
         }
         assert!(begun.elapsed() < 5 * MINUTE, "the bundles were read {bundles} times in 16 s");
     }
-    let forbidden = bed.asked_since(0)?.forbidden;
-    let of_bundles =
-        |asked: &&String| asked.contains("apiextensions") || asked.contains("admissionregistration");
-    assert_eq!(forbidden.iter().find(of_bundles), None);
+    // An API server that has just restarted forbids everything for a moment, so only the allowed requests are checked.
+    let used = bed.asked_since(0)?.used;
+    for resource in ["customresourcedefinitions", "validatingwebhookconfigurations"] {
+        assert!(used.iter().any(|it| it.resource == resource && it.verb == "watch"), "{resource}: {used:?}");
+    }
     Ok(())
 }
 
