@@ -67,7 +67,7 @@ fn the_webhooks_see_nothing_of_the_control_planes_own_and_never_hold_it_up() {
             assert!(!hook["matchConditions"].as_array().unwrap().is_empty());
             let excluded = hook["namespaceSelector"]["matchExpressions"][0]["values"].to_string();
             assert!(excluded.contains("kube-system") && excluded.contains("holdfast-system"), "{excluded}");
-            for rule in hook["rules"].as_array().unwrap() {
+            for rule in hook["rules"].as_array().into_iter().flatten() {
                 assert_eq!(rule["apiGroups"], serde_json::json!(["garage.rajsingh.info"]));
                 for resource in rule["resources"].as_array().unwrap() {
                     let resource = resource.as_str().unwrap();
@@ -529,16 +529,21 @@ fn a_digest_pins_the_operator_and_the_init_container_of_the_members() {
     assert!(twice.contains("remove the digest from image.tag"), "{twice}");
 }
 
+/// Server-side apply cannot remove a webhook whose `caBundle` the operator has written.
 #[test]
-fn the_webhook_that_warns_never_blocks_and_is_left_out_beside_another_operator() {
-    let policy = |set: &[&str]| {
+fn a_disabled_webhook_stays_without_rules_and_the_one_that_warns_never_blocks() {
+    let hooks = |set: &[&str]| {
         let documents = helm(set)?.unwrap();
-        let hooks =
-            of_kind(&documents, "ValidatingWebhookConfiguration")[0]["webhooks"].as_array().unwrap().clone();
-        let warns = hooks.into_iter().find(|hook| hook["name"] == "warnings.holdfast.garage.rajsingh.info");
-        Some(warns.map(|hook| hook["failurePolicy"].clone()))
+        of_kind(&documents, "ValidatingWebhookConfiguration")[0]["webhooks"].as_array().cloned()
     };
-    let Some(default) = policy(&[]) else { return };
-    assert_eq!(default, Some(json!("Ignore")));
-    assert_eq!(policy(&["pools.manage=false"]), Some(None));
+    let names = |hooks: &[Value]| hooks.iter().map(|hook| hook["name"].clone()).collect::<Vec<_>>();
+    let enabled = |hooks: &[Value]| hooks.iter().map(|hook| hook["rules"].is_array()).collect::<Vec<_>>();
+    let Some(default) = hooks(&[]) else { return };
+    assert_eq!(default[3]["name"], "warnings.holdfast.garage.rajsingh.info");
+    assert_eq!(default[3]["failurePolicy"], "Ignore");
+    assert_eq!(enabled(&default), [true; 4]);
+    assert_eq!(enabled(&hooks(&["pools.manage=false"]).unwrap()), [true, true, false, false]);
+    for set in MATRIX {
+        assert_eq!(names(&hooks(set).unwrap()), names(&default), "{set:?}");
+    }
 }

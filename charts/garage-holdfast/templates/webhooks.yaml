@@ -95,7 +95,8 @@ webhooks:
           || ({{ .Values.pools.manage }} && ['garage.rajsingh.info/drain', 'garage.rajsingh.info/acknowledge-lost-source'].exists(k,
           object.metadata.?annotations[?k].hasValue() && object.metadata.?annotations[?k] != oldObject.metadata.?annotations[?k]))
           || object.?status.?nodeId != oldObject.?status.?nodeId)
-  {{- if include "holdfast.buckets" . }}
+  {{- /* A disabled webhook stays, without rules. The operator owns its caBundle, so a server-side apply that omitted the webhook
+  would leave an invalid remainder and fail. */}}
   - name: buckets.holdfast.garage.rajsingh.info
     admissionReviewVersions: [v1]
     sideEffects: None
@@ -109,17 +110,17 @@ webhooks:
         path: /validate-garage-rajsingh-info-v1beta1-buckets
         port: 443
     namespaceSelector: {{- include "holdfast.judged" . | nindent 6 }}
+    {{- if include "holdfast.buckets" . }}
     rules:
       - apiGroups: [garage.rajsingh.info]
         apiVersions: [v1beta1]
         operations: [CREATE, UPDATE]
         resources: [garagebuckets, garagekeys, garagereferencegrants]
         scope: Namespaced
+    {{- end }}
     matchConditions:
       - name: touches-the-spec
         expression: request.operation == 'CREATE' || object.?spec != oldObject.?spec
-  {{- end }}
-  {{- if .Values.pools.manage }}
   {{- /* It only warns, so it sees every change of a spec, and an outage of the operator blocks none of them. */}}
   - name: warnings.holdfast.garage.rajsingh.info
     admissionReviewVersions: [v1]
@@ -134,16 +135,17 @@ webhooks:
         path: /warn-garage-rajsingh-info
         port: 443
     namespaceSelector: {{- include "holdfast.judged" . | nindent 6 }}
+    {{- if .Values.pools.manage }}
     rules:
       - apiGroups: [garage.rajsingh.info]
         apiVersions: [v1beta1, v1beta2]
         operations: [CREATE, UPDATE]
         resources: [garageclusters, garagenodes]
         scope: Namespaced
+    {{- end }}
     matchConditions:
       - name: changes-the-spec
         expression: request.operation == 'CREATE' || object.?spec != oldObject.?spec
-  {{- end }}
 {{- if eq .Values.certs.source "cert-manager" }}
 {{- if not .Values.certs.certManager.issuerRef.name }}
 {{- /* A CA that outlives the serving certificate. A self-signed serving certificate would be a new CA at each renewal. The API
