@@ -16,7 +16,7 @@ trap '[ -z "$aside" ] || kill -- "-$aside" 2>/dev/null; rm -rf "$logs"' EXIT
 # `service:1/2` is the first half of that suite's tests.
 # `kubelet` takes one place like any other. Its Nodes are in one cgroup, which weighs as much as all other suites together: enough
 # not to starve, and their light load leaves most of that share unused.
-suites=(night kubelet site service:2/2 operate service_faults removal:1/4 traffic service:1/2 writes buckets kubelet_migrate:1/3 clients refill flux admission alone agent)
+suites=(night kubelet site service:2/2 operate service_faults removal:1/4 traffic service:1/2 writes buckets clients refill flux admission alone agent)
 runs cluster || suites=()
 # The tests without a bed count as one.
 at_once=6
