@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use holdfast_crds::buckets::{Catalog, Name, Needs, Object, Problem, parse_stored};
+use holdfast_crds::buckets::{Catalog, Name, Needs, Object, parse_stored};
 use holdfast_crds::validate::Fact;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
 use kube::{Api, Client, Resource};
@@ -69,10 +69,7 @@ async fn validate(kind: &str, request: &Value, lookups: &dyn Lookups) -> Verdict
     let mut problems = object.problems(old.as_ref(), None);
     if let Some(needs) = object.needs().filter(|_| problems.is_empty()) {
         match lookups.catalog(&needs).await {
-            Fact::Known(catalog) => {
-                problems = object.problems(old.as_ref(), Some(&catalog));
-                problems.extend(old.as_ref().and_then(|old| check_unpinning(old, &object, &catalog).err()));
-            }
+            Fact::Known(catalog) => problems = object.problems(old.as_ref(), Some(&catalog)),
             Fact::Unknown(why) => {
                 return Verdict::Undecided(format!("B3: the references cannot be validated now: {why}"));
             }
@@ -84,19 +81,6 @@ async fn validate(kind: &str, request: &Value, lookups: &dyn Lookups) -> Verdict
             let listed: Vec<String> = problems.iter().take(LISTED).map(ToString::to_string).collect();
             Verdict::Refused(first.rule.id(), listed.join(". "))
         }
-    }
-}
-
-/// B4 for removing `spec.bucketId`. The status keeps the ID, so the object would manage that bucket as its own.
-fn check_unpinning(old: &Object, new: &Object, catalog: &Catalog) -> Result<(), Problem> {
-    match (old, new) {
-        (Object::Bucket(old), Object::Bucket(new)) if old.id().is_some() && new.pinned_id().is_none() => {
-            catalog.check_pinned_id(old).map_err(|problem| Problem {
-                message: format!("spec.bucketId cannot be removed, because {}", problem.message),
-                ..problem
-            })
-        }
-        _ => Ok(()),
     }
 }
 
@@ -148,29 +132,4 @@ where
         }
     }
     Ok(all)
-}
-
-#[cfg(test)]
-#[allow(clippy::unwrap_used)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn removing_a_recorded_bucket_id_needs_cluster_scope() {
-        let is_allowed = |namespace: &str, pinned: Option<&str>, recorded: Option<&str>| {
-            let bucket = |pinned: Option<&str>| {
-                let object = json!({
-                    "metadata": {"name": "data", "namespace": namespace},
-                    "spec": {"clusterRef": {"name": "garage", "namespace": "garage"}, "bucketId": pinned},
-                    "status": {"bucketId": recorded},
-                });
-                Object::parse("GarageBucket", &object).unwrap()
-            };
-            check_unpinning(&bucket(pinned), &bucket(None), &Catalog::default()).is_ok()
-        };
-        assert!(!is_allowed("apps", Some("B"), Some("B")));
-        assert!(is_allowed("garage", Some("B"), Some("B")));
-        assert!(is_allowed("apps", Some("B"), None), "a mistyped ID can be removed");
-        assert!(is_allowed("apps", None, Some("B")));
-    }
 }

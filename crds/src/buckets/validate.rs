@@ -108,6 +108,7 @@ impl Object {
         };
         let before = old.map(standing).unwrap_or_default();
         let mut all = old.map(|old| changes(old, self)).unwrap_or_default();
+        all.extend(old.zip(catalog).and_then(|(old, catalog)| check_unpinning(old, self, catalog).err()));
         all.extend(standing(self).into_iter().filter(|problem| !before.contains(problem)));
         all
     }
@@ -152,6 +153,19 @@ fn drop_nulls(value: &mut Value) {
         }
         Value::Array(elements) => elements.iter_mut().for_each(drop_nulls),
         _ => {}
+    }
+}
+
+/// B4 for removing `spec.bucketId`. The status keeps the ID, so the object would manage that bucket as its own.
+fn check_unpinning(old: &Object, new: &Object, catalog: &Catalog) -> Result<(), Problem> {
+    match (old, new) {
+        (Object::Bucket(old), Object::Bucket(new)) if old.id().is_some() && new.pinned_id().is_none() => {
+            catalog.check_pinned_id(old).map_err(|problem| Problem {
+                message: format!("spec.bucketId cannot be removed, because {}", problem.message),
+                ..problem
+            })
+        }
+        _ => Ok(()),
     }
 }
 
@@ -488,4 +502,32 @@ pub fn check_grant(grant: &GarageReferenceGrant) -> Vec<Problem> {
         );
     }
     all.0
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn removing_a_recorded_bucket_id_needs_cluster_scope() {
+        let is_allowed = |namespace: &str, pinned: Option<&str>, recorded: Option<&str>| {
+            let bucket = |pinned: Option<&str>| {
+                let object = json!({
+                    "metadata": {"name": "data", "namespace": namespace},
+                    "spec": {"clusterRef": {"name": "garage", "namespace": "garage"}, "bucketId": pinned},
+                    "status": {"bucketId": recorded},
+                });
+                Object::parse("GarageBucket", &object).unwrap()
+            };
+            let problems = bucket(None).problems(Some(&bucket(pinned)), Some(&Catalog::default()));
+            !problems.iter().any(|problem| problem.message.contains("cannot be removed"))
+        };
+        assert!(!is_allowed("apps", Some("B"), Some("B")));
+        assert!(is_allowed("garage", Some("B"), Some("B")));
+        assert!(is_allowed("apps", Some("B"), None), "a mistyped ID can be removed");
+        assert!(is_allowed("apps", None, Some("B")));
+    }
 }
