@@ -78,7 +78,7 @@ pub fn has_a_past(pair: &Pair, id: NodeId) -> String {
     )
 }
 
-/// The identity of a replacement that holds the role now: what a Node that is made anew meanwhile is claimed for.
+/// The identity of a replacement that holds the role now: a Node that is recreated meanwhile is claimed for it.
 pub fn of_role(input: &Input<'_>) -> Option<NodeId> {
     let (_, from, to) = replacement(input)?;
     let roles = &input.observation.garage.core.as_ref().ok()?.layout.roles;

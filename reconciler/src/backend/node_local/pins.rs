@@ -35,7 +35,7 @@ pub(crate) fn pins(
     let mut claim = match annotations.get(&claim_key).map(|text| HostPathClaim::parse(text)) {
         Some(Ok(claim)) => claim,
         Some(Err(error)) => return Err(format!("the HostPath claim of {pair} cannot be read: {error}")),
-        // The Node object was made anew: it is claimed again with the identity that it has now.
+        // The Node object was recreated, so it is claimed again with its current identity.
         None => HostPathClaim::new(&site.id, &pair.pool, member.pool.host_paths()),
     };
     let current = |key: &str| annotations.get(key).map(String::as_str);

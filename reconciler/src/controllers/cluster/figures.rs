@@ -69,7 +69,7 @@ impl Figures {
     }
 }
 
-/// Storage nodes of the layout without room. A partition that is not known is not counted: it is told elsewhere.
+/// Storage nodes of the layout without free space. An unknown partition is not counted, because it is reported elsewhere.
 fn without_room(view: &GarageView) -> Option<i64> {
     let core = view.core.as_ref().ok()?;
     let storage = core.layout.roles.iter().filter(|(_, role)| role.capacity.is_some_and(|c| c > 0));

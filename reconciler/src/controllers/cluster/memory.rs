@@ -18,7 +18,7 @@ pub(super) const CONTESTED: i64 = 600;
 /// What a process remembers of a cluster between passes. Losing it costs calls, never correctness.
 #[derive(Default)]
 pub(super) struct Memory {
-    /// Whose memory it is: a cluster that was made anew under its name is another.
+    /// The cluster that this belongs to. A cluster that is recreated under the same name is a different one.
     pub uid: Option<String>,
     pub clock: Clock,
     pub pool: site::Memory,

@@ -66,7 +66,7 @@ pub(super) async fn observe(
         }
     };
     // Garage may have taken seconds to answer. Kubelets and agents write to a Node meanwhile, and a patch of an older one is
-    // refused, in each pass anew where they write often.
+    // refused, in every reconcile if they write often.
     view.nodes = shared.stores.nodes.of("", "");
     Observation { kubernetes: view, garage }
 }
@@ -97,7 +97,7 @@ fn nothing_to_ask(view: &KubernetesView) -> GarageView {
 pub(super) fn recorded_version(cluster: &GarageCluster) -> Option<LayoutVersion> {
     let status = cluster.status.as_ref()?;
     let proven = status.redundancy.as_ref().and_then(|r| r.verification.as_ref()?.layout_version);
-    // That of a finished replacement is the proof's by now, unless a person took that away (a layout made anew).
+    // The proof has recorded that of a finished replacement by now, unless an administrator removed it for a new layout.
     let service = cluster.service().filter(|service| service.phase != ServicePhase::Completed);
     proven.max(service.and_then(|service| service.replacement.as_ref()?.layout_version))
 }

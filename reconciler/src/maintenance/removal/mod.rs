@@ -76,7 +76,7 @@ struct Facts<'a> {
     member: Member,
 }
 
-/// Where the proof stands after this reconciliation.
+/// The state of the proof after this reconciliation.
 #[derive(Debug, Clone, Copy, Default)]
 struct Proof {
     /// The layout version and the start of the proof that is True for the whole site.

@@ -263,7 +263,7 @@ impl Hold {
     }
 
     fn reads(&self, world: &mut World) {
-        // As `maintenance::step`: what is finished stays on record until it is asked for anew.
+        // As `maintenance::step`: what is finished stays on record until it is requested again.
         let waiting = world.service().is_none_or(|service| service.phase == Phase::InService);
         if waiting && !world.asked {
             return;
