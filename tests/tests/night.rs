@@ -65,15 +65,21 @@ async fn a_damaged_database_is_serviced_at_night_and_every_object_reads_back(bed
     let identity = site.identity(&bed, "kn-3").await?;
 
     let metadata = site.pools[0].metadata();
-    bed.disks.damage("kn-3", &format!("{metadata}/db.lmdb/data.mdb"))?;
+    let database = format!("{metadata}/db.lmdb/data.mdb");
+    bed.disks.damage("kn-3", &database)?;
     load.run(Pace { writers: 1, object_size: OBJECT, pause: Duration::from_millis(200) });
     // Garage calls the member healthy, or ends at once and again at each start; both are said with its name.
-    site.wait(&bed, "the broken member in NodeLocalPoolsReady", STEP, |object| {
+    let is_named = |object: &Value| {
         let said = condition(object, POOLS);
         let named = said["message"].as_str().is_some_and(|message| message.contains("fast/kn-3"));
         if said["status"] == "False" && named { Ok(()) } else { Err(said.to_string()) }
-    })
-    .await?;
+    };
+    let what = "the broken member in NodeLocalPoolsReady";
+    if site.wait(&bed, what, Duration::from_secs(90), is_named).await.is_err() {
+        // The damage spared the tables that Garage's workers read, so the member only misses writes (G18).
+        bed.disks.damage_every_page("kn-3", &database)?;
+        site.wait(&bed, what, STEP, is_named).await?;
+    }
 
     // A planned hold waits, and says what else there is.
     site.annotate(&bed, HOLD, Some("fast/kn-3")).await?;

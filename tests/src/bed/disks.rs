@@ -245,15 +245,24 @@ impl Disks {
 
     /// Overwrites the middle half of a file that a process may have open, as a dying disk does.
     pub fn damage(&self, node: &str, file: &str) -> Result<()> {
+        self.overwrite(node, file, |size| size / 4..size / 4 + size / 2)
+    }
+
+    /// Overwrites an LMDB file except for its two header pages, so that every table is affected.
+    pub fn damage_every_page(&self, node: &str, file: &str) -> Result<()> {
+        self.overwrite(node, file, |size| 8192..size)
+    }
+
+    fn overwrite(&self, node: &str, file: &str, part: fn(u64) -> std::ops::Range<u64>) -> Result<()> {
         let path = self.path(node, file);
-        let half = || {
+        let write = || {
             let mut file = File::options().write(true).open(&path)?;
-            let size = file.metadata()?.len();
-            file.seek(SeekFrom::Start(size / 4))?;
+            let part = part(file.metadata()?.len());
+            file.seek(SeekFrom::Start(part.start))?;
             let rubbish = |at: u64| u8::try_from(at * 31 % 251).unwrap_or_default();
-            file.write_all(&(0..size / 2).map(rubbish).collect::<Vec<u8>>())
+            file.write_all(&(0..part.end.saturating_sub(part.start)).map(rubbish).collect::<Vec<u8>>())
         };
-        half().doing(|| format!("damaging {}", path.display()))
+        write().doing(|| format!("damaging {}", path.display()))
     }
 
     /// Moves a file or folder aside on its disk.
