@@ -1,8 +1,8 @@
 //! Writes the CA bundle to the two places where the API server reads it: the ValidatingWebhookConfiguration and the
 //! conversion stanza of the CRD.
 //!
-//! Both objects are read by name. Only `caBundle` is written, by server-side apply, so the owner of the other fields
-//! (Helm) never gets a conflict.
+//! Both objects are read by name. Only `caBundle` is written, so the owner of the other fields (Helm) never gets a
+//! conflict.
 //!
 //! There are two writers. The leader keeps the bundles exact ([`Wanted::Exactly`]), which drives a rotation. Each
 //! replica, once at startup, adds the bundle wherever the CA of its own certificate is missing ([`Wanted::Trusting`]),
@@ -162,7 +162,6 @@ async fn conversion_of(client: &Client, name: &str) -> kube::Result<Option<Custo
 /// Brings both places to what is wanted, and tells what was there.
 pub async fn ensure(client: &Client, places: &Places, wanted: Wanted<'_>) -> Result<Found, Error> {
     let mut found = Found::default();
-    let params = PatchParams::apply(FIELD_MANAGER).force();
     if let Some(name) = &places.webhook_configuration {
         let api: Api<ValidatingWebhookConfiguration> = Api::all(client.clone());
         let what = "reading the ValidatingWebhookConfiguration";
@@ -173,7 +172,13 @@ pub async fn ensure(client: &Client, places: &Places, wanted: Wanted<'_>) -> Res
                 if let Some(patch) = webhook_patch(&current, wanted) {
                     found.differed = true;
                     let what = "injecting the bundle into the ValidatingWebhookConfiguration";
-                    deadline(what, CALL_DEADLINE, api.patch(name, &params, &Patch::Apply(&patch))).await?;
+                    // A server-side apply would own each webhook's entry, and Helm could no longer remove one.
+                    let params = PatchParams {
+                        field_manager: Some(FIELD_MANAGER.to_owned()),
+                        ..PatchParams::default()
+                    };
+                    deadline(what, CALL_DEADLINE, api.patch(name, &params, &Patch::Strategic(&patch)))
+                        .await?;
                     tracing::info!(name, "CA bundle injected into the ValidatingWebhookConfiguration");
                 }
             }
@@ -187,6 +192,7 @@ pub async fn ensure(client: &Client, places: &Places, wanted: Wanted<'_>) -> Res
                 if let Some(patch) = crd_patch(&current, (&places.service.0, &places.service.1), wanted) {
                     found.differed = true;
                     let what = "injecting the bundle into the CRD";
+                    let params = PatchParams::apply(FIELD_MANAGER).force();
                     deadline(what, CRD_DEADLINE, api.patch_metadata(name, &params, &Patch::Apply(&patch)))
                         .await?;
                     tracing::info!(name, "CA bundle injected into the CRD");

@@ -529,7 +529,7 @@ fn a_digest_pins_the_operator_and_the_init_container_of_the_members() {
     assert!(twice.contains("remove the digest from image.tag"), "{twice}");
 }
 
-/// Server-side apply cannot remove a webhook whose `caBundle` the operator has written.
+/// Server-side apply cannot remove a webhook whose `caBundle` another tool has applied.
 #[test]
 fn a_disabled_webhook_stays_without_rules_and_the_one_that_warns_never_blocks() {
     let hooks = |set: &[&str]| {

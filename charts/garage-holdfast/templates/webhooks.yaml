@@ -95,8 +95,8 @@ webhooks:
           || ({{ .Values.pools.manage }} && ['garage.rajsingh.info/drain', 'garage.rajsingh.info/acknowledge-lost-source'].exists(k,
           object.metadata.?annotations[?k].hasValue() && object.metadata.?annotations[?k] != oldObject.metadata.?annotations[?k]))
           || object.?status.?nodeId != oldObject.?status.?nodeId)
-  {{- /* A disabled webhook stays, without rules. The operator owns its caBundle, so a server-side apply that omitted the webhook
-  would leave an invalid remainder and fail. */}}
+  {{- /* A disabled webhook stays, without rules. If another tool injects its caBundle by server-side apply, omitting the
+  webhook would leave an invalid remainder and fail the upgrade. */}}
   - name: buckets.holdfast.garage.rajsingh.info
     admissionReviewVersions: [v1]
     sideEffects: None

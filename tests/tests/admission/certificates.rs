@@ -78,6 +78,11 @@ pub async fn a_stale_bundle_in_one_of_the_two_places_is_repaired(bed: Arc<Bed>) 
         }
         println!("the {}'s bundle was repaired after {:?}", place.kind(), begun.elapsed());
     }
+    // Helm cannot remove a webhook that another manager has applied.
+    let how = r#"jsonpath={.metadata.managedFields[?(@.manager=="garage-holdfast-certs")].operation}"#;
+    let place = Place::Configuration;
+    let how = bed.kubectl(&["get", place.kind(), place.name(), "--show-managed-fields", "-o", how]).await?;
+    assert_eq!(how.trim(), "Update");
     // Both work again.
     let said = bed.apply(&crate::support::probe("default", "not-a-pair").to_string()).await;
     assert!(said.is_err_and(|e| e.to_string().contains("V1 (")));
