@@ -23,8 +23,21 @@ pub const METADATA_MOUNT: &str = "/data/metadata";
 /// The size of a volume that the spec gives none.
 const DEFAULT_SIZE: &str = "10Gi";
 
-/// The size of each volume whose claim has ever been bound, by the volume's name.
+/// The granted size of each volume whose claim has ever been bound, by the volume's name.
 pub type BoundVolumes = BTreeMap<String, Quantity>;
+
+/// A member of the default group that differs from what the group generates.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GroupMember {
+    /// The name that the group generates for this position.
+    pub slot: String,
+    /// The name of the member's GarageNode.
+    pub garage_node: String,
+    /// The `existingClaim` of each volume that has one, by the volume's name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub existing_claims: BTreeMap<String, String>,
+}
 
 /// The volumes of one member.
 #[derive(Debug, Clone, PartialEq)]

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::claims::GroupMember;
 use crate::disruption::{self, Disruption};
 use crate::removal::{self, MemberRemoval};
 use crate::rollout::{self, MemberRollout};
@@ -123,6 +124,10 @@ pub struct GarageClusterStatus {
     /// Whether the operator runs the default storage group and the hand-written GarageNodes of this site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runs_claim_members: Option<bool>,
+    /// The `slot`, `garageNode` and `existingClaims` of each member of the default group that differs from the spec.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(schema_with = "schema::objects")]
+    pub group_members: Vec<GroupMember>,
     /// The current conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]

@@ -197,13 +197,19 @@ pub struct GarageNodeStatus {
     /// The UID of the Pod that reported the identity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_pod_uid: Option<String>,
+    /// The UID of the last Pod in which Garage was started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_pod_uid: Option<String>,
+    /// The UID of a Pod that had not started Garage when the previous process was known to have exited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle_pod_uid: Option<String>,
     /// The node's RPC address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
     /// The Kubernetes Node on which a member on claims runs, or last ran.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubernetes_node: Option<String>,
-    /// For a member on claims, the size of each volume whose claim has ever been bound. Those may hold data.
+    /// For a member on claims, the granted size of each volume whose claim has ever been bound. Those may hold data.
     #[serde(default, skip_serializing_if = "BoundVolumes::is_empty")]
     pub bound_volumes: BoundVolumes,
     /// The node's host name.

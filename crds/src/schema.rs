@@ -10,6 +10,11 @@ pub fn object(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
 }
 
+/// A list of any objects.
+pub(crate) fn objects(generator: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "type": "array", "items": object(generator) })
+}
+
 /// A core type of Kubernetes, without its descriptions: they would make the definition larger than Kubernetes takes.
 pub fn core<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
     let mut schema = T::json_schema(generator);

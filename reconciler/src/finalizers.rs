@@ -1,11 +1,13 @@
-//! Explains what a deleted object is waiting for. The operator sets no finalizer, so whoever set one must remove it.
+//! Explains which finalizer of another operator a deleted object is waiting for.
 
-/// Kubernetes' own ends by itself.
-const OF_KUBERNETES: [&str; 2] = ["foregroundDeletion", "orphan"];
+use holdfast_crds::names::DELETE_CLAIMS_FINALIZER;
+
+/// Kubernetes or this operator removes these.
+const AUTOMATIC: [&str; 3] = ["foregroundDeletion", "orphan", DELETE_CLAIMS_FINALIZER];
 
 /// Which finalizer holds up a deletion, and how it ends where nobody is left who would; `None`: none of another operator.
 pub fn waits_for(kind: &str, namespace: &str, name: &str, finalizers: &[String]) -> Option<String> {
-    let first = finalizers.iter().find(|finalizer| !OF_KUBERNETES.contains(&finalizer.as_str()))?;
+    let first = finalizers.iter().find(|finalizer| !AUTOMATIC.contains(&finalizer.as_str()))?;
     Some(format!(
         "its deletion waits for the finalizer {first}, which the operator that set it must remove. If that \
          operator is permanently gone, run: kubectl patch {kind} {name} -n {namespace} --type=merge -p \

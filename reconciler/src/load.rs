@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
-use holdfast_crds::ids::NodeId;
+use holdfast_crds::ids::{KubernetesNodeName, NodeId};
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
+use k8s_openapi::Resource as _;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret};
 use k8s_openapi::api::events::v1::Event;
@@ -22,22 +23,16 @@ use crate::observe::kubernetes::{Stores, container_port, ready_condition, starte
 use crate::observe::{Endpoint, KubernetesView};
 use crate::operate::secrets_to_read;
 use crate::site::running::{self, Source};
-use crate::site::{Incarnation, Memory, Settings, identity, pods};
+use crate::site::{Incarnation, Memory, Settings, identity, pods, restart};
 
 /// How long one read of a Secret may take.
 const SECRET_DEADLINE: Duration = Duration::from_secs(5);
 
-/// Reads what one pass needs of Kubernetes: the caches, and live and by name the Secrets that the pools and
-/// the running Pods name.
-pub async fn load(
-    cluster: Arc<GarageCluster>,
-    stores: &Stores,
-    client: &kube::Client,
-    settings: &Settings,
-) -> KubernetesView {
+/// What the caches hold of a site.
+pub(crate) fn cached(cluster: Arc<GarageCluster>, stores: &Stores) -> KubernetesView {
     let namespace = cluster.metadata.namespace.clone().unwrap_or_default();
     let name = cluster.metadata.name.clone().unwrap_or_default();
-    let mut view = KubernetesView {
+    KubernetesView {
         // Where one of the namespace cannot be read, nobody knows whose it is.
         garage_nodes: stores
             .garage_nodes
@@ -57,7 +52,19 @@ pub async fn load(
         unread: None,
         clock: None,
         cluster,
-    };
+    }
+}
+
+/// Reads what one pass needs of Kubernetes: the caches, and live and by name the Secrets that the pools and
+/// the running Pods name.
+pub async fn load(
+    cluster: Arc<GarageCluster>,
+    stores: &Stores,
+    client: &kube::Client,
+    settings: &Settings,
+) -> KubernetesView {
+    let namespace = cluster.metadata.namespace.clone().unwrap_or_default();
+    let mut view = cached(cluster, stores);
     if settings.manage {
         view.refused_pods = refused_pods(&view, client, &namespace).await;
         let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &namespace);
@@ -71,9 +78,12 @@ pub async fn load(
             }
         }
     }
-    if !settings.manage
-        && let Err(why) = read_config_maps(&mut view, client, &namespace).await
-    {
+    let maps = if settings.manage {
+        read_referenced_config_maps(&mut view, client, &namespace).await
+    } else {
+        read_config_maps(&mut view, client, &namespace).await
+    };
+    if let Err(why) = maps {
         view.unread = Some(why);
         return view;
     }
@@ -87,6 +97,9 @@ pub async fn load(
             Source::Secret(name) => Some(name.to_owned()),
             Source::ConfigMap(_) => None,
         }));
+        if settings.manage {
+            wanted.extend(referenced(&view, restart::Source::Secret));
+        }
         wanted.retain(|name| !view.secrets.contains_key(name));
         match read_by_name(&api, wanted).await {
             Ok(read) => view.secrets.extend(read),
@@ -97,6 +110,32 @@ pub async fn load(
         }
     }
     view
+}
+
+/// The names of the objects that a new Pod of a member needs. A name that no object can have is not sent to the API server.
+fn referenced(view: &KubernetesView, source: restart::Source) -> BTreeSet<String> {
+    let names = restart::references(view).into_iter().filter(|it| it.source == source).map(|it| it.name);
+    // All these kinds have DNS subdomains as names.
+    names.filter(|name| name.parse::<KubernetesNodeName>().is_ok()).map(str::to_owned).collect()
+}
+
+/// Reads the user's ConfigMaps that a new Pod needs. The cache has only those of the site, and the operator may list but not get.
+async fn read_referenced_config_maps(
+    view: &mut KubernetesView,
+    client: &kube::Client,
+    namespace: &str,
+) -> Result<(), String> {
+    let api: Api<ConfigMap> = Api::namespaced(client.clone(), namespace);
+    for name in referenced(view, restart::Source::ConfigMap) {
+        if view.config_maps.contains_key(&name) {
+            continue;
+        }
+        let named = ListParams::default().fields(&format!("metadata.name={name}"));
+        let found = answer(ConfigMap::KIND, &name, api.list(&named)).await?;
+        Arc::make_mut(&mut view.config_maps)
+            .extend(found.into_iter().map(|map| (name.clone(), Arc::new(map))));
+    }
+    Ok(())
 }
 
 /// Reads the mounted configurations by name. ConfigMaps are watched only where the operator runs the pools.
@@ -126,15 +165,21 @@ where
     K: k8s_openapi::Resource + Clone + DeserializeOwned + Debug,
 {
     let read = names.into_iter().map(|name| async {
-        let why = match tokio::time::timeout(SECRET_DEADLINE, api.get_opt(&name)).await {
-            Ok(Ok(found)) => return Ok(found.map(|found| (name, Arc::new(found)))),
-            Ok(Err(kube::Error::Api(status))) => status.message.clone(),
-            Ok(Err(_)) => "the connection to the API server failed".to_owned(),
-            Err(_) => "the API server did not answer in time".to_owned(),
-        };
-        Err(format!("{} {name} could not be read: {why}", K::KIND))
+        let found = answer(K::KIND, &name, api.get_opt(&name)).await?;
+        Ok::<_, String>(found.map(|found| (name, Arc::new(found))))
     });
     Ok(futures::future::try_join_all(read).await?.into_iter().flatten().collect())
+}
+
+/// Waits for a read of one object, and says why it failed.
+async fn answer<T>(kind: &str, name: &str, read: impl Future<Output = kube::Result<T>>) -> Result<T, String> {
+    let why = match tokio::time::timeout(SECRET_DEADLINE, read).await {
+        Ok(Ok(found)) => return Ok(found),
+        Ok(Err(kube::Error::Api(status))) => status.message.clone(),
+        Ok(Err(_)) => "the connection to the API server failed".to_owned(),
+        Err(_) => "the API server did not answer in time".to_owned(),
+    };
+    Err(format!("{kind} {name} could not be read: {why}"))
 }
 
 /// Asks the Events of each workload that lacks a Pod why: nothing else says it. In steady state there is none to ask about.

@@ -11,7 +11,9 @@ use holdfast_crds::ids::Pair;
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
+use serde_json::json;
 
+use crate::act::Action;
 use crate::backend::node_local::membership::Members;
 use crate::backend::{claims, node_local};
 use crate::observe::KubernetesView;
@@ -23,7 +25,7 @@ use crate::site::record::{self, Record};
 use crate::site::secrets::{self, Ready};
 use crate::site::{
     Input, PoolStep, Settings, adoption, clients, connect, eviction, image, layout, lifecycle_guard,
-    node_status, objects, removed, rolling, running, spec, speed, status, upgrade, workers,
+    node_status, objects, pods, removed, restart, rolling, running, spec, speed, status, upgrade, workers,
 };
 
 /// The names of the Secrets that a reconcile must read for this cluster, given those that it has. None if the operator runs no
@@ -99,6 +101,10 @@ impl Declared {
         let mut pools = Members::read(&self.site, input, &self.records, problems);
         let mut roster = node_local::roster::roster(&self.site, &pools, now);
         claims::roster::add(&mut roster, &self.site, input, &self.records, now, problems);
+        // Beside another operator, what a new Pod needs is not read.
+        if input.settings.manage {
+            roster.find_obstacles(&input.observation.kubernetes, problems);
+        }
         pools.stopped = roster.stopped;
         (pools, roster)
     }
@@ -114,10 +120,33 @@ pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
     }
     let mut step = plan(input, &cluster, now);
     step.running = running::observe(kubernetes);
-    if step.status.is_none() && !cluster.is_suspended() {
-        step.eviction = eviction::Guard::as_it_is(kubernetes);
+    // N74: protection does not depend on whether the site is operated.
+    if step.status.is_none() {
+        step.obstacle = restart::of_site(kubernetes, |_| false);
+        if has_members_on_claims(kubernetes) {
+            step.eviction = eviction::Guard::read(input, step.obstacle.as_ref(), &mut Vec::new());
+        }
+    }
+    if claims::opt_in::is_allowed(kubernetes) {
+        step.actions.extend(claims::retention::plan(kubernetes));
     }
     step
+}
+
+fn has_members_on_claims(view: &KubernetesView) -> bool {
+    claims::opt_in::is_allowed(view) && view.pods.iter().any(|pod| pods::garage_node(pod).is_some())
+}
+
+/// What remains to be done for a deleted cluster.
+pub(crate) fn on_deletion(view: &KubernetesView, settings: &Settings) -> Vec<Action> {
+    let mut actions = claims::retention::on_deletion(view, settings.manage);
+    if settings.manage
+        && actions.is_empty()
+        && let Some(nodes) = &view.garage_nodes
+    {
+        actions = adoption::on_deletion(&view.cluster, nodes, &view.claims);
+    }
+    actions
 }
 
 fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> PoolStep {
@@ -169,8 +198,9 @@ fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> P
         let on_claims = claims::workloads::Planner { site, ready, members: &members, input, may_start, now };
         plan_workloads(&on_claims, &mut step, &mut problems);
     }
+    step.obstacle = restart::of_site(kubernetes, |member| members.starts(member));
     if !site.claims.is_empty() {
-        step.eviction = Some(eviction::Guard::read(site, &members, kubernetes, &mut problems));
+        step.eviction = eviction::Guard::read(input, step.obstacle.as_ref(), &mut problems);
     } else if secrets.is_some() && !members.stopped {
         objects::budget(site, members.all.len(), kubernetes, &mut step.actions, &mut problems);
         step.actions.extend(eviction::leftovers(&site.id, kubernetes));
@@ -195,7 +225,7 @@ fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> P
     condition::note_outdated(&mut condition, &members);
     lifecycle_guard::note(&mut condition, site, &members, input, now);
     upgrade::note(&mut condition, site, &members, kubernetes);
-    claims::volumes::note(&mut condition, input);
+    claims::volumes::note(&mut condition, site, input);
     condition::note_small(&mut condition, &members, &input.observation.garage);
     removed::note(&mut condition, kubernetes);
     condition::note_apart(&mut condition, &apart);
@@ -205,6 +235,10 @@ fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> P
     }
     let mut status = status::fill(site, &members, input, &condition, cluster, now);
     status.fields.insert("runsClaimMembers".to_owned(), (*runs_claims).into());
+    if *runs_claims {
+        let members = claims::group::members(site, kubernetes, records);
+        status.fields.insert("groupMembers".to_owned(), json!(Some(members).filter(|it| !it.is_empty())));
+    }
     step.status = Some(status);
     step.condition = Some(condition);
     node_status::plan(site, &members, input, &refills, now, &mut step.actions);

@@ -26,6 +26,8 @@ pub use crate::compat::{finalizer, lease};
 pub const GROUP: &str = "garage.rajsingh.info";
 /// The prefix of every label and annotation of the group, slash included.
 pub const PREFIX: &str = "garage.rajsingh.info/";
+/// The finalizer of a GarageCluster whose claims are to be deleted with it.
+pub const DELETE_CLAIMS_FINALIZER: &str = "garage.rajsingh.info/delete-claims";
 /// Who writes, for server-side apply and patches.
 pub const FIELD_MANAGER: &str = "garage-holdfast";
 /// The field manager for manual requests. Flux takes over and removes fields that kubectl's managers wrote.

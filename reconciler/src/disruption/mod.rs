@@ -22,7 +22,7 @@ use holdfast_crds::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
 pub use catch_up::{Progress, progress};
-pub(crate) use placement::{doomed_claim, shared_machine};
+pub(crate) use placement::{shared_machine, with_obstacle};
 
 use crate::observe::KubernetesView;
 use crate::observe::judge;

@@ -1,4 +1,4 @@
-//! What the placement and the claims of members mean for `DisruptionAllowed` (N72, N73).
+//! What the placement of members, and their ability to restart, mean for `DisruptionAllowed` (N72, N73).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,8 +6,8 @@ use holdfast_crds::conditions::DisruptionReason as Reason;
 use holdfast_crds::ids::NodeId;
 
 use super::{Condition, Machine};
-use crate::backend::claims;
-use crate::observe::{KubernetesView, Layout, ZoneRedundancy};
+use crate::observe::{Layout, ZoneRedundancy};
+use crate::site::restart::{Cause, Obstacle};
 
 /// N72: the answer for a site on which one Node can take several copies of the same data with it. Garage keeps the copies in
 /// different zones where there are enough of them, so members of one such zone may share a Node.
@@ -29,8 +29,8 @@ pub(crate) fn shared_machine(
         let (first, zone) = *first_on.entry(&machine.name).or_insert((id, &role.zone));
         if first != id && !(is_spread && zone == role.zone) {
             let message = format!(
-                "do not take Node {} down while clients need the site: storage nodes {} and {} both run on it. Spread the members \
-                 with a Pod anti-affinity; one with local volumes moves only with new claims",
+                "do not take Node {} down while clients need the site: storage nodes {} and {} both run on it. Move one of them \
+                 to another Node (with local volumes, hold it and replace its claims), and only then add a Pod anti-affinity",
                 machine.name,
                 first.short(),
                 id.short()
@@ -41,10 +41,13 @@ pub(crate) fn shared_machine(
     None
 }
 
-/// N73: the answer while the end of a Pod would delete a member's claim.
-pub(crate) fn doomed_claim(view: &KubernetesView) -> Option<Condition> {
-    let why = view.pods.iter().find_map(|pod| claims::volumes::doomed(view, pod))?;
-    Some(Condition::no(Reason::PreconditionsNotMet, why))
+/// N73: the answer while a member would not start again. A deleted claim comes before every other reason, because it loses data.
+pub(crate) fn with_obstacle(condition: Condition, obstacle: Option<&Obstacle>) -> Condition {
+    let would_be_allowed = condition.is_true() || condition.reason == Reason::CatchingUp;
+    match obstacle.filter(|it| would_be_allowed || it.cause == Cause::DeletedClaim) {
+        Some(obstacle) => Condition::no(Reason::PreconditionsNotMet, obstacle.message.clone()),
+        None => condition,
+    }
 }
 
 #[cfg(test)]

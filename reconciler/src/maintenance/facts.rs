@@ -6,7 +6,7 @@ use holdfast_crds::conditions::{ConditionStatus, FullyReplicatedReason};
 use holdfast_crds::ids::{NodeId, Pair};
 use holdfast_crds::names::annotation;
 use holdfast_crds::requests::Acknowledgement;
-use holdfast_crds::status::{NodeLocalService, Time};
+use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use holdfast_crds::validate::{self, ClusterView, Fact, Lookup};
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -22,8 +22,10 @@ use crate::maintenance::hold::{Facts, Judged, NodeFacts, Others, PairPod, Reques
 use crate::observe::kubernetes::ready_condition;
 use crate::observe::{Core, GarageView, KubernetesView, judge};
 use crate::site::clients;
+use crate::site::last_run;
 use crate::site::member::Member;
 use crate::site::pods;
+use crate::site::restart::Cause;
 use crate::site::running;
 
 /// Kubernetes' own statement that a machine is off.
@@ -81,7 +83,8 @@ pub(super) fn of_hold(
         token: Err("the members of the pools are not known".to_owned()),
         pools_managed: input.settings.manage,
         pods: pods(live, now),
-        process_ended: has_ended(kubernetes, live, service.pod_uid.as_deref()),
+        process_ended: has_ended(kubernetes, live, service.pod_uid.as_deref())
+            || had_ended_before(kubernetes, live, service),
         identity: service.garage_node_id,
         is_up: None,
         is_silent: false,
@@ -141,6 +144,16 @@ fn has_ended(kubernetes: &KubernetesView, live: Option<&Pairs>, pod: Option<&str
     let pods = live.and_then(|live| live.pods.as_ref().ok()).into_iter().flatten();
     kubernetes.ended_pods.iter().any(|ended| ended == uid)
         || pods.into_iter().any(|pod| pod.metadata.uid.as_deref() == Some(uid) && ended::has_ended(pod))
+}
+
+/// H3: whether the member had no process when its hold began, and has had none since.
+fn had_ended_before(kubernetes: &KubernetesView, live: Option<&Pairs>, service: &NodeLocalService) -> bool {
+    let is_beginning = service.phase == ServicePhase::Deactivating
+        && service.activation_returns.is_none_or(|returns| returns == 0)
+        && service.pod_uid.is_none();
+    live.filter(|_| is_beginning).is_some_and(|live| {
+        live.pods.as_ref().is_ok_and(|pods| last_run::has_ended(kubernetes, &live.pair, pods))
+    })
 }
 
 /// For how many seconds nobody may have heard of the member. One whose exact process was seen to end has answered nobody since:
@@ -365,7 +378,9 @@ fn with_members(input: &Input<'_>, facts: &mut Facts) -> Known {
         } else if let Some(why) = &absent {
             Err(why.clone())
         } else {
-            wrong.map_or(Ok(()), Err)
+            let own = members.all.get(&facts.pair).and_then(|it| it.obstacle.as_ref());
+            let own = own.filter(|it| forbids_hold(it.cause, facts.acknowledged.is_some()));
+            own.map(|it| it.message.clone()).or(wrong).map_or(Ok(()), Err)
         };
         // Where the pools put the label back, what keeps them from it is what a person has to mend.
         let alone = || seen.left_alone(&facts.pair);
@@ -379,6 +394,15 @@ fn with_members(input: &Input<'_>, facts: &mut Facts) -> Known {
     known
 }
 
+/// A hold is how a member moves to another Node. After a proof, it may also give up a deleted claim.
+const fn forbids_hold(cause: Cause, is_unverified: bool) -> bool {
+    match cause {
+        Cause::DeletedClaim => is_unverified,
+        Cause::Missing => true,
+        Cause::Placement | Cause::NodeClosed => false,
+    }
+}
+
 /// The state of a member's switch while it runs, or why there is none to return to.
 fn token(seen: &Seen<'_>, pair: &Pair) -> Result<String, String> {
     let Some(member) = seen.pools.all.get(pair) else { return Ok(RUNNING.to_string()) };
@@ -390,7 +414,7 @@ fn token(seen: &Seen<'_>, pair: &Pair) -> Result<String, String> {
 
 fn wrong_with(member: &Member<'_>, core: Option<&Core>) -> Option<String> {
     let pair = &member.pair;
-    if let Some(why) = member.inactive.as_ref().or(member.doomed.as_ref()) {
+    if let Some(why) = member.inactive.as_ref().or(member.deleted_claim()) {
         return Some(why.clone());
     }
     let Some(id) = member.identity() else {

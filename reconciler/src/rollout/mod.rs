@@ -68,12 +68,16 @@ pub struct Pools {
     pub members: Option<Vec<Member>>,
     /// What of the spec is not taken, and what to do.
     pub refused: Option<String>,
+    /// Why an outdated member would not start again.
+    pub obstacle: Option<String>,
     /// `spec.updateStrategy` leaves the Pods to a person.
     pub by_hand: bool,
     /// The change of Garage's version, if there is one.
     pub upgrade: Upgrade,
     /// A digest that changes when a hand-written GarageNode is edited; `None` if there is none.
     pub written_nodes: Option<String>,
+    /// A member of the default group has an `existingClaim`.
+    pub has_existing_claims: bool,
 }
 
 /// The Pod that `status.memberRollout` names.
@@ -375,7 +379,7 @@ fn renew(
             pair.fixed_node().map_or_else(|| format!("the Node of {pair}"), |node| format!("Node {node}"));
         format!("{node} is cordoned, as before a reboot: uncordon it when that maintenance is finished")
     });
-    if let Some(why) = facts.allowed.as_ref().err().or(cordoned.as_ref()) {
+    if let Some(why) = facts.allowed.as_ref().err().or(cordoned.as_ref()).or(facts.pools.obstacle.as_ref()) {
         return Err((Reason::Waiting, format!("{old}, but no member may restart now: {why}")));
     }
     let named = leaving.as_ref().and_then(RenewedMember::pair);

@@ -370,6 +370,19 @@ fn a_member_is_named_before_it_goes_and_a_node_that_is_cordoned_by_then_keeps_it
 }
 
 #[test]
+fn no_member_is_restarted_while_an_outdated_one_would_not_return() {
+    let mut site = Site::new();
+    site.change();
+    site.pass();
+    site.pools.obstacle = Some("its Node is tainted".to_owned());
+    let told = site.pass();
+    assert_eq!((told.delete, told.condition.reason, site.phase()), (None, Reason::Waiting, None));
+    assert!(told.condition.message.ends_with("its Node is tainted"), "{}", told.condition.message);
+    site.pools.obstacle = None;
+    assert_eq!(site.next(), "pod-1");
+}
+
+#[test]
 fn a_change_that_is_taken_back_before_anybody_was_renewed_leaves_nothing() {
     let mut site = Site::new();
     site.change();

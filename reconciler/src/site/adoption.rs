@@ -124,7 +124,7 @@ pub(crate) fn on_deletion(
 }
 
 /// Removes one finalizer, and leaves the others.
-fn release(kind: Kind, object: &impl Resource, finalizer: &str) -> Option<Action> {
+pub(crate) fn release(kind: Kind, object: &impl Resource, finalizer: &str) -> Option<Action> {
     let index = object.finalizers().iter().position(|name| name == finalizer)?.to_string();
     let entry = ["metadata", "finalizers", &index];
     let patch =

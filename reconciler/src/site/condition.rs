@@ -125,11 +125,15 @@ pub(crate) fn note_small(condition: &mut Condition, members: &Roster<'_>, garage
     let small = members.all.values().filter(is_small).take(NAMED);
     let small: BTreeSet<Pair> = small.map(|member| member.pair.clone()).collect();
     if condition.reason == PoolsReason::Converged && !small.is_empty() {
-        let whose = if small.iter().all(|pair| pair.fixed_node().is_some()) { "the pool's" } else { "its" };
+        let (whose, how) = if small.iter().all(|pair| pair.fixed_node().is_some()) {
+            ("the pool's", "")
+        } else {
+            ("its", ", in the default group with spec.storage.capacityReservePercent")
+        };
         let _ = write!(
             condition.message,
             "; {} a data disk that is clearly smaller than {whose} capacity: lower the capacity to the \
-             size that df shows",
+             size that df shows{how}",
             list(&small, "has", "have")
         );
     }
@@ -248,6 +252,10 @@ pub(crate) fn waiting(
                     } else if !core.layout.roles.contains_key(&id) {
                         "is not in the layout"
                     } else {
+                        // Garage counts a machine without power as up for over a minute.
+                        let is_heard =
+                            judge::is_heard(&input.observation.garage, core, id, judge::SILENT_AFTER);
+                        problems.extend(member.machine_down().filter(|_| !is_heard));
                         continue;
                     };
                     problems.push(member.machine_down().unwrap_or_else(|| {

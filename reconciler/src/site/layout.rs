@@ -13,6 +13,7 @@ use super::condition::Problem;
 use super::identity;
 use super::member::{Member, Roster};
 use super::model::Site;
+use super::removed;
 use super::spec::ClusterView;
 use crate::act::{Action, same_change};
 use crate::observe::{Core, Role, StagedChange, judge};
@@ -139,8 +140,13 @@ pub(crate) fn plan(
         }
         return;
     }
+    // D10: the operator gives back a role that it took.
+    let withdrawn = removed::withdrawn(&input.observation.kubernetes);
     let is_manual = |id: NodeId| {
-        ours.iter().any(|(member, change)| change.id == id && cluster.layout_is_manual_for(&member.pair))
+        Some(id) != withdrawn
+            && ours
+                .iter()
+                .any(|(member, change)| change.id == id && cluster.layout_is_manual_for(&member.pair))
     };
     let staged_for_them = core.layout.staged.iter().any(|change| is_manual(change.id));
     if staged_for_them || due.iter().any(|change| is_manual(change.id)) {

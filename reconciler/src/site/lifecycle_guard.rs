@@ -38,9 +38,14 @@ fn expired<'a>(member: &Member<'a>, input: &Input<'_>, now: Timestamp) -> Option
     (loops && now.duration_since(ran) >= LASTS).then_some(pod)
 }
 
-/// Whether the operator may replace the Pod: the next one must be the same, and nobody else may be working on the member.
+/// Whether the operator may replace the Pod: the next one must be the same and able to start, and nobody else may be working on
+/// the member.
 fn may_replace(site: &Site, member: &Member<'_>) -> bool {
-    !site.by_hand && !member.replacing && !member.is_left_alone() && member.is_current
+    !site.by_hand
+        && !member.replacing
+        && !member.is_left_alone()
+        && member.is_current
+        && member.obstacle.is_none()
 }
 
 /// N57: deletes the Pods whose init container has to run again.
@@ -80,11 +85,16 @@ pub(crate) fn note(
                  delete objects in buckets with lifecycle rules: fix the cause before the member restarts"
             ));
         }
-        expired(member, input, now).filter(|_| !may_replace(site, member)).map(|_| {
-            format!(
+        expired(member, input, now).filter(|_| !may_replace(site, member)).map(|_| match &member.obstacle {
+            Some(obstacle) => format!(
+                "leave the crash loop of {pair} unfixed until its Pod can be replaced, or that member may delete objects in buckets \
+                 with lifecycle rules; {}",
+                obstacle.message
+            ),
+            None => format!(
                 "delete Pod {name} of {pair} before you fix its crash loop, so that {POSTPONE_LIFECYCLE} runs again: otherwise that \
                  member may delete objects in buckets with lifecycle rules"
-            )
+            ),
         })
     });
     if let Some(first) = unprotected.next() {

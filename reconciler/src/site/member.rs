@@ -12,9 +12,10 @@ use serde_json::{Map, Value};
 use super::condition::Problem;
 use super::model::Site;
 use super::record::Record;
+use super::restart::{self, Cause, Obstacle};
 use super::{Incarnation, Input, identity};
-use crate::observe::Role;
 use crate::observe::kubernetes::{container_port, ready_condition};
+use crate::observe::{KubernetesView, Role};
 
 /// Every member of a site.
 #[derive(Default)]
@@ -68,8 +69,8 @@ pub(crate) struct Member<'a> {
     pub(crate) mounts: Vec<String>,
     /// Fields of its GarageNode's status that only its backend knows.
     pub(crate) own_status: Map<String, Value>,
-    /// Why it must not be restarted, although it runs.
-    pub(crate) doomed: Option<String>,
+    /// Why it would not start again if its Pod ended.
+    pub(crate) obstacle: Option<Obstacle>,
     /// Only its status is written, because of a damaged record, a conflict or another operator.
     pub(crate) skipped: bool,
     /// It is held out of service.
@@ -120,6 +121,11 @@ impl Member<'_> {
         self.skipped && !self.replacing
     }
 
+    /// The warning for a Pod that is the last thing that keeps a claim from being deleted.
+    pub(crate) fn deleted_claim(&self) -> Option<&String> {
+        self.obstacle.as_ref().filter(|it| it.cause == Cause::DeletedClaim).map(|it| &it.message)
+    }
+
     /// The name of its Node.
     pub(crate) fn node_name(&self) -> Option<&str> {
         self.node?.metadata.name.as_deref()
@@ -145,6 +151,23 @@ impl Member<'_> {
 }
 
 impl<'a> Roster<'a> {
+    /// Whether the operator would start a new Pod of this member.
+    pub(crate) fn starts(&self, pair: &Pair) -> bool {
+        !self.stopped && self.all.get(pair).is_some_and(|member| !member.is_left_alone())
+    }
+
+    /// Records for each member why it would not start again, and reports a deleted claim.
+    pub(crate) fn find_obstacles(&mut self, view: &KubernetesView, problems: &mut Vec<Problem>) {
+        let find = |member: &Member<'_>| restart::obstacle(view, member.pod?, self.starts(&member.pair));
+        let found: Vec<_> = self.all.values().map(find).collect();
+        for (member, obstacle) in self.all.values_mut().zip(found) {
+            member.obstacle = obstacle;
+            problems.extend(
+                member.deleted_claim().map(|why| Problem::new(PoolsReason::UnsafeChange, why.clone())),
+            );
+        }
+    }
+
     /// Adds a member. One that has the identity of another stops all work on the site (N9).
     pub(crate) fn add(&mut self, member: Member<'a>, problems: &mut Vec<Problem>) {
         let claimed = |member: &Member<'_>| member.recorded.or_else(|| member.process.as_ref()?.id);

@@ -12,6 +12,7 @@ pub(crate) mod connect;
 pub mod eviction;
 pub mod identity;
 pub mod image;
+pub(crate) mod last_run;
 pub mod layout;
 pub mod lifecycle;
 pub(crate) mod lifecycle_guard;
@@ -24,6 +25,7 @@ pub(crate) mod pods;
 pub mod record;
 pub(crate) mod removed;
 pub mod render;
+pub(crate) mod restart;
 pub(crate) mod rolling;
 pub(crate) mod running;
 pub(crate) mod scheduling;
@@ -118,6 +120,8 @@ pub struct PoolStep {
     pub expansions: BTreeMap<usize, Expansion>,
     /// What decides about evictions on a site with members on claims.
     pub eviction: Option<eviction::Guard>,
+    /// Why no member may be evicted and no machine rebooted: one would not start again.
+    pub obstacle: Option<restart::Obstacle>,
     /// The next [`Memory::seen`].
     pub seen: clients::Seen,
     /// The next [`Memory::requests`].

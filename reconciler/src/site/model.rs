@@ -192,8 +192,6 @@ pub(crate) struct OnClaims {
     pub(crate) is_generated: bool,
     /// Its volumes; `None` if they are invalid or unsafe, so that its StatefulSet stays as it is.
     pub(crate) volumes: Option<Volumes>,
-    /// Whether its claims are deleted with its StatefulSet.
-    pub(crate) deletes_claims: bool,
     /// The capacity of its role in bytes.
     pub(crate) capacity: Option<u64>,
     /// Its zone, unless its Node has the label `zone_from`.

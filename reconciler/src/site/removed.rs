@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::{NodeId, Pair};
 use holdfast_crds::names::label;
 use holdfast_crds::removal::{RemovalPhase, RemovedMember};
 use k8s_openapi::api::core::v1::Pod;
@@ -53,10 +53,9 @@ pub(crate) fn is_leaving(view: &KubernetesView, member: &Pair) -> bool {
     view.cluster.removal_under_way().is_some_and(|removal| removal.pair().as_ref() == Some(member))
 }
 
-/// D14: whether this member may have data but no role, so that deleting its GarageNode must not delete its claims.
-pub(crate) fn needs_its_disks(view: &KubernetesView, member: &Pair) -> bool {
-    let withdrawn = view.cluster.removal().filter(|it| it.phase == RemovalPhase::Withdrawn);
-    is_leaving(view, member) || withdrawn.is_some_and(|it| it.pair().as_ref() == Some(member))
+/// The identity whose removal was withdrawn, until it has its role again.
+pub(crate) fn withdrawn(view: &KubernetesView) -> Option<NodeId> {
+    view.cluster.removal().filter(|it| it.phase == RemovalPhase::Withdrawn)?.node_id
 }
 
 /// Whether this Pod belongs to the member that is being removed.

@@ -1,5 +1,6 @@
 //! What a rollout needs to know about the pools' members (`rollout`).
 
+use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::h16;
 use k8s_openapi::api::core::v1::Pod;
@@ -47,9 +48,13 @@ pub(crate) fn read(
     Pools {
         members: is_known.then(|| rolled().map(|member| look_at(member, core)).collect()),
         refused: refused.map(|problem| problem.message.clone()),
+        obstacle: rolled().filter(|it| !it.is_current).find_map(|it| Some(it.obstacle.clone()?.message)),
         by_hand: site.by_hand,
         upgrade: upgrade::read(site, members, observation),
         written_nodes: written_nodes(site),
+        has_existing_claims: site.claims.iter().filter(|member| member.is_generated).any(|member| {
+            member.volumes.iter().flat_map(Volumes::all).any(|volume| volume.managed().is_none())
+        }),
     }
 }
 

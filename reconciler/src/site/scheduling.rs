@@ -1,11 +1,137 @@
-//! Evaluates node affinity and tolerations as Kubernetes does.
+//! Evaluates the scheduling rules of a Pod as Kubernetes does.
 
+use std::collections::BTreeMap;
+
+use holdfast_crds::ids::Pair;
 use k8s_openapi::api::core::v1::{
-    Affinity, Node, NodeSelectorRequirement, NodeSelectorTerm, Taint, Toleration,
+    Affinity, Node, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm, PodSpec, Taint, Toleration,
+    TopologySpreadConstraint,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::ResourceExt as _;
+use kube::core::{Selector, SelectorExt as _};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+
+use super::pods;
+use crate::observe::KubernetesView;
+
+/// The parts of a Pod template that decide which Nodes can run it.
+pub(crate) struct Rules {
+    pub(crate) selector: BTreeMap<String, String>,
+    pub(crate) affinity: Option<Affinity>,
+    pub(crate) tolerations: Vec<Toleration>,
+    pub(crate) spread: Vec<TopologySpreadConstraint>,
+}
+
+impl Rules {
+    pub(crate) fn of(pod: &PodSpec) -> Self {
+        Self {
+            selector: pod.node_selector.clone().unwrap_or_default(),
+            affinity: pod.affinity.clone(),
+            tolerations: pod.tolerations.clone().unwrap_or_default(),
+            spread: pod.topology_spread_constraints.clone().unwrap_or_default(),
+        }
+    }
+
+    /// Names the rule that keeps a new Pod of this member off a Node, apart from taints. Only the site's own Pods are known, and
+    /// rules that depend on the labels of the new Pod are not evaluated.
+    pub(crate) fn excluding(
+        &self,
+        view: &KubernetesView,
+        member: &Pair,
+        node: &Node,
+    ) -> Option<&'static str> {
+        if !self.selects(node) {
+            Some("nodeSelector or node affinity")
+        } else if self.anti_affinity().iter().any(|term| meets_another(term, view, member, node)) {
+            Some("Pod anti-affinity")
+        } else if self.spread.iter().any(|constraint| self.is_skewed(constraint, view, member, node)) {
+            Some("topologySpreadConstraints")
+        } else {
+            None
+        }
+    }
+
+    /// The taints that keep the Pod off a Node.
+    pub(crate) fn untolerated<'n>(&self, node: &'n Node) -> impl Iterator<Item = &'n Taint> {
+        let taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
+        taints.filter(|taint| {
+            taint.effect != "PreferNoSchedule" && !self.tolerations.iter().any(|it| bears(it, taint))
+        })
+    }
+
+    /// The terms of the required Pod anti-affinity.
+    pub(crate) fn anti_affinity(&self) -> &[PodAffinityTerm] {
+        let of_pods = self.affinity.as_ref().and_then(|it| it.pod_anti_affinity.as_ref());
+        of_pods
+            .and_then(|it| it.required_during_scheduling_ignored_during_execution.as_deref())
+            .unwrap_or_default()
+    }
+
+    fn selects(&self, node: &Node) -> bool {
+        self.selector.iter().all(|(key, value)| node.labels().get(key) == Some(value))
+            && allows(self.affinity.as_ref(), node)
+    }
+
+    fn is_skewed(
+        &self,
+        rule: &TopologySpreadConstraint,
+        view: &KubernetesView,
+        member: &Pair,
+        node: &Node,
+    ) -> bool {
+        if rule.when_unsatisfiable != "DoNotSchedule" || rule.match_label_keys.is_some() {
+            return false;
+        }
+        let Some(own) = node.labels().get(&rule.topology_key) else { return true };
+        let is_eligible = |node: &&Node| {
+            (rule.node_affinity_policy.as_deref() == Some("Ignore") || self.selects(node))
+                && (rule.node_taints_policy.as_deref() != Some("Honor")
+                    || self.untolerated(node).next().is_none())
+        };
+        let eligible = view.nodes.values().map(AsRef::as_ref).filter(is_eligible);
+        let mut counts: BTreeMap<&String, i32> =
+            eligible.filter_map(|node| Some((node.labels().get(&rule.topology_key)?, 0))).collect();
+        for other in nodes_of_others(rule.label_selector.as_ref(), view, member).filter(is_eligible) {
+            if let Some(domain) = other.labels().get(&rule.topology_key) {
+                *counts.entry(domain).or_default() += 1;
+            }
+        }
+        let has_enough =
+            rule.min_domains.is_none_or(|it| usize::try_from(it).is_ok_and(|it| counts.len() >= it));
+        let fewest = counts.values().copied().min().filter(|_| has_enough).unwrap_or(0);
+        counts.get(own).is_some_and(|count| count + 1 - fewest > rule.max_skew)
+    }
+}
+
+/// Whether a Pod that the term names runs in the same topology domain as the Node.
+fn meets_another(term: &PodAffinityTerm, view: &KubernetesView, member: &Pair, node: &Node) -> bool {
+    let listed = term.namespaces.as_deref().unwrap_or_default();
+    let names_the_site = view.cluster.namespace().is_some_and(|own| listed.contains(&own))
+        || term.namespace_selector.as_ref().map_or(listed.is_empty(), |it| *it == LabelSelector::default());
+    let Some(domain) = node.labels().get(&term.topology_key) else { return false };
+    names_the_site
+        && term.match_label_keys.is_none()
+        && term.mismatch_label_keys.is_none()
+        && nodes_of_others(term.label_selector.as_ref(), view, member)
+            .any(|other| other.labels().get(&term.topology_key) == Some(domain))
+}
+
+/// The Node of each other Pod of the site that the selector matches.
+fn nodes_of_others<'v>(
+    selector: Option<&LabelSelector>,
+    view: &'v KubernetesView,
+    member: &Pair,
+) -> impl Iterator<Item = &'v Node> {
+    let selector = selector.cloned().and_then(|it| Selector::try_from(it).ok());
+    let others = view.pods.iter().filter(move |pod| {
+        pod.metadata.deletion_timestamp.is_none()
+            && selector.as_ref().is_some_and(|it| it.matches(pod.labels()))
+            && pods::member_of(pod).as_ref() != Some(member)
+    });
+    others.filter_map(|pod| view.nodes.get(pods::node_name(pod)?)).map(AsRef::as_ref)
+}
 
 /// Reads a part of a Pod template, which holds values that were serialized from these types.
 pub(crate) fn typed<T: DeserializeOwned>(value: Option<&Value>) -> Option<T> {
@@ -17,6 +143,11 @@ pub(crate) fn allows(affinity: Option<&Affinity>, node: &Node) -> bool {
     let of_nodes = affinity.and_then(|affinity| affinity.node_affinity.as_ref());
     let required = of_nodes.and_then(|it| it.required_during_scheduling_ignored_during_execution.as_ref());
     required.is_none_or(|required| required.node_selector_terms.iter().any(|term| matches(term, node)))
+}
+
+/// Whether Kubernetes sets this taint for the current state of a Node.
+pub(crate) fn is_about_state(taint: &Taint) -> bool {
+    taint.key.starts_with("node.kubernetes.io/")
 }
 
 /// Whether a toleration matches a taint.

@@ -19,6 +19,13 @@ pub(super) enum Scope {
 }
 
 impl Scope {
+    pub(super) fn of(member: &Pair) -> Self {
+        match member.garage_node() {
+            Some(_) => Self::Member(member.clone()),
+            None => Self::Pool(member.pool.clone()),
+        }
+    }
+
     pub(super) fn has(&self, member: &Pair) -> bool {
         match self {
             Self::Pool(pool) => member.pool == *pool,

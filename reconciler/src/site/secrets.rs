@@ -139,8 +139,9 @@ pub fn plan(
                 )),
             },
             (None, Some(_)) => Plan::Refused(format!(
-                "Secret {} of this site is gone; restore it. The operator does not generate a new one, \
-                 because that would split the site",
+                "Secret {} of this site is gone; restore it, and restart no member until then. The operator does not \
+                 generate a new one, because that would split the site. The running Pods have a copy: see 'The RPC Secret was \
+                 deleted' in the manual",
                 site.id.rpc_secret()
             )),
             (None, None) => Plan::Making(vec![Action::Create(rpc_object(site, entropy, None))]),

@@ -145,7 +145,6 @@ pub fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Site, Inva
         .iter()
         .map(|declared| pool(declared, image.as_str()))
         .collect::<Result<Vec<_>, _>>()?;
-    let budget = spec.storage.as_ref().and_then(|storage| storage.pod_disruption_budget.as_ref());
     Ok(Site {
         generation: cluster.cluster.metadata.generation.unwrap_or_default(),
         pools,
@@ -172,12 +171,17 @@ pub fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Site, Inva
         refill_speed: spec.workers.as_ref().and_then(|workers| workers.refill_speed).unwrap_or_default(),
         toml,
         service: service(spec),
-        disruption_budget: budget
-            .filter(|budget| budget.enabled.unwrap_or(true))
-            .map(|budget| (json(budget.min_available.as_ref()), json(budget.max_unavailable.as_ref()))),
+        disruption_budget: disruption_budget(spec),
         secrets: secret_sources(spec),
         id,
     })
+}
+
+/// `minAvailable` and `maxUnavailable` of `storage.podDisruptionBudget`; `None` if it is off.
+pub(crate) fn disruption_budget(spec: &GarageClusterSpec) -> Option<(Option<Value>, Option<Value>)> {
+    let budget =
+        spec.storage.as_ref()?.pod_disruption_budget.as_ref().filter(|it| it.enabled.unwrap_or(true))?;
+    Some((json(budget.min_available.as_ref()), json(budget.max_unavailable.as_ref())))
 }
 
 /// The image that these two fields ask for.

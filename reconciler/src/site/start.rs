@@ -40,7 +40,7 @@ pub(crate) fn held(pair: &Pair, ended: bool) -> Problem {
 pub(crate) fn scheduler_says(pod: &Pod) -> String {
     let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let why = conditions.filter(|c| c.type_ == "PodScheduled").find_map(|c| c.message.as_deref());
-    why.map(|why| format!(": {why}")).unwrap_or_default()
+    why.map(|why| format!(": {}", why.trim_end_matches('.'))).unwrap_or_default()
 }
 
 /// A process that runs but has not reported its identity.
@@ -92,9 +92,31 @@ fn without_own_image(pair: &Pair, node: &str, pod: &Pod) -> Option<Problem> {
     })
 }
 
+/// A container that the kubelet cannot create, for lack of its image or of something that its environment names.
+fn not_created(pair: &Pair, node: &str, pod: &Pod) -> Option<Problem> {
+    let status = pod.status.as_ref()?;
+    let mut containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
+    let name = pod.name_any();
+    containers.find_map(|container| {
+        let waiting = container.state.as_ref()?.waiting.as_ref()?;
+        let reason = waiting.reason.as_deref()?;
+        if reason.contains("Image") {
+            let field = if container.name == "garage" { "spec.image" } else { "the image of that container" };
+            Some(waits(format!(
+                "Node {node} cannot pull the image {} ({reason}) for container {} in Pod {name} of {pair}: correct {field}, or add \
+                 its pull secret to spec.imagePullSecrets",
+                container.image, container.name
+            )))
+        } else {
+            let why = waiting.message.as_deref().filter(|_| reason == "CreateContainerConfigError")?;
+            Some(waits(format!("Pod {name} of {pair} on Node {node} is not running: {why}")))
+        }
+    })
+}
+
 /// Reads the status of a Pod that is scheduled on `node` and does not run Garage.
 pub(crate) fn not_running(pair: &Pair, node: &str, pod: &Pod) -> NotRunning {
-    if let Some(problem) = without_own_image(pair, node, pod) {
+    if let Some(problem) = without_own_image(pair, node, pod).or_else(|| not_created(pair, node, pod)) {
         return NotRunning::Known(problem);
     }
     let status = pod.status.as_ref();
@@ -113,9 +135,7 @@ pub(crate) fn not_running(pair: &Pair, node: &str, pod: &Pod) -> NotRunning {
         let mut inits = status.iter().flat_map(|s| s.init_container_statuses.iter().flatten());
         !has_history && inits.any(|init| init.state.as_ref().is_some_and(began))
     } else {
-        has_history
-            || state.is_some_and(began)
-            || waiting.is_some_and(|reason| reason.contains("Image") || reason == "CrashLoopBackOff")
+        has_history || state.is_some_and(began) || waiting == Some("CrashLoopBackOff")
     };
     // Since it was scheduled, or since its containers were last seen ready.
     let since = status

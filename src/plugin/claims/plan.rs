@@ -123,18 +123,20 @@ impl Stopped<'_> {
                  holdfast release{arguments}`"
             ));
         }
-        // No kubelet is left that could report the end of the process.
-        let node_is_gone =
-            service.is_off() && has_reason(OutOfServiceReason::TerminationUnconfirmed) && !self.node_exists;
+        // No kubelet will report the end of the process: its Node is gone, or its Pod was gone before the hold.
+        let stays_unconfirmed = service.is_off()
+            && has_reason(OutOfServiceReason::TerminationUnconfirmed)
+            && (!self.node_exists || service.unverified == Some(true));
         let scaled_down = self.workload.spec.as_ref().and_then(|spec| spec.replicas) == Some(0);
-        if !(service.phase == ServicePhase::OutOfService || node_is_gone) || !scaled_down || self.has_pod {
+        if !(service.phase == ServicePhase::OutOfService || stays_unconfirmed) || !scaled_down || self.has_pod
+        {
             return refuse(format!(
                 "Garage may still be running on {member}. Run `kubectl holdfast wait{arguments} --for hold`, and follow its message"
             ));
         }
         if service.phase != ServicePhase::OutOfService && keeps_some {
             return refuse(format!(
-                "the Node of {member} is gone and nothing confirmed that Garage has exited, so none of its volumes can be used \
+                "nothing confirmed that Garage has exited on {member}, so none of its volumes can be used \
                  again; run `kubectl holdfast replace-claims{arguments} {member} --new all`"
             ));
         }

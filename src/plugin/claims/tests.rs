@@ -136,6 +136,9 @@ fn claims_are_replaced_only_while_their_member_is_held_and_stopped() {
     assert_eq!(permits(&stopped, 0, false, true, true), Ok(Some(at(10))));
     let unconfirmed = held("Terminating", "TerminationUnconfirmed");
     assert!(permits(&unconfirmed, 0, false, false, false).is_ok(), "the Node is gone for good");
+    let mut unverified = held("Terminating", "TerminationUnconfirmed");
+    unverified.cluster.status.as_mut().unwrap().node_local_service.as_mut().unwrap().unverified = Some(true);
+    assert!(permits(&unverified, 0, false, true, false).is_ok(), "its Pod was gone before the hold");
 
     let mut released = held("OutOfService", "Stopped");
     released.cluster.metadata.annotations = None;
@@ -148,6 +151,8 @@ fn claims_are_replaced_only_while_their_member_is_held_and_stopped() {
         (permits(&unconfirmed, 0, false, true, false), "may still be running"),
         (permits(&unconfirmed, 0, true, false, false), "may still be running"),
         (permits(&unconfirmed, 0, false, false, true), "--new all"),
+        (permits(&unverified, 0, false, true, true), "--new all"),
+        (permits(&unverified, 0, true, true, false), "may still be running"),
         (permits(&held("OutOfService", "QuorumLost"), 0, false, true, false), "another member is down"),
     ] {
         assert!(refusal.as_ref().is_err_and(|what| what.contains(words)), "{words}: {refusal:?}");

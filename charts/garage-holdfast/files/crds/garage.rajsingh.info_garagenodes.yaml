@@ -1129,7 +1129,7 @@ spec:
                   - type: string
                   pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                   x-kubernetes-int-or-string: true
-                description: For a member on claims, the size of each volume whose claim has ever been bound. Those may hold data.
+                description: For a member on claims, the granted size of each volume whose claim has ever been bound. Those may hold data.
                 type: object
               conditions:
                 description: The current conditions.
@@ -1200,6 +1200,9 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               hostname:
                 description: The node's host name.
+                type: string
+              idlePodUid:
+                description: The UID of a Pod that had not started Garage when the previous process was known to have exited.
                 type: string
               inLayout:
                 description: Whether the node has a role. Always set.
@@ -1350,6 +1353,9 @@ spec:
                 type: string
               repairType:
                 description: 'Deprecated: never populated.'
+                type: string
+              startedPodUid:
+                description: The UID of the last Pod in which Garage was started.
                 type: string
               storedData:
                 anyOf:

@@ -2,12 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::claims::{Volumes, group_capacity, group_size, group_storage, is_manual, slot_name};
+use holdfast_crds::claims::{
+    BoundVolumes, Claim, GroupMember, Volume, Volumes, group_capacity, group_size, group_storage, is_manual,
+    slot_name,
+};
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::Pair;
 use holdfast_crds::names::{label, tag};
-use holdfast_crds::units::Quantity;
-use holdfast_crds::v1beta2::StorageTier;
+use holdfast_crds::units::{Quantity, amount};
+use holdfast_crds::v1beta2::{GarageCluster, StorageTier};
+use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 
 use super::volumes;
@@ -22,13 +26,68 @@ use crate::site::render::labels;
 use crate::site::start::waits;
 
 /// The most members of a default group.
-const LIMIT: usize = 50;
+pub(super) const LIMIT: usize = 50;
 /// The fields of a generated spec that are removed when the cluster no longer has them.
 const OPTIONAL: [&str; 5] = ["tags", "zoneFrom", "network", "env", "envFrom"];
 
 /// The slot that a generated GarageNode fills. garage-operator fills a slot under another name after it replaced a member.
 fn slot(record: &Record) -> &str {
     record.value["metadata"]["labels"][label::AUTO_NODE_SLOT].as_str().unwrap_or(&record.name)
+}
+
+/// `status.groupMembers`.
+pub(super) fn recorded(cluster: &GarageCluster) -> &[GroupMember] {
+    cluster.status.as_ref().map_or(&[], |status| &status.group_members)
+}
+
+/// The slot of the member with this name, also after its GarageNode is gone.
+pub(crate) fn slot_of<'a>(cluster: &'a GarageCluster, name: &'a str) -> &'a str {
+    recorded(cluster).iter().find(|it| it.garage_node == name).map_or(name, |it| &it.slot)
+}
+
+/// The name of the member in a slot, also after its GarageNode is gone.
+pub(super) fn name_in<'a>(cluster: &'a GarageCluster, slot: &'a str) -> &'a str {
+    recorded(cluster).iter().find(|it| it.slot == slot).map_or(slot, |it| &it.garage_node)
+}
+
+/// The `existingClaim` of each volume that has one.
+pub(super) fn existing_claims(volumes: &Volumes) -> BTreeMap<String, String> {
+    let existing = |volume: &Volume| match &volume.claim {
+        Claim::Existing(claim) => Some((volume.name.clone(), claim.clone())),
+        Claim::Managed(_) => None,
+    };
+    volumes.all().filter_map(existing).collect()
+}
+
+/// N76: the next `status.groupMembers`. An entry outlives its GarageNode, but the claims of a removed member are forgotten.
+pub(crate) fn members(
+    site: &Site,
+    view: &KubernetesView,
+    records: &BTreeMap<Pair, Record>,
+) -> Vec<GroupMember> {
+    if is_manual(&view.cluster.spec) {
+        return Vec::new();
+    }
+    let mut all: BTreeMap<String, GroupMember> =
+        recorded(&view.cluster).iter().map(|it| (it.slot.clone(), it.clone())).collect();
+    for record in
+        records.values().filter(|it| it.pair.garage_node().is_some() && is_ours(&site.id, &it.value))
+    {
+        let Ok(volumes) = Volumes::of_node(Some(&record.value["spec"]["storage"])) else { continue };
+        let (slot, garage_node) = (slot(record).to_owned(), record.name.clone());
+        all.insert(
+            slot.clone(),
+            GroupMember { slot, garage_node, existing_claims: existing_claims(&volumes) },
+        );
+    }
+    let excluded = removed::excluded(view);
+    let is_removed =
+        |member: &&mut GroupMember| excluded.iter().any(|it| it.garage_node() == Some(&member.garage_node));
+    all.values_mut().filter(is_removed).for_each(|member| member.existing_claims.clear());
+    all.into_values()
+        .filter(|it| it.slot != it.garage_node || !it.existing_claims.is_empty())
+        .take(LIMIT)
+        .collect()
 }
 
 /// Creates and updates the group's GarageNodes. `may_change` is false while the members are left as they are.
@@ -81,28 +140,30 @@ pub(crate) fn plan(
     };
     let forbidden = generated().filter(|record| record.has_data()).find_map(|record| {
         let before = Volumes::of_node(Some(&record.value["spec"]["storage"])).ok()?;
-        before
-            .as_bound(&volumes::bound(view, record))
-            .forbidden_changes(&wanted.volumes, false)
-            .into_iter()
-            .next()
+        let after = Volumes::of_node(Some(&wanted.storage_of(record))).ok()?;
+        before.as_bound(&volumes::bound(view, record)).forbidden_changes(&after, false).into_iter().next()
     });
     if let Some(why) = &forbidden {
         let message = format!("the default storage group keeps its members and their volumes, because {why}");
         problems.push(Problem::new(PoolsReason::UnsafeChange, message));
     }
     let excluded = removed::excluded(view);
-    for (ordinal, name) in slots.iter().enumerate() {
+    for (ordinal, place) in slots.iter().enumerate() {
+        let name = name_in(cluster, place);
         if excluded.iter().any(|member| member.garage_node() == Some(name)) {
             problems.extend(removed::in_the_way(view, name));
             continue;
         }
-        let filled = generated().find(|record| slot(record) == name);
-        let Some(record) = filled.or_else(|| on_claims.iter().copied().find(|record| record.name == *name))
+        let filled = generated().find(|record| slot(record) == place);
+        let Some(record) = filled.or_else(|| on_claims.iter().copied().find(|record| record.name == name))
         else {
             problems.push(waits(format!("{name} waits for its GarageNode")));
             if may_change && forbidden.is_none() {
-                actions.push(create(site, name, wanted.spec(site, tier, ordinal, name)));
+                let mut spec = wanted.spec(site, tier, ordinal, name);
+                if let Some(member) = recorded(cluster).iter().find(|it| it.slot == *place) {
+                    spec.insert("storage".into(), wanted.storage_with(&member.existing_claims));
+                }
+                actions.push(create(site, place, name, spec));
             }
             continue;
         };
@@ -111,10 +172,13 @@ pub(crate) fn plan(
             continue;
         }
         let mut spec = wanted.spec(site, tier, ordinal, &record.name);
+        spec.insert("storage".into(), wanted.storage_of(record));
         if forbidden.is_some() {
             spec.retain(|key, _| key != "storage" && key != "capacity");
+        } else if wanted.exceeds_grant(record, &volumes::bound(view, record)) {
+            spec.retain(|key, _| key != "capacity");
         }
-        actions.extend(record.update(&node_labels(site, name), &json!({}), &spec.into(), &OPTIONAL));
+        actions.extend(record.update(&node_labels(site, place), &json!({}), &spec.into(), &OPTIONAL));
     }
 }
 
@@ -132,6 +196,52 @@ impl Wanted {
             volumes: Volumes::of_group(tier)?,
             capacity: group_capacity(tier)?,
         })
+    }
+
+    /// `spec.storage` of a member. Its volumes with an `existingClaim` stay as they are.
+    fn storage_of(&self, record: &Record) -> Value {
+        let (mut storage, own) = (self.storage.clone(), &record.value["spec"]["storage"]);
+        for path in self.volumes.all().map(|volume| pointer(&volume.name)) {
+            let is_existing = |it: &&Value| it["existingClaim"].as_str().is_some_and(|name| !name.is_empty());
+            if let Some((wanted, own)) =
+                storage.pointer_mut(&path).zip(own.pointer(&path).filter(is_existing))
+            {
+                wanted.clone_from(own);
+            }
+        }
+        storage
+    }
+
+    /// `spec.storage` of a member that had these existing claims when its GarageNode was deleted.
+    fn storage_with(&self, claims: &BTreeMap<String, String>) -> Value {
+        let mut storage = self.storage.clone();
+        for volume in self.volumes.all() {
+            let Some((entry, claim)) =
+                storage.pointer_mut(&pointer(&volume.name)).zip(claims.get(&volume.name))
+            else {
+                continue;
+            };
+            let mut existing = json!({ "existingClaim": claim });
+            if entry.get("path").is_some() {
+                existing["path"] = json!(volume.mount);
+                existing["capacity"] = json!(volume.capacity.map(Quantity::from_bytes));
+                existing["readOnly"] = json!(volume.read_only);
+            }
+            *entry = existing;
+        }
+        storage
+    }
+
+    /// N67: whether the member's capacity would rise although one of its data volumes has not reached the size of the spec.
+    fn exceeds_grant(&self, record: &Record, bound: &BoundVolumes) -> bool {
+        let current = Quantity::deserialize(&record.value["spec"]["capacity"]).ok();
+        let size = |quantity: &Quantity| amount(quantity.as_str());
+        let is_small = |volume: &Volume| {
+            bound.get(&volume.name).and_then(size) < volume.managed().and_then(|it| size(&it.size))
+        };
+        record.has_data()
+            && current.is_some_and(|current| size(&current) < size(&self.capacity))
+            && self.volumes.data.iter().filter(|volume| !volume.read_only).any(is_small)
     }
 
     fn spec(&self, site: &Site, tier: &StorageTier, ordinal: usize, name: &str) -> Map<String, Value> {
@@ -160,6 +270,11 @@ impl Wanted {
     }
 }
 
+/// Where a volume is in `spec.storage`.
+fn pointer(volume: &str) -> String {
+    volume.strip_prefix("data-").map_or_else(|| format!("/{volume}"), |index| format!("/dataPaths/{index}"))
+}
+
 fn node_labels(site: &Site, slot: &str) -> Value {
     json!({
         label::CLUSTER: site.id.name,
@@ -169,11 +284,11 @@ fn node_labels(site: &Site, slot: &str) -> Value {
     })
 }
 
-fn create(site: &Site, name: &str, spec: Map<String, Value>) -> Action {
+fn create(site: &Site, slot: &str, name: &str, spec: Map<String, Value>) -> Action {
     let metadata = json!({
         "name": name,
         "namespace": site.id.namespace,
-        "labels": node_labels(site, name),
+        "labels": node_labels(site, slot),
         "ownerReferences": labels::owner(&site.id),
     });
     Action::Create(Object::new(

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::Pair;
-use k8s_openapi::api::core::v1::{Affinity, Node, PodSpec, Taint, Toleration};
+use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt as _;
 use serde_json::json;
 
@@ -17,7 +17,7 @@ use crate::observe::KubernetesView;
 use crate::site::condition::Problem;
 use crate::site::model::{OnClaims, Site};
 use crate::site::record::Record;
-use crate::site::scheduling::{self, typed};
+use crate::site::scheduling::{self, Rules, typed};
 
 /// Applies all guards to the members of a site.
 pub(crate) fn keep(
@@ -96,32 +96,9 @@ fn keep_claims_apart(members: &mut [OnClaims], view: &KubernetesView, problems: 
     }
 }
 
-/// The parts of a Pod template that decide which Nodes can run it.
-struct Rules {
-    selector: BTreeMap<String, String>,
-    affinity: Option<Affinity>,
-    tolerations: Vec<Toleration>,
-}
-
-impl Rules {
-    fn of(pod: &PodSpec) -> Self {
-        Self {
-            selector: pod.node_selector.clone().unwrap_or_default(),
-            affinity: pod.affinity.clone(),
-            tolerations: pod.tolerations.clone().unwrap_or_default(),
-        }
-    }
-
-    /// Taints that Kubernetes sets for a Node's current state do not count.
-    fn allow(&self, node: &Node) -> bool {
-        let repels = |taint: &&Taint| {
-            taint.effect != "PreferNoSchedule" && !taint.key.starts_with("node.kubernetes.io/")
-        };
-        let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).filter(repels);
-        self.selector.iter().all(|(key, value)| node.labels().get(key) == Some(value))
-            && scheduling::allows(self.affinity.as_ref(), node)
-            && taints.all(|taint| self.tolerations.iter().any(|it| scheduling::bears(it, taint)))
-    }
+/// Whether these rules let the member run on this Node. Taints that Kubernetes sets for a Node's current state do not count.
+fn allow(rules: &Rules, view: &KubernetesView, member: &Pair, node: &Node) -> bool {
+    rules.excluding(view, member, node).is_none() && rules.untolerated(node).all(scheduling::is_about_state)
 }
 
 /// Local volumes tie a member to its Node, and the operator cannot tell which volumes are local.
@@ -139,24 +116,30 @@ fn keep_placement(
         selector: member.node_selector.clone(),
         affinity: typed(member.template.affinity.as_ref()),
         tolerations: typed(member.template.tolerations.as_ref()).unwrap_or_default(),
+        spread: typed(member.template.topology_spread_constraints.as_ref()).unwrap_or_default(),
     };
-    if !applied.allow(node) || requested.allow(node) {
+    if !allow(&applied, view, &member.pair, node) || allow(&requested, view, &member.pair, node) {
         return;
     }
     problems.push(Problem::new(
         PoolsReason::UnsafeChange,
         format!(
-            "{} keeps its nodeSelector, affinity and tolerations, because the new ones exclude its Node {}, and local volumes \
+            "{} keeps its scheduling rules, because the new ones exclude its Node {}, and local volumes \
              cannot move. Correct them. To move the member on purpose, hold it first or set spec.updateStrategy.type to OnDelete",
             member.pair,
             node.name_any()
         ),
     ));
-    member.node_selector = applied.selector;
-    if requested.affinity.as_ref().and_then(|it| it.node_affinity.as_ref())
-        != applied.affinity.as_ref().and_then(|it| it.node_affinity.as_ref())
+    if requested.anti_affinity() != applied.anti_affinity()
+        || requested.affinity.as_ref().and_then(|it| it.node_affinity.as_ref())
+            != applied.affinity.as_ref().and_then(|it| it.node_affinity.as_ref())
     {
         member.template.affinity = applied.affinity.map(|affinity| json!(affinity));
     }
+    if requested.spread != applied.spread {
+        member.template.topology_spread_constraints =
+            (!applied.spread.is_empty()).then(|| json!(applied.spread));
+    }
+    member.node_selector = applied.selector;
     member.template.tolerations = (!applied.tolerations.is_empty()).then(|| json!(applied.tolerations));
 }

@@ -7,6 +7,7 @@ pub(crate) mod group;
 pub(crate) mod guards;
 pub(crate) mod opt_in;
 mod render;
+pub(crate) mod retention;
 pub(crate) mod roster;
 pub(crate) mod spec;
 pub(crate) mod switch;

@@ -81,11 +81,8 @@ impl Workload<'_> {
                 "podManagementPolicy": "Parallel",
                 "updateStrategy": { "type": "OnDelete" },
                 "selector": { "matchLabels": { label::APP_MANAGED_BY: label::MANAGED_BY_WORKLOAD, label::NODE: member.name() } },
-                // N66: a hold scales it to 0, which must never delete a claim.
-                "persistentVolumeClaimRetentionPolicy": {
-                    "whenDeleted": if member.deletes_claims { "Delete" } else { "Retain" },
-                    "whenScaled": "Retain",
-                },
+                // N66, N75: neither a hold nor a deleted StatefulSet takes a claim with it.
+                "persistentVolumeClaimRetentionPolicy": { "whenDeleted": "Retain", "whenScaled": "Retain" },
                 "template": self.template(templated),
                 "volumeClaimTemplates": of_claims,
             },

@@ -54,7 +54,6 @@ pub(crate) fn add<'a>(
             }
         }
         lacks(&mut member, spec, view, now);
-        problems.extend(member.doomed.clone().map(|why| Problem::new(PoolsReason::UnsafeChange, why)));
         roster.add(member, problems);
     }
     problems.extend(without_garage_node(site, roster, input, records));
@@ -93,7 +92,7 @@ fn describe<'a>(
         withheld_image: spec.withheld_image.as_deref(),
         mounts: spec.mounts(),
         own_status: own_status(view, record, pod),
-        doomed: pod.and_then(|pod| volumes::doomed(view, pod)),
+        obstacle: None,
         skipped: record.is_suspended() || record.other_hand().is_some(),
         held: input.held == Some(&spec.pair),
         replacing: false,
@@ -190,6 +189,7 @@ fn without_garage_node(
 /// Records what the member lacks until its process runs and has reported its identity.
 fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: Timestamp) {
     let pair = &spec.pair;
+    let cordoned = member.node_name().filter(|_| member.is_cordoned()).map(str::to_owned);
     let mut after_grace = |since: Option<Timestamp>, before: Problem, after: Problem| {
         member.wake_after = start::grace_left(since, now);
         if member.wake_after.is_some() { before } else { after }
@@ -224,8 +224,15 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
         (Some(pod), None) => Some(match pods::node_name(pod) {
             None => {
                 let says = start::scheduler_says(pod);
-                let unscheduled = waits(format!("Pod {} of {pair} is not scheduled{says}", pod.name_any()));
-                match unusable_claim(spec, view).or_else(|| pending_claim(spec, view, &says)) {
+                // A claim that waits for its first Pod cannot bind while the Node of the member's other volumes is cordoned.
+                let next = cordoned.as_ref().map_or_else(String::new, |node| {
+                    format!(". Its Node is cordoned: unless the member is meant to move, run `kubectl uncordon {node}`")
+                });
+                let unscheduled =
+                    waits(format!("Pod {} of {pair} is not scheduled{says}{next}", pod.name_any()));
+                let is_tied = cordoned.is_some() && claims(spec, view).any(volumes::is_bound);
+                let pending = || pending_claim(spec, view, &says).filter(|_| !is_tied);
+                match unusable_claim(spec, view).or_else(pending) {
                     Some(why) => {
                         after_grace(pod.creation_timestamp().map(|at| at.0), unscheduled, unavailable(why))
                     }
@@ -266,7 +273,11 @@ fn unusable_claim(spec: &OnClaims, view: &KubernetesView) -> Option<String> {
         }
         let is_lost = claim.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Lost"));
         is_lost.then(|| {
-            format!("the volume of claim {name} no longer exists. Hold the member and replace its claims")
+            let volume = claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()).unwrap_or_default();
+            format!(
+                "claim {name} is Lost. If volume {volume} still exists, follow 'A claim was deleted by mistake' in the manual. \
+                 Otherwise, hold the member with --unverified and replace its claims"
+            )
         })
     })
 }
@@ -277,9 +288,10 @@ fn pending_claim(spec: &OnClaims, view: &KubernetesView, scheduler_says: &str) -
     let class = claim.spec.as_ref().and_then(|spec| spec.storage_class_name.as_deref());
     let class =
         class.map_or_else(|| "it has no StorageClass".to_owned(), |class| format!("StorageClass {class}"));
+    let size = volumes::requested(claim).unwrap_or("any size");
     Some(format!(
-        "claim {name} has no volume ({class}), and its Pod is not scheduled{scheduler_says}. Run `kubectl describe pvc -n {} {name}`, \
-         then add a volume or correct storageClassName",
+        "claim {name} has no volume ({class}, {size}), and its Pod is not scheduled{scheduler_says}. Run `kubectl describe pvc -n {} {name}`, \
+         then add a volume, uncordon the Node that has one, or correct the size or storageClassName",
         claim.namespace().unwrap_or_default(),
         name = claim.name_any(),
     ))

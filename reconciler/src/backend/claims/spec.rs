@@ -5,7 +5,7 @@ use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::extras;
 use holdfast_crds::ids::Pair;
 use holdfast_crds::node::{GarageNode, GarageNodeSpec};
-use holdfast_crds::spec::{PodFields, PvcRetention};
+use holdfast_crds::spec::PodFields;
 use holdfast_crds::v1beta2::StorageTier;
 use kube::ResourceExt as _;
 use serde_json::Value;
@@ -14,7 +14,7 @@ use crate::observe::KubernetesView;
 use crate::site::condition::Problem;
 use crate::site::model::{Launch, OnClaims, PodTemplate, Settings, Site};
 use crate::site::render::toml::quoted;
-use crate::site::{identity, removed, spec};
+use crate::site::{identity, spec};
 
 /// Keys of a GarageNode's `storage` that override a line of garage.toml.
 const SETTINGS: [(&str, &str); 4] = [
@@ -35,13 +35,7 @@ pub(crate) fn read(
     let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
     let members =
         nodes.filter_map(|node| Some((node.member().filter(|it| it.garage_node().is_some())?, node)));
-    members
-        .map(|(pair, node)| {
-            let mut member = member(site, tier, settings, pair, node, problems);
-            member.deletes_claims &= !removed::needs_its_disks(view, &member.pair);
-            member
-        })
-        .collect()
+    members.map(|(pair, node)| member(site, tier, settings, pair, node, problems)).collect()
 }
 
 fn member(
@@ -69,7 +63,6 @@ fn member(
     } else {
         site.image.clone()
     };
-    let retention = tier.pvc_retention_policy.as_ref().and_then(|policy| policy.when_deleted);
     OnClaims {
         pair,
         uid: node.uid().unwrap_or_default(),
@@ -84,7 +77,6 @@ fn member(
             || !own_settings.is_empty()
             || volumes.as_ref().is_some_and(Volumes::has_paths),
         volumes,
-        deletes_claims: retention == Some(PvcRetention::Delete),
         capacity: own.capacity.as_ref().and_then(|capacity| capacity.bytes().ok()),
         zone: own.zone.clone(),
         zone_from: own.zone_from.as_ref().map(|from| from.node_label.clone()),

@@ -2,8 +2,12 @@
 
 mod adoption;
 mod eviction;
+mod existing;
 mod group;
 mod guards;
+mod restart;
+mod retention;
+mod sizes;
 mod written;
 
 use serde_json::Value;
@@ -22,6 +26,24 @@ fn settled() -> World {
 
 fn edit(world: &mut World, change: impl FnOnce(&mut Value)) {
     world.edit(Kind::GarageCluster, NAME, |cluster| change(&mut cluster["spec"]));
+}
+
+/// Deletes a claim that a Pod still uses.
+fn delete_claim(world: &mut World, name: &str) {
+    world.edit(Kind::PersistentVolumeClaim, name, |claim| {
+        claim["metadata"]["deletionTimestamp"] = "2026-11-30T00:00:00Z".into();
+    });
+}
+
+/// Three members, of which the first two run on `kn-1`.
+fn on_two_nodes() -> World {
+    let mut world = settled();
+    for node in NODES {
+        world.edit(Kind::Node, node, |it| it["metadata"]["labels"]["kubernetes.io/hostname"] = node.into());
+    }
+    // The world has one disk on each Node, so two Nodes with one host name stand for the shared one.
+    world.edit(Kind::Node, "kn-2", |it| it["metadata"]["labels"]["kubernetes.io/hostname"] = "kn-1".into());
+    world
 }
 
 /// The reason and the message of `NodeLocalPoolsReady`.

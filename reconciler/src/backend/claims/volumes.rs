@@ -7,7 +7,7 @@ use holdfast_crds::claims::{BoundVolumes, Claim, ClaimSpec, Volume, Volumes};
 use holdfast_crds::units::{Quantity, amount};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use serde::Deserialize as _;
 use serde_json::json;
@@ -18,7 +18,7 @@ use crate::observe::KubernetesView;
 use crate::site::condition::Condition;
 use crate::site::model::{OnClaims, Site};
 use crate::site::record::Record;
-use crate::site::{Expansion, Input, PoolStep, pods};
+use crate::site::{Expansion, Input, PoolStep};
 
 /// How long after a refused expansion the operator tries again.
 const RETRY: SignedDuration = SignedDuration::from_mins(10);
@@ -73,8 +73,22 @@ pub(crate) fn not_cached(view: &KubernetesView) -> BTreeSet<String> {
     names
 }
 
-fn requested(claim: &PersistentVolumeClaim) -> Option<&str> {
+pub(super) fn requested(claim: &PersistentVolumeClaim) -> Option<&str> {
     Some(&claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?.0)
+}
+
+/// The size of a claim's volume. The API server accepts any request, whether or not the volume can grow.
+fn capacity(claim: &PersistentVolumeClaim) -> Option<&str> {
+    Some(&claim.status.as_ref()?.capacity.as_ref()?.get("storage")?.0)
+}
+
+/// What a bound claim has of the size that it asks for.
+fn granted(claim: &PersistentVolumeClaim) -> Option<&str> {
+    requested(claim)
+        .into_iter()
+        .chain(capacity(claim))
+        .filter(|_| is_bound(claim))
+        .min_by_key(|size| amount(size))
 }
 
 /// The volumes that a StatefulSet runs its member with; `None` if it does not show them. A data path that was added later has no
@@ -116,25 +130,10 @@ pub(crate) fn bound(view: &KubernetesView, record: &Record) -> BoundVolumes {
     let mut bound = BoundVolumes::deserialize(&record.value["status"]["boundVolumes"]).unwrap_or_default();
     let pod = view.stateful_sets.get(&record.name).into_iter();
     for (volume, claim) in pod.flat_map(|set| disks(set)) {
-        let size = view.claims.get(&claim).filter(|claim| is_bound(claim)).and_then(|claim| requested(claim));
+        let size = view.claims.get(&claim).and_then(|claim| granted(claim));
         bound.extend(size.and_then(|size| Some((volume, Quantity::deserialize(json!(size)).ok()?))));
     }
     bound
-}
-
-/// N73: the warning for a Pod that is the last thing that keeps a claim of its member from being deleted.
-pub(crate) fn doomed(view: &KubernetesView, pod: &Pod) -> Option<String> {
-    let member = pods::garage_node(pod)
-        .filter(|_| pods::node_name(pod).is_some() && pod.metadata.deletion_timestamp.is_none())?;
-    let mut claims =
-        mounted_claims(view.stateful_sets.get(member)?).filter_map(|name| view.claims.get(&name));
-    let claim = claims.find(|claim| claim.metadata.deletion_timestamp.is_some())?;
-    Some(format!(
-        "do not restart {member}: its claim {} was deleted, and exists only until its Pod ends. To keep the data, first set \
-         persistentVolumeReclaimPolicy of volume {} to Retain, then follow 'A claim was deleted by mistake' in the manual",
-        claim.name_any(),
-        claim.spec.as_ref().and_then(|spec| spec.volume_name.as_deref()).unwrap_or_default(),
-    ))
 }
 
 /// Whether a claim without a volume asks for something that the spec has taken back. A claim from an older template may be
@@ -176,7 +175,10 @@ pub(super) fn plan(site: &Site, member: &OnClaims, input: &Input<'_>, now: Times
             continue;
         };
         let asked = wanted.size.as_str();
-        let Some(has) = requested(claim).filter(|has| amount(has) < amount(asked)) else { continue };
+        // Kubernetes lowers a request that was not granted, but only to a size above that of the volume.
+        let is_due =
+            |has: &&str| amount(has) != amount(asked) && granted(claim).and_then(amount) < amount(asked);
+        let Some(has) = requested(claim).filter(is_due) else { continue };
         let refused = input.memory.unexpanded.get(&name);
         if !is_bound(claim) || refused.is_some_and(|it| it.size == asked && now.duration_since(it.at) < RETRY)
         {
@@ -194,18 +196,32 @@ pub(super) fn plan(site: &Site, member: &OnClaims, input: &Input<'_>, now: Times
     }
 }
 
-/// Names the first claim that stays smaller than the spec. The member runs all the same.
-pub(crate) fn note(condition: &mut Condition, input: &Input<'_>) {
-    let is_small = |it: &&Expansion| {
-        let claim = input.observation.kubernetes.claims.get(&it.claim);
-        claim.and_then(|claim| requested(claim)).is_some_and(|has| amount(has) < amount(&it.size))
-    };
-    if let Some(refused) = input.memory.unexpanded.values().find(is_small) {
-        let _ = write!(
-            condition.message,
-            "; claim {} cannot be expanded to {} ({}): allow expansion in its StorageClass, or hold its member and replace the \
-             claim",
-            refused.claim, refused.size, refused.refusal
-        );
+/// Names the first claim that is smaller than the spec. The member runs all the same.
+pub(crate) fn note(condition: &mut Condition, site: &Site, input: &Input<'_>) {
+    let volumes = site.claims.iter().flat_map(|member| {
+        member.volumes.iter().flat_map(Volumes::all).map(|volume| (volume.claim_name(member.name()), volume))
+    });
+    let mut small = volumes.filter_map(|(name, volume)| {
+        let (claim, asked) = (input.observation.kubernetes.claims.get(&name)?, volume.managed()?.size.as_str());
+        let has = granted(claim).filter(|has| amount(has) < amount(asked))?;
+        Some(match input.memory.unexpanded.get(&name).filter(|it| it.size == asked) {
+            Some(refused) => format!(
+                "claim {name} cannot be expanded to {asked} ({}), and the operator tries again every {} minutes: allow expansion \
+                 in its StorageClass, set the size back to {has}, or hold its member and replace the claim",
+                refused.refusal,
+                RETRY.as_mins()
+            ),
+            None => format!(
+                "claim {name} has {has} instead of {asked}: if that lasts, run `kubectl describe pvc -n {} {name}`, or set the size \
+                 back to {has}",
+                site.id.namespace
+            ),
+        })
+    });
+    if let Some(first) = small.next() {
+        let _ = write!(condition.message, "; {first}");
+        if let more @ 1.. = small.count() {
+            let _ = write!(condition.message, " (and {more} more)");
+        }
     }
 }

@@ -7,13 +7,12 @@ use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::annotation::workload::{CONFIG_HASH, GARAGE_NODE_UID};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource, ResourceExt as _};
 use serde_json::{Value, json};
 
 use super::render::{self, Workload};
 use super::switch::{self, RUNNING};
-use super::volumes;
+use super::{retention, volumes};
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
 use crate::observe::KubernetesView;
 use crate::site::compare::same_map;
@@ -25,7 +24,7 @@ use crate::site::record::Record;
 use crate::site::secrets::Ready;
 use crate::site::{Input, PoolStep, image, template};
 
-const RETENTION: &str = "persistentVolumeClaimRetentionPolicy";
+pub(super) const RETENTION: &str = "persistentVolumeClaimRetentionPolicy";
 
 /// What the workloads of a site are planned from.
 pub(crate) struct Planner<'a> {
@@ -163,26 +162,9 @@ impl Planner<'_> {
         if let Some(set) =
             found.filter(may_go).filter(|set| volumes::templates_contradict(set, wanted, has_data))
         {
-            let is_set = |owner: &OwnerReference| Some(&owner.uid) == set.metadata.uid.as_ref();
-            let claims = volumes::mounted_claims(set).filter_map(|name| self.view().claims.get(&name));
-            let owned: Vec<_> = claims.filter(|claim| claim.owner_references().iter().any(is_set)).collect();
-            let policy =
-                set.spec.as_ref().and_then(|spec| spec.persistent_volume_claim_retention_policy.as_ref());
-            if policy.is_some_and(|policy| policy.when_deleted.as_deref() == Some("Delete")) {
-                actions.push(patch(Kind::StatefulSet, set, |it| {
-                    it.add(["spec", RETENTION, "whenDeleted"], "Retain")
-                }));
-            } else if owned.is_empty() {
+            // It goes only once `retention` has made sure that its claims stay.
+            if retention::release(self.view(), spec.name()).is_empty() {
                 actions.push(delete(Kind::StatefulSet, set.name_any(), set.uid()));
-            } else {
-                // They would be deleted with it, and Kubernetes releases only the claims of a Pod that exists.
-                actions.extend(owned.into_iter().map(|claim| {
-                    let others: Vec<_> =
-                        claim.owner_references().iter().filter(|owner| !is_set(owner)).collect();
-                    patch(Kind::PersistentVolumeClaim, &**claim, |it| {
-                        it.replace(["metadata", "ownerReferences"], json!(others))
-                    })
-                }));
             }
             return true;
         }
@@ -212,7 +194,11 @@ pub(super) fn is_anothers(set: &StatefulSet, member: &OnClaims) -> bool {
     set.owner_references().iter().any(|owner| owner.controller == Some(true) && owner.uid != member.uid)
 }
 
-fn patch(kind: Kind, object: &impl Resource, change: impl FnOnce(PatchBuilder) -> PatchBuilder) -> Action {
+pub(super) fn patch(
+    kind: Kind,
+    object: &impl Resource,
+    change: impl FnOnce(PatchBuilder) -> PatchBuilder,
+) -> Action {
     let version = object.resource_version().unwrap_or_default();
     let unchanged = PatchBuilder::new().unchanged(&object.uid().unwrap_or_default(), &version);
     let target = Target::namespaced(kind, &object.namespace().unwrap_or_default(), &object.name_any());
@@ -238,11 +224,10 @@ fn update(found: &StatefulSet, mut wanted: Object) -> Result<Option<Action>, Str
     }
     let is_owned = found.owner_references().iter().any(|owner| owner.controller == Some(true));
     let is_current = template::is_current(&next, &wanted);
-    let fields = ["replicas", RETENTION];
-    if is_owned && is_current && fields.iter().all(|field| next["spec"][field] == wanted["spec"][field]) {
+    if is_owned && is_current && next["spec"]["replicas"] == wanted["spec"]["replicas"] {
         return Ok(None);
     }
-    for field in fields {
+    for field in ["replicas", RETENTION] {
         next["spec"][field] = wanted["spec"][field].clone();
     }
     // A template that differs only in its hash stays, or its Pod would count as outdated.

@@ -62,7 +62,7 @@ pub(crate) fn as_it_runs<'a>(member: &Member<'a>) -> member::Member<'a> {
         withheld_image: pool.withheld_image.as_deref(),
         mounts: pool.volumes().into_iter().map(|volume| volume.mount).collect(),
         own_status: serde_json::Map::new(),
-        doomed: None,
+        obstacle: None,
         skipped: member.skipped,
         held: member.held,
         replacing: member.replacing,

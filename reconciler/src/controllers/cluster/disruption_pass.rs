@@ -1,13 +1,12 @@
 //! Reads the inputs of `DisruptionAllowed` and writes the result.
 
-use holdfast_crds::conditions::{ConditionType, DisruptionReason};
+use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::status::{NodeLocalService, Phase, Time};
 use jiff::Timestamp;
 
 use super::Error;
 use crate::disruption::{self, Condition, Step};
-use crate::observe::{KubernetesView, Observation};
-use crate::site::eviction;
+use crate::observe::Observation;
 use crate::status::Parts;
 use crate::{proof, site};
 
@@ -36,9 +35,7 @@ pub(super) fn judge(
         timings: &settings.timings,
     };
     let previous = kubernetes.cluster.status.as_ref().and_then(|status| status.disruption.as_ref());
-    let mut step = disruption::step(&input, previous);
-    step.condition = disruption::doomed_claim(kubernetes).unwrap_or(step.condition);
-    Some(step)
+    Some(disruption::step(&input, previous))
 }
 
 /// Why a whole Node cannot go down although a single member could. A rollout restarts single members, so it does not ask this.
@@ -53,22 +50,6 @@ pub(super) fn shared_machine(
         &observation.garage.core.as_ref().ok()?.layout,
         site.replication_factor?,
     )
-}
-
-/// What the disruption budgets follow.
-pub(super) fn eviction_state(view: &KubernetesView, step: Option<&Step>) -> eviction::State {
-    let has_no_layout =
-        view.cluster.status.as_ref().and_then(|status| status.layout_version).is_none_or(|it| it == 0)
-            && view.garage_nodes.as_ref().is_some_and(|nodes| {
-                nodes.values().all(|node| node.status.as_ref().is_none_or(|it| !it.in_layout))
-            });
-    if has_no_layout || step.is_some_and(|step| step.condition.reason == DisruptionReason::NoSpareNode) {
-        eviction::State::NoSpare
-    } else if step.is_some_and(Step::is_allowed) {
-        eviction::State::Whole
-    } else {
-        eviction::State::Behind
-    }
 }
 
 /// Puts it into the pass's one status write.

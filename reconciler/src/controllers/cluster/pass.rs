@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_crds::conditions::{Condition, ConditionType};
+use holdfast_crds::conditions::{Condition, ConditionType, DisruptionReason};
 use holdfast_crds::status::{NodeLocalService, Phase, Redundancy, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
@@ -20,6 +20,7 @@ use crate::last_check::may_launch;
 use crate::node_names::Places;
 use crate::observe::{KubernetesView, Observation};
 use crate::requeue::{ACTIVE, AFTER_ACTION};
+use crate::site::eviction;
 use crate::status::Parts;
 use crate::{cluster_facts, disruption, load, maintenance, operate, proof, rollout, site};
 
@@ -52,6 +53,7 @@ pub(super) async fn run(
     let clock = memory.clock.look(Instant::now(), now, live.answered_at).err();
     memory.notice_another_hand(&live.raw, now);
     if let Some(why) = unreadable {
+        close_budgets(shared, &live).await?;
         write(shared, &live, &unwatched(&live.raw["status"], &why), memory, now).await?;
         return Err(Error::Load(why));
     }
@@ -74,6 +76,10 @@ pub(super) async fn run(
     let monitor = monitoring_pass::plan(shared, &live, &mut memory.monitoring, &mut decided.parts).await;
     let is_stored = write(shared, &live, &decided.parts, memory, now).await?;
     if let Some(why) = &observation.kubernetes.unread {
+        // Only the budgets and the retention of claims were decided.
+        if !memory.may_not_act(now) {
+            act(shared, &observation, &live, &decided.pools, &[], None, memory).await?;
+        }
         return Err(Error::Load(why.clone()));
     }
     if !is_stored && live.raw["status"].is_null() {
@@ -81,6 +87,7 @@ pub(super) async fn run(
         return Ok(Next::Active(AFTER_ACTION));
     }
     if memory.may_not_act(now) {
+        close_budgets(shared, &live).await?;
         return Ok(Next::Active(ACTIVE));
     }
     let acted = carry_out(shared, &live, &observation, &decided, is_stored, memory).await?;
@@ -98,15 +105,21 @@ fn report_unsupported(shared: &Shared, live: &Live, view: &KubernetesView, parts
     parts.set_or_remove(ConditionType::UnsupportedFields, condition.flatten());
 }
 
-/// Lets a deleted cluster go that still has the finalizers of garage-operator.
-async fn release_finalizers(shared: &Shared, live: &Live) -> Result<Next, Error> {
-    if !shared.settings.pools.manage {
-        return Ok(Next::Idle);
+/// Keeps a drain waiting while the operator may not follow the site.
+async fn close_budgets(shared: &Shared, live: &Live) -> Result<(), Error> {
+    let pods = shared.stores.pods.of(&live.cluster.namespace().unwrap_or_default(), &live.cluster.name_any());
+    for action in
+        pods.values().filter(|_| shared.settings.pools.manage).filter_map(|pod| eviction::unlabel(pod))
+    {
+        shared.context.write(&action).await?;
     }
-    let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
-    let (nodes, claims) =
-        (shared.stores.garage_nodes.of(&namespace, &name), shared.stores.claims.of(&namespace, &name));
-    let actions = site::adoption::on_deletion(&live.cluster, &nodes, &claims);
+    Ok(())
+}
+
+/// Applies the retention policy of a deleted cluster, and removes the finalizers of garage-operator.
+async fn release_finalizers(shared: &Shared, live: &Live) -> Result<Next, Error> {
+    let view = load::cached(live.cluster.clone(), &shared.stores);
+    let actions = operate::on_deletion(&view, &shared.settings.pools);
     let mut next = Next::Idle;
     for action in &actions {
         let is_done = shared.context.write(action).await?.executed();
@@ -187,6 +200,9 @@ async fn decide(
     site.busy = site.busy.or_else(|| removal.busy());
     let mut disruption =
         disruption_pass::judge(observation, &site, &memory.pool, next_service, &proof, &settings, now);
+    if let Some(step) = &mut disruption {
+        step.condition = disruption::with_obstacle(step.condition.clone(), pools.obstacle.as_ref());
+    }
     let input = rollout_pass::Input {
         pools: pools.rolling.as_ref(),
         disruption: disruption.as_ref(),
@@ -198,18 +214,24 @@ async fn decide(
     };
     let rollout = rollout_pass::judge(observation, &input, now);
 
-    // While a member is behind, that is the more urgent answer, and it keeps the budgets closed.
-    if let Some(step) = disruption.as_mut().filter(|step| step.is_allowed())
-        && let Some(condition) = disruption_pass::shared_machine(observation, &site, &memory.pool)
-    {
-        step.condition = condition;
-    }
+    // A budget evicts single members, so it does not ask which of them share a Node.
     if let Some(guard) = &pools.eviction {
         let is_busy = next_service.is_some_and(NodeLocalService::is_under_way)
             || removal.busy().is_some()
             || rollout.as_ref().is_some_and(|step| step.record.member.is_some());
-        let state = disruption_pass::eviction_state(&observation.kubernetes, disruption.as_ref());
+        let is_allowed = disruption.as_ref().is_some_and(disruption::Step::is_allowed);
+        let state = eviction::State::of(observation, is_allowed);
         pools.actions.extend(guard.plan(&observation.kubernetes, state, is_busy));
+        let never = |step: &&mut disruption::Step| step.condition.reason == DisruptionReason::NoSpareNode;
+        if let Some(step) = disruption.as_mut().filter(never) {
+            guard.note_blocked_drains(&mut step.condition.message);
+        }
+    }
+    // While a member is behind, that is the more urgent answer.
+    if let Some(step) = disruption.as_mut().filter(|step| step.is_allowed())
+        && let Some(condition) = disruption_pass::shared_machine(observation, &site, &memory.pool)
+    {
+        step.condition = condition;
     }
 
     let mut parts = Parts::default();

@@ -81,12 +81,15 @@ pub(super) fn unconfirmed(facts: &Facts, node: &NodeFacts, next: &mut NodeLocalS
         if next.boot_id.is_none() {
             next.boot_id.clone_from(&node.boot_id);
         }
+        let new_claims = node.name.as_ref().map_or("", |_| {
+            ". To continue without a restart, run `kubectl holdfast replace-claims` with --new all, which keeps the old volumes"
+        });
         return said(format!(
             "do not touch the disk of {}: its Pod is gone, but the operator did not see the process exit, \
-             and it may be hanging on the disk. Restart the machine (Garage stays stopped afterwards), or \
+             and it may be hanging on the disk of Node {}. Restart the machine (Garage stays stopped afterwards), or \
              make sure that the machine is off and then taint its Node with \
-             node.kubernetes.io/out-of-service:NoExecute",
-            facts.pair
+             node.kubernetes.io/out-of-service:NoExecute{new_claims}",
+            facts.pair, next.kubernetes_node
         ));
     }
     if let Some(why) = facts.clock {

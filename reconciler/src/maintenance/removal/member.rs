@@ -7,19 +7,18 @@ use holdfast_crds::names::annotation::node::ACKNOWLEDGE_LOST_SOURCE;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::removal::{self, Removal};
 use holdfast_crds::spec::PvcRetention;
-use k8s_openapi::api::apps::v1::StatefulSet;
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, Pod};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::ResourceExt as _;
 use kube::core::{Selector, SelectorExt as _};
-use serde_json::json;
 
 use super::{Judged, Member};
 use crate::act::{Action, Kind, PatchBuilder, Target};
-use crate::backend::claims::{opt_in, switch};
+use crate::backend::claims::{group, opt_in, retention, switch};
 use crate::maintenance::Input;
+use crate::maintenance::member::{Seen, with_site};
 use crate::observe::KubernetesView;
-use crate::site::{self, clients, scheduling};
+use crate::site::{self, clients};
 
 /// The identity on record.
 pub(super) fn identity(node: &GarageNode) -> Option<NodeId> {
@@ -36,8 +35,9 @@ pub(super) fn pods<'k>(kubernetes: &'k KubernetesView, pair: &Pair) -> Vec<&'k P
         .collect()
 }
 
-/// The position that a member on claims has in the default group, by its name.
+/// The position that a member on claims has in the default group.
 fn slot(kubernetes: &KubernetesView, name: &str) -> Option<usize> {
+    let name = group::slot_of(&kubernetes.cluster, name);
     let number = name.rsplit_once('-')?.1.parse().ok()?;
     let cluster = &kubernetes.cluster;
     (!claims::is_manual(&cluster.spec) && claims::slot_name(&cluster.name_any(), number) == name)
@@ -89,29 +89,6 @@ fn delete(kind: Kind, object: &impl kube::Resource) -> Option<Action> {
     Some(Action::Delete { target: target(kind, object), uid, dry_run: false })
 }
 
-/// Whether a new Pod could start on the Node and the claims of this one. The operator cannot tell which volumes are local.
-fn would_return(kubernetes: &KubernetesView, pair: &Pair, pod: &Pod) -> bool {
-    let node = site::pods::node_name(pod).and_then(|name| kubernetes.nodes.get(name));
-    let Some((spec, node)) = pod.spec.as_ref().zip(node) else { return false };
-    // A DaemonSet ignores a cordon.
-    let is_cordoned =
-        pair.garage_node().is_some() && node.spec.as_ref().and_then(|it| it.unschedulable) == Some(true);
-    let is_tolerated = node.spec.iter().flat_map(|it| it.taints.iter().flatten()).all(|taint| {
-        taint.effect == "PreferNoSchedule"
-            || spec.tolerations.iter().flatten().any(|it| scheduling::bears(it, taint))
-    });
-    let is_allowed =
-        spec.node_selector.iter().flatten().all(|(key, value)| node.labels().get(key) == Some(value))
-            && scheduling::allows(spec.affinity.as_ref(), node);
-    let loses_a_claim = spec
-        .volumes
-        .iter()
-        .flatten()
-        .filter_map(|volume| kubernetes.claims.get(&volume.persistent_volume_claim.as_ref()?.claim_name))
-        .any(|claim| claim.metadata.deletion_timestamp.is_some());
-    !is_cordoned && is_tolerated && is_allowed && !loses_a_claim
-}
-
 pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode>) -> Member {
     let kubernetes = &input.observation.kubernetes;
     let Some((pair, id)) = current.pair().zip(kubernetes.cluster.id()) else {
@@ -129,10 +106,10 @@ pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode
     // Without its tables it answers 403 on the connections that clients keep open. A restart ends them, where the site can spare
     // the member and would start it again.
     let may_restart = removal::needs_two_copies(&kubernetes.cluster).is_none()
-        && own.and_then(removal::acknowledged).is_none()
-        && (pair.garage_node().is_some() || is_selected(kubernetes, &pair));
-    let served = pods.iter().find(|pod| {
-        may_restart && pod.metadata.uid == current.pod_uid && would_return(kubernetes, &pair, pod)
+        && own.and_then(removal::acknowledged).is_none();
+    let served = pods.iter().find(|pod| may_restart && pod.metadata.uid == current.pod_uid).filter(|_| {
+        let returns = |seen: &Seen<'_>| seen.members.all.get(&pair).is_some_and(|it| it.obstacle.is_none());
+        with_site(input, Timestamp::UNIX_EPOCH, returns) == Ok(true)
     });
     let (stop, records) = match pair.garage_node() {
         Some(name) => on_claims(kubernetes, name, current, own),
@@ -142,7 +119,7 @@ pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode
     let last = own.and_then(|own| delete(Kind::GarageNode, own));
     Member {
         has_clients: clients::can_leave(kubernetes, &pair),
-        retain: pair.garage_node().map(|name| retain(kubernetes, name)).unwrap_or_default(),
+        retain: pair.garage_node().map(|name| retention::release(kubernetes, name)).unwrap_or_default(),
         disconnect: served.and_then(|pod| delete(Kind::Pod, *pod)),
         stop: stop.into_iter().collect(),
         stopped: pods.first().map_or(Ok(()), |pod| Err(format!("Pod {} has not terminated", pod.name_any()))),
@@ -185,9 +162,12 @@ fn on_claims(
     own: Option<&GarageNode>,
 ) -> (Option<Action>, Vec<Action>) {
     let set = kubernetes.stateful_sets.get(name).map(AsRef::as_ref);
-    let stop = set.and_then(scale_down);
-    // With whenDeleted: Delete, the StatefulSet owns its claims. Only whenScaled decides about those of a removed member.
-    let mut records: Vec<Action> = stop.clone().into_iter().chain(disown(kubernetes, name)).collect();
+    let stop = set.filter(|set| switch::replicas(set) != 0);
+    let stop = stop
+        .map(|set| switch::stop(&set.namespace().unwrap_or_default(), name, &set.uid().unwrap_or_default()));
+    // Only whenScaled decides about the claims of a removed member, so the StatefulSet must not own them when it is deleted.
+    let mut records: Vec<Action> =
+        stop.clone().into_iter().chain(retention::release(kubernetes, name)).collect();
     if records.is_empty() {
         records.extend(set.and_then(|set| delete(Kind::StatefulSet, set)));
         let given_up = own.filter(|_| current.node_id.is_some()).map(|own| given_up(kubernetes, own));
@@ -195,67 +175,6 @@ fn on_claims(
         records.extend(claims.filter_map(|claim| delete(Kind::PersistentVolumeClaim, claim.as_ref())));
     }
     (stop, records)
-}
-
-/// Takes the claims out of the ownership of this StatefulSet.
-fn disown(kubernetes: &KubernetesView, name: &str) -> Vec<Action> {
-    let is_set = |owner: &OwnerReference| owner.kind == "StatefulSet" && owner.name == name;
-    kubernetes
-        .claims
-        .values()
-        .filter(|claim| claim.owner_references().iter().any(is_set))
-        .map(|claim| {
-            let others: Vec<_> = claim.owner_references().iter().filter(|owner| !is_set(owner)).collect();
-            let patch = PatchBuilder::new()
-                .unchanged(&claim.uid().unwrap_or_default(), &claim.resource_version().unwrap_or_default())
-                .replace(["metadata", "ownerReferences"], json!(others));
-            let target = target(Kind::PersistentVolumeClaim, claim.as_ref());
-            Action::Patch { target, status: false, patch: patch.build(), dry_run: false }
-        })
-        .collect()
-}
-
-/// D14: keeps Kubernetes from deleting the claims together with this StatefulSet. The policy goes first, or the StatefulSet would
-/// own them again.
-fn retain(kubernetes: &KubernetesView, name: &str) -> Vec<Action> {
-    let deletes = |set: &&StatefulSet| {
-        let policy = set.spec.as_ref().and_then(|it| it.persistent_volume_claim_retention_policy.as_ref());
-        policy.is_some_and(|it| it.when_deleted.as_deref() == Some("Delete"))
-    };
-    let Some(set) = kubernetes.stateful_sets.get(name).map(AsRef::as_ref).filter(deletes) else {
-        return disown(kubernetes, name);
-    };
-    let patch = PatchBuilder::new()
-        .test(["metadata", "uid"], set.uid().unwrap_or_default())
-        .add(["spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted"], "Retain");
-    vec![Action::Patch {
-        target: target(Kind::StatefulSet, set),
-        status: false,
-        patch: patch.build(),
-        dry_run: false,
-    }]
-}
-
-/// Scales a StatefulSet to 0, and keeps Kubernetes from deleting its claims.
-fn scale_down(set: &StatefulSet) -> Option<Action> {
-    let policy = set.spec.as_ref()?.persistent_volume_claim_retention_policy.as_ref();
-    let deletes = policy.is_some_and(|it| {
-        [&it.when_deleted, &it.when_scaled].iter().any(|it| it.as_deref() == Some("Delete"))
-    });
-    let patch = PatchBuilder::new()
-        .test(["metadata", "uid"], set.uid().unwrap_or_default())
-        .add(
-            ["spec", "persistentVolumeClaimRetentionPolicy"],
-            json!({"whenDeleted": "Retain", "whenScaled": "Retain"}),
-        )
-        .add(["spec", "replicas"], 0);
-    let target = target(Kind::StatefulSet, set);
-    (deletes || switch::replicas(set) != 0).then(|| Action::Patch {
-        target,
-        status: false,
-        patch: patch.build(),
-        dry_run: false,
-    })
 }
 
 /// The claims that `whenScaled: Delete` gives up: those that the spec made for this member, unless another one uses them.

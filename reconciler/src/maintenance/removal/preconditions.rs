@@ -137,6 +137,13 @@ fn can_hand_over(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits
                    acknowledge the loss";
         return Err((Reason::Refused, why.to_owned()));
     }
+    // Garage counts a machine without power as up for over a minute.
+    if !judge::is_heard(facts.garage, core, id, judge::SILENT_AFTER) {
+        return Err((
+            Reason::WaitingForNodes,
+            "it has stopped answering, and must run to hand over its data".to_owned(),
+        ));
+    }
     seen_by_the_rest(facts, core, id, &BTreeSet::from([id]))
 }
 

@@ -120,3 +120,90 @@ fn a_pod_that_only_waits_on_another_node_is_no_evidence() {
     assert_eq!(turns(&mut world, 8).0, "TerminationUnconfirmed");
     assert_eq!(world.service().unwrap().kubernetes_node, SERVICED);
 }
+
+const POD: &str = "site-a-storage-2-0";
+
+fn hold_unverified(world: &mut World) -> (String, String) {
+    world.annotate(OUT_OF_SERVICE, Some(MEMBER));
+    world.annotate(ACKNOWLEDGE_UNVERIFIED, Some(&old().to_string()));
+    turns(world, 12)
+}
+
+/// The member's Pod is gone, and its next one is never scheduled.
+fn pending(was_seen_to_end: bool) -> World {
+    let mut world = World::on(Backend::Claims);
+    world.hands_off = true;
+    let uid = world.kube.get(Kind::Pod, POD).unwrap()["metadata"]["uid"].as_str().unwrap().to_owned();
+    world.ended.extend(was_seen_to_end.then_some(uid));
+    world.kube.remove(Kind::Pod, POD);
+    world.kube.edit(Kind::PersistentVolumeClaim, &format!("data-{POD}"), |claim| {
+        claim["spec"]["storageClassName"] = json!("unschedulable");
+    });
+    turns(&mut world, 3);
+    world
+}
+
+#[test]
+fn a_member_whose_last_process_was_seen_to_end_is_held_without_a_reboot() {
+    let mut world = pending(true);
+    // The operator restarts.
+    world.ended.clear();
+    assert_eq!(hold_unverified(&mut world).0, "Stopped");
+}
+
+#[test]
+fn a_pending_pod_is_no_evidence_and_the_condition_names_a_way_on_without_a_reboot() {
+    let (reason, message) = hold_unverified(&mut pending(false));
+    assert_eq!(reason, "TerminationUnconfirmed");
+    assert!(message.contains("Node kn-3") && message.contains("replace-claims"), "{message}");
+}
+
+#[test]
+fn the_end_of_an_earlier_process_says_nothing_about_one_that_ran_while_the_operator_was_down() {
+    let mut world = pending(true);
+    world.ended.clear();
+    world.kube.edit(Kind::Pod, POD, |pod| pod["metadata"]["uid"] = json!("two Pods later"));
+    assert_eq!(hold_unverified(&mut world).0, "TerminationUnconfirmed");
+}
+
+#[test]
+fn a_member_is_not_held_while_its_pod_has_the_last_copy_of_a_secret() {
+    for backend in [Backend::Pool, Backend::Claims] {
+        let mut world = World::on(backend);
+        world.kube.remove(Kind::Secret, "site-a-rpc-secret");
+        let (reason, message) = turns(&mut world, 8);
+        assert!(
+            reason == "WaitingForMembers" && message.contains("site-a-rpc-secret"),
+            "{reason}: {message}"
+        );
+        assert!(world.label(SERVICED).is_some());
+    }
+}
+
+#[test]
+fn a_hold_without_a_proof_does_not_end_the_pod_that_keeps_a_deleted_claim() {
+    let mut world = World::on(Backend::Claims);
+    (world.hands_off, world.proven) = (true, None);
+    world.kube.edit(Kind::PersistentVolumeClaim, &format!("data-{POD}"), |claim| {
+        claim["metadata"]["deletionTimestamp"] = json!("2026-11-30T00:00:00Z");
+    });
+    let (reason, message) = hold_unverified(&mut world);
+    assert!(reason == "WaitingForMembers" && message.contains("was deleted"), "{reason}: {message}");
+}
+
+#[test]
+fn a_member_that_never_started_after_its_release_is_held_again_without_a_reboot() {
+    let mut world = pending(true);
+    assert_eq!(hold_unverified(&mut world).0, "Stopped");
+    world.annotate(OUT_OF_SERVICE, None);
+    assert_eq!(turns(&mut world, 4).0, "Restoring");
+    assert_eq!(hold_unverified(&mut world).0, "Stopped");
+}
+
+#[test]
+fn beside_another_operator_a_hold_does_not_miss_the_secrets_that_it_never_reads() {
+    let mut world = World::on(Backend::Pool);
+    world.kube.settings.manage = false;
+    world.kube.remove(Kind::Secret, "site-a-rpc-secret");
+    world.turn_to(Phase::OutOfService);
+}

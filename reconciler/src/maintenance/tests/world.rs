@@ -72,6 +72,8 @@ pub struct World {
     pub off: Option<String>,
     /// The administrator does nothing for now.
     pub hands_off: bool,
+    /// The Pods that the watch saw end.
+    pub ended: Vec<String>,
     /// When each process was up last.
     seen: BTreeMap<NodeId, i64>,
 }
@@ -109,6 +111,7 @@ impl World {
             second_failure: false,
             off: None,
             hands_off: false,
+            ended: Vec::new(),
             seen: BTreeMap::new(),
         };
         world.heartbeats(-3600);
@@ -372,7 +375,8 @@ impl World {
     pub fn pass(&mut self) -> ServiceStep {
         self.garage.crashed = false;
         let raw = self.cluster().clone();
-        let kubernetes = self.kube.kubernetes();
+        let mut kubernetes = self.kube.kubernetes();
+        kubernetes.ended_pods = Arc::new(self.ended.iter().cloned().collect());
         let cluster = Arc::clone(&kubernetes.cluster);
         let recorded =
             self.service().and_then(|s| s.replacement?.layout_version).map(|v| v.0).max(self.proven);

@@ -70,19 +70,24 @@ pub fn headless(site: &Site) -> Object {
 
 /// The disruption budget, where `storage.podDisruptionBudget` is on, for this many members; else why it cannot be made
 /// (N18). Of a DaemonSet's Pods Kubernetes computes no percentage and no `maxUnavailable`, so it always is a whole
-/// `minAvailable`; what the spec does not say is all but one.
+/// `minAvailable`.
 pub fn disruption_budget(site: &Site, members: usize) -> Option<Result<Object, String>> {
-    Some(fewest_available(site, members)?.map(|fewest| budget(&site.id, &site.id.name, fewest)))
+    let fewest = fewest_available(site.disruption_budget.as_ref()?, members);
+    Some(fewest.map(|fewest| budget(&site.id, &site.id.name, fewest)))
 }
 
-/// How many of so many members `storage.podDisruptionBudget` keeps available; `None` if it is off.
-pub(crate) fn fewest_available(site: &Site, members: usize) -> Option<Result<usize, String>> {
-    let (min_available, max_unavailable) = site.disruption_budget.as_ref()?;
-    Some(match (min_available, max_unavailable) {
-        (Some(min), _) => share("minAvailable", min, members),
-        (None, Some(max)) => share("maxUnavailable", max, members).map(|away| members.saturating_sub(away)),
-        (None, None) => Ok(members.saturating_sub(1)),
-    })
+/// N71: how many of so many members a budget keeps available. That is what its `minAvailable` or `maxUnavailable` says, and at
+/// least all but one, because the quorum does not survive more.
+pub(crate) fn fewest_available(
+    budget: &(Option<Value>, Option<Value>),
+    members: usize,
+) -> Result<usize, String> {
+    let asked = match budget {
+        (Some(min), _) => share("minAvailable", min, members)?,
+        (None, Some(max)) => members.saturating_sub(share("maxUnavailable", max, members)?),
+        (None, None) => 0,
+    };
+    Ok(asked.max(members.saturating_sub(1)))
 }
 
 /// A number, or a percentage of the members rounded up, as Kubernetes rounds both fields.

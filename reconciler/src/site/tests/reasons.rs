@@ -449,9 +449,10 @@ fn a_disruption_budget_is_a_whole_number_of_members_that_must_stay() {
     for (asked, fewest) in [
         (json!({}), 2),
         (json!({"maxUnavailable": 1}), 2),
-        (json!({"maxUnavailable": "34%"}), 1),
+        (json!({"maxUnavailable": "34%"}), 2),
         (json!({"minAvailable": "50%"}), 2),
-        (json!({"minAvailable": 1}), 1),
+        (json!({"minAvailable": 1}), 2),
+        (json!({"minAvailable": 3}), 3),
     ] {
         world.edit(Kind::GarageCluster, "site-a", |c| {
             c["spec"]["storage"]["podDisruptionBudget"] = asked.clone();

@@ -8,6 +8,8 @@ use crate::act::Kind;
 
 /// The storage class for which volumes exist.
 pub const CLASS: &str = "local";
+/// The annotation of a claim whose volume is never expanded.
+pub(crate) const NO_RESIZER: &str = "example.org/no-resizer";
 
 /// A site with a default group of three.
 pub fn cluster_on_claims() -> Value {
@@ -53,7 +55,28 @@ impl World {
                 self.remove(Kind::Pod, pod["metadata"]["name"].as_str().unwrap());
             }
         }
+        self.grant_sizes();
         before != (self.version, self.objects.len())
+    }
+
+    /// Gives each bound claim the size that it asks for, unless it has the annotation [`NO_RESIZER`].
+    fn grant_sizes(&mut self) {
+        for claim in self.of(Kind::PersistentVolumeClaim).into_iter().cloned().collect::<Vec<_>>() {
+            let asked = &claim["spec"]["resources"]["requests"]["storage"];
+            let size = |quantity: &Value| quantity.as_str().and_then(holdfast_crds::units::amount);
+            if claim["spec"]["volumeName"].is_string()
+                && claim["metadata"]["annotations"][NO_RESIZER].is_null()
+                && size(&claim["status"]["capacity"]["storage"]) < size(asked)
+            {
+                self.edit(
+                    Kind::PersistentVolumeClaim,
+                    claim["metadata"]["name"].as_str().unwrap(),
+                    |claim| {
+                        claim["status"]["capacity"]["storage"] = asked.clone();
+                    },
+                );
+            }
+        }
     }
 
     fn create_pod(&mut self, set: &Value, name: &str) {

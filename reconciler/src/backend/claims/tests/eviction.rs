@@ -26,8 +26,11 @@ fn evictable(world: &World) -> usize {
 
 fn reconcile(world: &mut World, state: State, is_busy: bool) {
     let due = |world: &World| world.plan().eviction.unwrap().plan(&world.kubernetes(), state, is_busy);
-    for action in due(world) {
-        world.perform(&action);
+    // A budget opens only after a label that must go has gone.
+    for _ in 0..2 {
+        for action in due(world) {
+            world.perform(&action);
+        }
     }
     assert_eq!(due(world), []);
 }
@@ -81,12 +84,43 @@ fn an_operation_blocks_evictions_with_or_without_a_budget() {
 }
 
 #[test]
-fn a_site_that_can_never_spare_a_node_does_not_block_drains() {
+fn a_site_that_needs_every_member_blocks_drains_only_if_it_has_a_budget() {
+    for (budget, expected) in [(json!({ "maxUnavailable": 1 }), 0), (Value::Null, 3)] {
+        let mut world = with_budget(budget);
+        let state = State::of(&world.observe(), false);
+        reconcile(&mut world, state, false);
+        let mut message = String::new();
+        world.plan().eviction.unwrap().note_blocked_drains(&mut message);
+        assert_eq!((evictable(&world), message.contains("blocks every drain")), (expected, expected == 0));
+    }
+}
+
+#[test]
+fn a_site_without_a_layout_allows_what_its_spec_allows() {
+    for (budget, expected) in [(json!({}), 3), (json!({ "minAvailable": 3 }), 0)] {
+        let mut world = World::on_claims(&NODES);
+        edit(&mut world, |spec| {
+            spec["layoutManagement"] = json!({ "autoApply": false });
+            spec["storage"]["podDisruptionBudget"] = budget;
+        });
+        world.settle();
+        let mut observation = world.observe();
+        assert_eq!(State::of(&observation, false), State::NoLayout);
+        reconcile(&mut world, State::NoLayout, false);
+        assert_eq!(evictable(&world), expected);
+        observation.garage.core = Err(crate::observe::NotObserved { what: "any Pod".to_owned() });
+        assert_eq!(State::of(&observation, false), State::Behind, "the status may have been lost");
+    }
+}
+
+#[test]
+fn pods_without_their_label_close_the_budget() {
     let mut world = with_budget(json!({}));
-    reconcile(&mut world, State::Behind, false);
-    reconcile(&mut world, State::NoSpare, false);
-    evict(&mut world, "site-a-storage-0-0");
-    assert_eq!(evictable(&world), 3);
+    reconcile(&mut world, State::Whole, false);
+    for pod in world.kubernetes().pods {
+        world.perform(&crate::site::eviction::unlabel(&pod).unwrap());
+    }
+    assert_eq!(evictable(&world), 0);
 }
 
 #[test]
@@ -105,4 +139,80 @@ fn the_budget_still_closes_while_the_spec_is_invalid() {
     edit(&mut world, |spec| spec["blocks"] = json!({ "compressionLevel": "high" }));
     reconcile(&mut world, State::Behind, false);
     assert_eq!((said(&world).0, evictable(&world)), ("ConfigurationInvalid", 0));
+}
+
+#[test]
+fn a_suspended_site_closes_its_budget() {
+    let mut world = with_budget(json!({}));
+    reconcile(&mut world, State::Whole, false);
+    edit(&mut world, |spec| spec["maintenance"] = json!({ "suspended": true }));
+    reconcile(&mut world, State::Behind, false);
+    assert_eq!((said(&world).0, evictable(&world)), ("Suspended", 0));
+}
+
+#[test]
+fn an_invalid_spec_neither_raises_the_allowance_nor_keeps_the_budget_closed() {
+    for (budget, expected) in [(json!({ "minAvailable": 3 }), 0), (json!({}), 3)] {
+        let mut world = with_budget(budget);
+        reconcile(&mut world, State::Whole, false);
+        edit(&mut world, |spec| spec["blocks"] = json!({ "compressionLevel": "high" }));
+        reconcile(&mut world, State::Whole, false);
+        assert_eq!(evictable(&world), expected);
+        evict(&mut world, "site-a-storage-0-0");
+        reconcile(&mut world, State::Whole, false);
+        assert_eq!(evictable(&world), expected);
+    }
+}
+
+#[test]
+fn an_operation_blocks_evictions_on_a_site_without_a_budget_whose_spec_is_invalid() {
+    let mut world = settled();
+    edit(&mut world, |spec| spec["blocks"] = json!({ "compressionLevel": "high" }));
+    reconcile(&mut world, State::Behind, true);
+    assert_eq!(evictable(&world), 0);
+}
+
+#[test]
+fn no_member_is_evicted_while_one_could_not_start_again() {
+    let faults: [fn(&mut World); 2] = [
+        |world| world.remove(Kind::Secret, "site-a-rpc-secret"),
+        |world| delete_claim(world, "data-site-a-storage-1-0"),
+    ];
+    for (fault, budget) in faults.into_iter().flat_map(|it| [(it, Value::Null), (it, json!({}))]) {
+        let mut world = with_budget(budget);
+        reconcile(&mut world, State::Whole, false);
+        fault(&mut world);
+        reconcile(&mut world, State::Whole, false);
+        assert_eq!(evictable(&world), 0);
+    }
+}
+
+#[test]
+fn a_pod_that_is_not_ready_is_not_evicted_while_it_keeps_a_deleted_claim() {
+    let mut world = with_budget(json!({}));
+    let policies = |world: &mut World| {
+        reconcile(world, State::Behind, false);
+        let budgets = world.of(Kind::PodDisruptionBudget).into_iter();
+        budgets.map(|it| it["spec"]["unhealthyPodEvictionPolicy"].clone()).collect::<Vec<_>>()
+    };
+    assert_eq!(policies(&mut world), ["AlwaysAllow"; 2]);
+    delete_claim(&mut world, "data-site-a-storage-1-0");
+    assert_eq!(policies(&mut world), ["IfHealthyBudget"; 2]);
+}
+
+#[test]
+fn a_member_without_a_role_does_not_count_as_a_spare_one() {
+    let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3", "kn-4"]);
+    edit(&mut world, |spec| {
+        spec["storage"]["replicas"] = json!(4);
+        spec["storage"]["podDisruptionBudget"] = json!({});
+    });
+    world.settle();
+    reconcile(&mut world, State::Whole, false);
+    edit(&mut world, |spec| spec["layoutManagement"] = json!({ "autoApply": false }));
+    world.layout.roles.remove(&world.disks["kn-4"].id);
+    world.settle();
+    reconcile(&mut world, State::Whole, false);
+    evict(&mut world, "site-a-storage-0-0");
+    assert_eq!(evictable(&world), 0);
 }

@@ -1,5 +1,6 @@
 //! Changes that admission refuses, applied while the webhook was down.
 
+use holdfast_crds::conditions::{Condition, DisruptionReason};
 use holdfast_crds::ids::Pair;
 use rstest::rstest;
 use serde_json::json;
@@ -98,12 +99,13 @@ fn the_stateful_set_of_a_held_member_is_recreated_without_a_pod() {
 #[test]
 fn a_claim_that_is_deleted_under_a_running_member_stops_rollouts_and_disruptions() {
     let mut world = settled();
-    assert_eq!(crate::disruption::doomed_claim(&world.kubernetes()), None);
+    assert_eq!(world.plan().obstacle, None);
     world.edit(Kind::PersistentVolumeClaim, "data-site-a-storage-1-0", |claim| {
         claim["metadata"]["deletionTimestamp"] = json!("2026-11-30T00:00:00Z");
     });
     assert!(world.plan().rolling.unwrap().refused.unwrap().contains("of volume kn-2 to Retain"));
-    assert!(crate::disruption::doomed_claim(&world.kubernetes()).is_some_and(|said| !said.is_true()));
+    let allowed = Condition::yes(DisruptionReason::AllCaughtUp, String::new());
+    assert!(!crate::disruption::with_obstacle(allowed, world.plan().obstacle.as_ref()).is_true());
 }
 
 #[test]

@@ -368,3 +368,15 @@ fn a_request_that_waits_too_long_for_the_site_is_stalled() {
     world.garage.up.insert(id(REST[1]));
     world.run_to(Phase::Removed);
 }
+
+#[test]
+fn a_member_that_has_fallen_silent_keeps_its_role_although_it_still_counts_as_up() {
+    let world = World::new();
+    let mut view = world.view();
+    view.core.as_mut().unwrap().nodes.get_mut(&id(LEAVING)).unwrap().last_seen_secs_ago = Some(55);
+    for peer in view.peer_views.iter_mut().flat_map(|views| views.values_mut()).flatten() {
+        peer.heard.insert(id(LEAVING), 55);
+    }
+    let step = step(&world.facts(&view), world.stored.as_ref().unwrap());
+    assert_eq!((reason(&step), step.actions.len()), (Reason::WaitingForNodes, 0), "{step:?}");
+}

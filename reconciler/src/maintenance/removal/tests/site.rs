@@ -266,9 +266,7 @@ fn the_claims_outlive_the_garage_node_before_the_role_is_removed() {
     world.edit(Kind::GarageCluster, NAME, |cluster| {
         cluster["status"]["memberRemoval"]["current"]["phase"] = "Applying".into();
     });
-    for _ in 0..2 {
-        assert_eq!(reason(&reconcile(&mut world)), Some(Reason::Applying));
-    }
+    assert_eq!(reason(&reconcile(&mut world)), Some(Reason::Applying));
     let set = world.get(Kind::StatefulSet, "extra").unwrap();
     assert_eq!(set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"], "Retain");
     let claim = world.get(Kind::PersistentVolumeClaim, "metadata-extra-0").unwrap();
@@ -278,7 +276,7 @@ fn the_claims_outlive_the_garage_node_before_the_role_is_removed() {
 
 const FIRST: &str = "site-a-storage-0";
 
-/// A default group whose claims go with their GarageNodes, and a removal of its first member in this phase.
+/// A default group whose claims go with the site, and a removal of its first member in this phase.
 fn group(phase: &str) -> World {
     let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3"]);
     world.edit(Kind::GarageCluster, NAME, |cluster| {
@@ -295,19 +293,14 @@ fn group(phase: &str) -> World {
 }
 
 #[rstest]
-#[case("Waiting", "Delete")]
-#[case("Moving", "Retain")]
-#[case("Withdrawn", "Retain")]
-fn the_stateful_set_of_a_member_without_a_role_retains_its_claims(
-    #[case] phase: &str,
-    #[case] expected: &str,
-) {
+#[case("Waiting")]
+#[case("Moving")]
+#[case("Withdrawn")]
+fn the_stateful_set_of_a_member_without_a_role_retains_its_claims(#[case] phase: &str) {
     let mut world = group(phase);
     world.settle();
-    let policy = |name: &str| {
-        world.get(Kind::StatefulSet, name).unwrap()["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"].clone()
-    };
-    assert_eq!((policy(FIRST), policy("site-a-storage-1")), (json!(expected), json!("Delete")));
+    let set = world.get(Kind::StatefulSet, FIRST).unwrap();
+    assert_eq!(set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenDeleted"], "Retain");
 }
 
 #[rstest]
@@ -338,4 +331,38 @@ fn a_garage_node_that_is_deleted_during_its_removal_is_reported_until_a_later_pr
     };
     // The proof started at second 0.
     assert_eq!((withdrawn_at(1), withdrawn_at(-1)), (Some(Reason::Stalled), None));
+}
+
+#[test]
+fn a_withdrawn_removal_gives_the_role_back_although_the_layout_is_manual() {
+    let mut world = without_its_role("Moving");
+    world.edit(Kind::GarageCluster, NAME, |cluster| {
+        cluster["spec"]["layoutManagement"] = json!({"autoApply": false});
+    });
+    drain(&mut world, FOURTH, "false");
+    assert_eq!((reason(&run(&mut world)), world.layout.roles.len()), (None, 4));
+}
+
+#[test]
+fn the_member_is_not_restarted_without_its_secret() {
+    let mut world = group("Moving");
+    world.remove(Kind::Secret, "site-a-rpc-secret");
+    let member = with_input(&world, |input| {
+        member::read(input, input.observation.kubernetes.cluster.removal().unwrap(), None)
+    });
+    assert_eq!(member.disconnect, None);
+}
+
+#[test]
+fn a_removed_member_with_another_name_keeps_its_slot_closed_only_while_the_spec_asks_for_it() {
+    let mut world = group("Removed");
+    let cycled = holdfast_crds::ids::Pair::on_claims("site-a-storage-2-cycle").unwrap();
+    for (replicas, is_excluded) in [(3, true), (2, false)] {
+        world.edit(Kind::GarageCluster, NAME, |cluster| {
+            cluster["spec"]["storage"]["replicas"] = json!(replicas);
+            cluster["status"]["groupMembers"] =
+                json!([{"slot": "site-a-storage-2", "garageNode": cycled.to_string()}]);
+        });
+        assert_eq!(member::stays_excluded(&world.kubernetes(), &cycled, None), is_excluded);
+    }
 }
