@@ -1,0 +1,200 @@
+//! Ordinary mistakes on a site with members on claims cost neither data nor quorum, and can be undone.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+#[path = "claims/steps.rs"]
+#[allow(dead_code, reason = "other suites use the rest")]
+mod steps;
+
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use holdfast_tests::bed::{self, Bed, assets};
+use holdfast_tests::claims::{self, CLASS, FIRST};
+use holdfast_tests::product::NAMESPACE;
+use holdfast_tests::site::{Site, condition};
+use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::test;
+use serde_json::{Value, json};
+use steps::{Admin, Result, WITHIN, eventually};
+
+const MEMBER: &str = "site-a-storage-0";
+
+fn main() -> ExitCode {
+    suite::run(
+        "protection",
+        &bed::Options::default(),
+        vec![
+            test!(a_suspended_site_allows_no_eviction),
+            test!(no_node_may_go_down_while_a_secret_of_the_members_is_missing),
+            test!(a_size_that_was_never_granted_is_reported_and_can_be_taken_back),
+            test!(a_drain_does_not_evict_a_member_whose_claim_was_deleted),
+            test!(members_that_share_a_node_are_evicted_one_at_a_time),
+            test!(claims_are_deleted_only_if_the_spec_says_so_when_the_site_is_deleted),
+        ],
+    )
+}
+
+/// A site with a member on each of three Nodes, which allows one eviction.
+async fn spread(bed: &Arc<Bed>) -> Result<Admin> {
+    let mut site = Site::on_claims(assets::GARAGE);
+    site.spec = json!({"network": {"rpcTimeout": "7s"}, "storage": {"podDisruptionBudget": {}}});
+    site.stand(bed).await?;
+    let admin = Admin { bed: bed.clone(), site };
+    admin.edit(json!({"maintenance": null})).await?;
+    admin.await_eviction_allowed(MEMBER).await?;
+    Ok(admin)
+}
+
+/// A site of its own with two members on `kn-11`.
+async fn crowded(bed: &Arc<Bed>) -> Result<Admin> {
+    let mut site = Site::on_claims(assets::GARAGE);
+    "crowded".clone_into(&mut site.namespace);
+    site.claim_nodes = ["kn-11", "kn-11", "kn-12"].map(str::to_owned).to_vec();
+    site.spec = json!({"network": {"rpcTimeout": "7s"}, "storage": {
+        "podDisruptionBudget": {"minAvailable": 2}, "pvcRetentionPolicy": {"whenDeleted": "Delete"}}});
+    if site.get(&bed.client).await.is_err() {
+        bed.stand().await?;
+        for (node, set) in [("kn-11", FIRST), ("kn-11", "second"), ("kn-12", FIRST)] {
+            claims::add_volumes(bed, node, set).await?;
+        }
+        bed.apply(&site.manifest()?).await?;
+        site.wait_up_within(bed, WITHIN).await?;
+    }
+    Ok(Admin { bed: bed.clone(), site })
+}
+
+/// Waits until a condition's JSON contains these words.
+async fn says(admin: &Admin, kind: &str, words: &[&str]) -> Result<()> {
+    let has_words = |object: &Value| {
+        let said = condition(object, kind).to_string();
+        if words.iter().all(|it| said.contains(it)) { Ok(()) } else { Err(said) }
+    };
+    Ok(admin.site.wait(&admin.bed, &format!("{words:?} in {kind}"), WITHIN, has_words).await?)
+}
+
+/// Waits until kubectl prints exactly this.
+async fn prints(admin: &Admin, words: &str, expected: &str) -> Result<()> {
+    eventually(&format!("kubectl {words} prints {expected:?}"), async || {
+        let printed = admin.kubectl(words).await?;
+        if printed == expected { Ok(()) } else { Err(printed.into()) }
+    })
+    .await
+}
+
+async fn await_eviction_refused(admin: &Admin) -> Result<()> {
+    eventually("a budget refuses the eviction", async || {
+        if admin.eviction_is_refused(MEMBER).await? { Ok(()) } else { Err("it is allowed".into()) }
+    })
+    .await
+}
+
+async fn a_suspended_site_allows_no_eviction(bed: Arc<Bed>) -> TestResult {
+    let admin = spread(&bed).await?;
+    admin.edit(json!({"maintenance": {"suspended": true}})).await?;
+    await_eviction_refused(&admin).await
+}
+
+async fn no_node_may_go_down_while_a_secret_of_the_members_is_missing(bed: Arc<Bed>) -> TestResult {
+    let admin = spread(&bed).await?;
+    let encoded = admin.kubectl("get secret site-a-rpc-secret -o jsonpath={.data.rpc-secret}").await?;
+    admin.kubectl("delete secret site-a-rpc-secret").await?;
+    // Secrets are not watched.
+    admin.kubectl("label garagecluster site-a secret=deleted").await?;
+    let refused = async {
+        says(&admin, "DisruptionAllowed", &["\"False\"", "Secret site-a-rpc-secret"]).await?;
+        await_eviction_refused(&admin).await
+    };
+    let refused = refused.await;
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "data": {"rpc-secret": encoded},
+        "metadata": {"name": "site-a-rpc-secret", "namespace": admin.site.namespace}});
+    bed.apply(&secret.to_string()).await?;
+    refused?;
+    admin.await_eviction_allowed(MEMBER).await
+}
+
+async fn a_size_that_was_never_granted_is_reported_and_can_be_taken_back(bed: Arc<Bed>) -> TestResult {
+    let admin = spread(&bed).await?;
+    let layout = "get garagecluster site-a -o jsonpath={.status.layoutVersion}";
+    let before = admin.kubectl(layout).await?;
+    admin.edit(json!({"storage": {"data": {"size": "5Ti"}}})).await?;
+    says(&admin, "NodeLocalPoolsReady", &["has 5Gi instead of 5Ti"]).await?;
+    admin.edit(json!({"storage": {"data": {"size": "5Gi"}}})).await?;
+    prints(&admin, "get garagenodes -o jsonpath={.items[*].spec.storage.data.size}", "5Gi 5Gi 5Gi").await?;
+    assert_eq!(admin.kubectl(layout).await?, before);
+    Ok(())
+}
+
+async fn a_drain_does_not_evict_a_member_whose_claim_was_deleted(bed: Arc<Bed>) -> TestResult {
+    let admin = spread(&bed).await?;
+    admin.edit(json!({"storage": {"podDisruptionBudget": null}})).await?;
+    prints(&admin, "get pdb -o name", "").await?;
+    admin.kubectl(&format!("delete pvc data-{MEMBER}-0 --wait=false")).await?;
+    says(&admin, "DisruptionAllowed", &["\"False\"", "was deleted"]).await?;
+    let refused = await_eviction_refused(&admin).await;
+    // The tests that follow have a site of their own.
+    admin.kubectl("delete garagecluster site-a").await?;
+    refused
+}
+
+async fn members_that_share_a_node_are_evicted_one_at_a_time(bed: Arc<Bed>) -> TestResult {
+    let admin = crowded(&bed).await?;
+    says(&admin, "DisruptionAllowed", &["NoSpareNode", "kn-11"]).await?;
+    prints(&admin, "get pdb site-a -o jsonpath={.spec.minAvailable}/{.status.disruptionsAllowed}", "2/1")
+        .await?;
+
+    // A member gets an existing claim, as the runbook offers it, and the site stays operable.
+    let member = admin.member_on("kn-12").await?;
+    let claim = json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "own", "namespace": "crowded"},
+        "spec": {"storageClassName": CLASS, "accessModes": ["ReadWriteOnce"], "volumeName": "kn-12-first-data",
+            "resources": {"requests": {"storage": "5Gi"}}},
+    });
+    admin.run(&format!("hold {member} --unverified --yes"), 0).await?;
+    admin.hold_reason("Stopped").await?;
+    admin.kubectl(&format!("delete pvc data-{member}-0")).await?;
+    admin.kubectl(r#"patch pv kn-12-first-data --type=merge -p {"spec":{"claimRef":null}}"#).await?;
+    bed.apply(&claim.to_string()).await?;
+    let existing = r#"[{"op":"replace","path":"/spec/storage/data","value":{"existingClaim":"own"}}]"#;
+    admin.kubectl(&format!("patch garagenode {member} --type=json -p {existing}")).await?;
+    let claim_of_template = "jsonpath={.spec.template.spec.volumes[*].persistentVolumeClaim.claimName}";
+    prints(&admin, &format!("get statefulset {member} -o {claim_of_template}"), "own").await?;
+    admin.run("release", 0).await?;
+    admin.hold_reason("InService").await?;
+    says(&admin, "NodeLocalPoolsReady", &["Converged"]).await
+}
+
+async fn scale_operator(bed: &Bed, replicas: usize) -> Result<()> {
+    bed.kubectl(&["-n", NAMESPACE, "scale", "deployment", NAMESPACE, &format!("--replicas={replicas}")])
+        .await?;
+    eventually("the operator has scaled", async || {
+        let pods = bed.kubectl(&["-n", NAMESPACE, "get", "pods", "-o", "name"]).await?;
+        if pods.lines().count() == replicas { Ok(()) } else { Err(pods.into()) }
+    })
+    .await
+}
+
+async fn claims_are_deleted_only_if_the_spec_says_so_when_the_site_is_deleted(bed: Arc<Bed>) -> TestResult {
+    let admin = crowded(&bed).await?;
+    let claims = "get pvc -o jsonpath={.items[*].metadata.uid}{.items[*].metadata.deletionTimestamp}";
+    let before = admin.kubectl(claims).await?;
+    let existing = admin.kubectl("get pvc --field-selector=metadata.name=own -o name").await?;
+
+    scale_operator(&bed, 0).await?;
+    admin.edit(json!({"storage": {"pvcRetentionPolicy": {"whenDeleted": "Retain"}}})).await?;
+    admin.kubectl("delete garagecluster site-a --cascade=foreground --wait=false").await?;
+    prints(&admin, "get statefulsets,pods -o name", "").await?;
+    assert_eq!(admin.kubectl(claims).await?, before, "without an operator");
+    scale_operator(&bed, 1).await?;
+    prints(&admin, "get garageclusters -o name", "").await?;
+    assert_eq!(admin.kubectl(claims).await?, before, "with whenDeleted: Retain");
+
+    eventually("the site is applied", async || Ok(bed.apply(&admin.site.manifest()?).await?)).await?;
+    prints(&admin, "get statefulsets -o jsonpath={.items[*].spec.replicas}", "1 1 1").await?;
+    eventually("the site has its finalizer", async || {
+        let finalizers = admin.kubectl("get garagecluster site-a -o jsonpath={.metadata.finalizers}").await?;
+        if finalizers.contains("delete-claims") { Ok(()) } else { Err(finalizers.into()) }
+    })
+    .await?;
+    admin.kubectl("delete garagecluster site-a --timeout=10m").await?;
+    prints(&admin, "get pvc -o name", &existing).await
+}
