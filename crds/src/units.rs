@@ -108,6 +108,11 @@ pub fn count<N: std::fmt::Display + Copy + TryInto<u64>>(number: N, noun: &str) 
     format!("{number} {noun}{}", if is_one { "" } else { "s" })
 }
 
+/// A size for a message, coarse enough that the message does not change with every write.
+pub fn coarse_size(bytes: u128) -> String {
+    if bytes >= 10 << 30 { format!("{} GiB", bytes >> 30) } else { format!("{} MiB", bytes >> 20) }
+}
+
 /// What a quantity amounts to, in billionths; `None` where it is none. Two texts with the same amount are the same to the
 /// API server, which writes each in a notation of its own (`1000m` as `1`, `1024Pi` as `1Ei`), counts no smaller part and
 /// stores no more than the largest 64-bit number.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::ids::{NodeId, Quoted};
-use crate::units::count;
+use crate::units::{coarse_size, count};
 use crate::v1beta2::GarageCluster;
 
 /// Garage's default block size.
@@ -116,8 +116,8 @@ fn space(
                 return Err(format!(
                     "{} would need about {} of free space, but has {}; delete objects, enlarge its disk or add a member first",
                     holder.name,
-                    size(needed),
-                    size(disk.available.into())
+                    coarse_size(needed),
+                    coarse_size(disk.available.into())
                 ));
             }
         }
@@ -138,9 +138,4 @@ fn share(total: u128, parts: &[(u128, u128)]) -> Vec<u128> {
         (left, weights) = (left - bytes, weights - weight);
     }
     shares.into_values().collect()
-}
-
-/// Coarse enough that a message does not change with every write.
-fn size(bytes: u128) -> String {
-    if bytes >= 10 << 30 { format!("{} GiB", bytes >> 30) } else { format!("{} MiB", bytes >> 20) }
 }

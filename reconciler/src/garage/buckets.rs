@@ -304,6 +304,16 @@ impl Client {
         if all.len() < LIST_LIMIT { Ok(all) } else { Err(Error::Malformed) }
     }
 
+    /// When the oldest bucket in `ListBuckets` was created; `None` if there is none.
+    pub(crate) async fn oldest_bucket(&self) -> Result<Option<jiff::Timestamp>, Error> {
+        #[derive(Deserialize)]
+        struct Bucket {
+            created: jiff::Timestamp,
+        }
+        let all: Vec<Bucket> = parse(&self.get("ListBuckets").await?)?;
+        Ok(all.into_iter().map(|bucket| bucket.created).min())
+    }
+
     /// Makes one change.
     pub(crate) async fn change(&self, call: &Call) -> Result<Reply, Error> {
         let (id, body) = call.request();

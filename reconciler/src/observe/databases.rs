@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::status::Time;
 use tokio::time::Instant;
 
 use super::fetch::{Limits, until};
+use super::garage::{Core, NodeState, Silence, Worker};
 use crate::garage::{Client, Database, Endpoint, Http, NodeInfo, Nodes, TableSizes};
 
 /// The databases of `nodes`, each given with the sizes on its metrics page. With `ask`, the Admin API supplies those that are missing.
@@ -22,6 +24,38 @@ pub(super) async fn complete(
     nodes.extend(until(end, limits, asks).await);
     let database = |id, sizes| Database { engine: infos.get(&id).and_then(engine), sizes };
     nodes.into_iter().filter_map(|(id, sizes)| Some((id, database(id, sizes?)))).collect()
+}
+
+/// When the oldest bucket was created. Garage is asked only if a node has completed a scrub and one has a shared file system.
+pub(super) async fn oldest_bucket(
+    client: &Client,
+    core: &Core,
+    workers: &BTreeMap<NodeId, Result<Vec<Worker>, Silence>>,
+    end: Instant,
+) -> Option<Time> {
+    let is_scrubbed = workers.values().flatten().any(|list| last_scrub(list).is_some_and(is_completed));
+    if !is_scrubbed || !core.nodes.values().any(may_share_file_system) {
+        return None;
+    }
+    tokio::time::timeout_at(end, client.oldest_bucket()).await.ok()?.ok()?.map(Time::new)
+}
+
+/// The end of a node's last scrub, as it reports it.
+pub(crate) fn last_scrub(workers: &[Worker]) -> Option<Time> {
+    let scrub = workers.iter().find(|worker| worker.name == "Block scrub worker")?;
+    let line = scrub.freeform.iter().find_map(|line| line.strip_prefix("Last scrub completed at "))?;
+    line.trim().parse().ok().map(Time::new)
+}
+
+/// Garage's first scrub comes about a month after its first start. Before that it reports the epoch.
+pub(crate) fn is_completed(last_scrub: Time) -> bool {
+    last_scrub.as_second() > 0
+}
+
+/// Whether a node's data and metadata are not known to be on different file systems. The two are measured a moment apart.
+pub(crate) fn may_share_file_system(node: &NodeState) -> bool {
+    let both = node.data_partition.zip(node.metadata_partition);
+    both.is_none_or(|(a, b)| a.total == b.total && a.available.abs_diff(b.available) <= a.total / 1000)
 }
 
 /// One node's database as it is right now; `None` if the node does not report it.

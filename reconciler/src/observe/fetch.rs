@@ -112,6 +112,10 @@ pub async fn observe_garage(
                 .map(|id| (id, pages.get(&id).and_then(|page| page.sizes)))
                 .collect();
             let databases = databases::complete(client, answering, &infos, ask.databases, limits, end).await;
+            let oldest_bucket = match &core {
+                Ok(core) if ask.databases => databases::oldest_bucket(client, core, &workers, end).await,
+                _ => None,
+            };
             GarageView {
                 core,
                 workers,
@@ -125,6 +129,7 @@ pub async fn observe_garage(
                 fetched_blocks: BTreeMap::new(),
                 worker_variables: BTreeMap::new(),
                 databases,
+                oldest_bucket,
                 calls: 0,
             }
         }

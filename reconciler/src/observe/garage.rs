@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast_crds::ids::{LayoutVersion, NodeId};
+use holdfast_crds::status::Time;
 
 pub use crate::garage::{
     BlockError, BlockErrors, Database, Health, History, HistoryStatus, HistoryVersion, Layout,
@@ -44,6 +45,8 @@ pub struct GarageView {
     /// The metadata database of each node whose table sizes are known: from its metrics page, or because [`super::Ask::databases`]
     /// asked for them.
     pub databases: BTreeMap<NodeId, Database>,
+    /// When the oldest bucket was created. It is read only where it can explain the usage of a disk (O22).
+    pub oldest_bucket: Option<Time>,
     /// Admin API calls this pass made (their number does not grow with the nodes).
     pub calls: u32,
 }
@@ -64,6 +67,7 @@ impl GarageView {
             fetched_blocks: BTreeMap::new(),
             worker_variables: BTreeMap::new(),
             databases: BTreeMap::new(),
+            oldest_bucket: None,
             calls: 0,
         }
     }

@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::databases::{DatabaseRecord, DatabaseState, LossSign, SuspectedLoss};
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{Phase, Redundancy};
+use holdfast_crds::status::{Phase, Redundancy, Time};
 use sha2::{Digest, Sha256};
 
 use super::facts::Facts;
+use crate::observe::databases::{is_completed, may_share_file_system};
 use crate::observe::{Database, Partition};
 
 /// Bytes that one block is allowed to account for. Garage's default block size is 1 MiB.
@@ -35,6 +36,8 @@ struct Seen {
     data: Option<Partition>,
     /// Whether what is used on its data file system can be taken for blocks.
     usage_counts: bool,
+    /// Whether its file system may hold other files, and its database is known to be older than the last scrubs.
+    is_explained: bool,
     /// Whether the site is known to be older than its database could be.
     is_old: bool,
 }
@@ -180,11 +183,12 @@ impl Seen {
     fn read(f: &Facts<'_>, previous: Option<&Redundancy>, id: NodeId) -> Option<Self> {
         let database = f.garage.databases.get(&id)?;
         let node = f.core.nodes.get(&id);
-        let (data, metadata) = (node.and_then(|n| n.data_partition), node.and_then(|n| n.metadata_partition));
+        let data = node.and_then(|n| n.data_partition);
         // A first record that is made without the disk's usage could record the loss itself.
         data?;
-        // Garage's first scrub comes about a month after its first start; before that it reports the epoch.
-        let scrubbed = f.nodes.values().any(|node| node.last_scrub.is_some_and(|at| at.as_second() > 0));
+        let scrubbed = scrubs(f).next().is_some();
+        let is_shared = node.is_none_or(may_share_file_system);
+        let is_explained = is_shared && predates_scrubs(f, database);
         let was_proven = previous.and_then(|r| r.verification.as_ref()?.verified_at).is_some();
         Some(Self {
             state: DatabaseState {
@@ -196,7 +200,8 @@ impl Seen {
             buckets: database.sizes.buckets,
             data,
             // A file system that holds the metadata too may be the system disk. A new site on it looks exactly like a lost one.
-            usage_counts: scrubbed || data.zip(metadata).is_some_and(|(a, b)| !is_same_file_system(a, b)),
+            usage_counts: !is_shared || scrubbed && !is_explained,
+            is_explained,
             is_old: (scrubbed || was_proven) && f.remote().next().is_none(),
         })
     }
@@ -204,8 +209,8 @@ impl Seen {
     fn sign_without_record(&self, record: Option<&DatabaseRecord>) -> Option<LossSign> {
         let known = record.and_then(|record| record.data_used).unwrap_or(0);
         let unaccounted = self.data.is_some_and(|data| {
-            let accounted = self.state.blocks.saturating_add(1).saturating_mul(LARGEST_BLOCK);
-            used(data).saturating_sub(known) > accounted.saturating_add(signed(data.total / OVERHEAD))
+            used(data).saturating_sub(known)
+                > accounted(&self.state).saturating_add(signed(data.total / OVERHEAD))
         });
         if unaccounted && self.usage_counts {
             return Some(LossSign::UnaccountedData);
@@ -213,6 +218,27 @@ impl Seen {
         let is_unrecorded = record.is_none_or(|record| record.intact.is_none());
         (is_unrecorded && self.is_old && self.buckets == 0).then_some(LossSign::NoBuckets)
     }
+}
+
+/// The most bytes that the blocks of a database can take.
+pub(super) const fn accounted(state: &DatabaseState) -> i64 {
+    state.blocks.saturating_add(1).saturating_mul(LARGEST_BLOCK)
+}
+
+/// The end of the last scrub of each node that has completed one.
+fn scrubs<'a>(f: &'a Facts<'_>) -> impl Iterator<Item = Time> + 'a {
+    f.nodes.values().filter_map(|node| node.last_scrub).filter(|at| is_completed(*at))
+}
+
+/// Whether a bucket shows that this database existed before every node's last scrub. Garage stores the date of a scrub outside the
+/// database, so a database that was emptied since has only younger buckets. The exception is one that has synced them from an intact
+/// node: a much fuller one, or one of another site.
+fn predates_scrubs(f: &Facts<'_>, database: &Database) -> bool {
+    let blocks = signed(database.sizes.blocks);
+    let may_be_synced = f.remote().next().is_some()
+        || f.garage.databases.values().any(|other| is_far_below(blocks, signed(other.sizes.blocks)));
+    let is_older = f.garage.oldest_bucket.zip(scrubs(f).min()).is_some_and(|(bucket, scrub)| bucket < scrub);
+    is_older && database.sizes.buckets > 0 && !may_be_synced
 }
 
 /// What shows against the record that a database is not the one it was (P35).
@@ -279,7 +305,10 @@ fn follow_suspect(
     let switched_back = other_engine && (last.blocks == 0 || is_far_below(last.blocks, now.blocks));
     // A node that restarts may also have synced those writes from a peer, and what other sites hold is not known.
     let restored = |regrown| restarted && is_far_below(regrown, now.blocks) && f.remote().next().is_none();
-    if sign.is_none() && (switched_back || regrown.is_none_or(restored)) {
+    // The date of the oldest bucket was not known at first. A scrub that ended after the suspicion began proves nothing.
+    let was_mistaken =
+        loss.sign == LossSign::UnaccountedData && seen.is_explained && scrubs(f).all(|at| at < loss.since);
+    if sign.is_none() && (switched_back || was_mistaken || regrown.is_none_or(restored)) {
         record_intact(f, record, seen);
         return;
     }
@@ -345,12 +374,7 @@ fn differ(a: Option<&String>, b: Option<&String>) -> bool {
     a.zip(b).is_some_and(|(a, b)| a != b)
 }
 
-/// The two are measured a moment apart.
-const fn is_same_file_system(a: Partition, b: Partition) -> bool {
-    a.total == b.total && a.available.abs_diff(b.available) <= a.total / 1000
-}
-
-fn used(partition: Partition) -> i64 {
+pub(super) fn used(partition: Partition) -> i64 {
     signed(partition.total.saturating_sub(partition.available))
 }
 

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{Incarnation, Time};
-use jiff::Timestamp;
 
 use super::site::{Site, SiteRole};
 use super::timings::Timings;
 use super::workers::{Tables, Workers};
 use super::{Settings, topology::topology_hash};
 use crate::observe::judge::{self, Disk, Lacking, Room};
-use crate::observe::{Core, GarageView, Health, Partition, locality};
+use crate::observe::{Core, GarageView, Health, Partition, databases, locality};
 
 /// So many seconds the clocks of two machines may differ.
 const CLOCKS_DIFFER: i64 = 20;
@@ -213,11 +212,7 @@ impl<'a> Facts<'a> {
             missed_writes: None,
             blind_to_failed_writes: state
                 .is_some_and(|s| !judge::notices_failed_writes(s.version.as_deref())),
-            last_scrub: raw.and_then(|list| {
-                let scrub = list.iter().find(|w| w.name == "Block scrub worker")?;
-                let line = scrub.freeform.iter().find_map(|l| l.strip_prefix("Last scrub completed at "))?;
-                line.trim().parse::<Timestamp>().ok().map(Time::new)
-            }),
+            last_scrub: raw.and_then(|list| databases::last_scrub(list)),
             workers,
         }
     }

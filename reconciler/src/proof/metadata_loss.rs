@@ -5,12 +5,12 @@ use holdfast_crds::databases::{DatabaseRecord, LossSign, SuspectedLoss};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::cluster::ACCEPT_METADATA_LOSS;
 use holdfast_crds::status::Phase;
-use holdfast_crds::units::count;
+use holdfast_crds::units::{coarse_size, count};
 
-use super::databases::{digest, is_far_below, signed};
+use super::databases::{accounted, digest, is_far_below, signed, used};
 use super::losses::Loss;
 use super::turns::Pass;
-use crate::observe::Database;
+use crate::observe::{Database, Partition};
 
 /// What a node's database allows in its blocks turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,17 +99,20 @@ impl Pass<'_> {
             )
         } else if self.databases.is_beyond_sync(self.facts) {
             format!(
-                "check {engine} and the metadata disks, or restore a metadata snapshot, and restart Garage"
+                "first check whether all buckets and objects can be read; if so, nothing is lost. If some are missing, check {engine} \
+                 and the metadata disks, and restart Garage. Restore a metadata snapshot only if the database is gone, because that \
+                 loses all later writes"
             )
         } else {
             "wait for the other nodes to sync their tables, or restore its database".to_owned()
         };
+        let disk = self.facts.core.nodes.get(&record.node_id).and_then(|node| node.data_partition);
         Some(format!(
             "Do not wipe a disk or run a blocks repair: metadata may be lost on {nodes}, and a repair would delete every block that \
              it does not reference. Node {} {}. To recover, {recover}. If the current metadata is correct and all other blocks may \
              be deleted, {}",
             record.node_id.short(),
-            finding(record, loss),
+            finding(record, loss, disk),
             self.how_to_accept(&code)
         ))
     }
@@ -117,7 +120,7 @@ impl Pass<'_> {
     fn how_to_accept(&self, code: &str) -> String {
         let site = self.facts.site;
         if site.alone {
-            format!("run `garage-holdfast verify` again with `--accept-metadata-loss {code}`")
+            format!("run the same command again with `--accept-metadata-loss {code}`")
         } else {
             format!(
                 "run `kubectl annotate --overwrite -n {} garagecluster {} {ACCEPT_METADATA_LOSS}={code}`",
@@ -132,7 +135,7 @@ fn has_switched_back(record: &DatabaseRecord, loss: &SuspectedLoss) -> bool {
         && record.intact.as_ref().is_some_and(|then| then.engine == loss.seen.engine)
 }
 
-fn finding(record: &DatabaseRecord, loss: &SuspectedLoss) -> String {
+fn finding(record: &DatabaseRecord, loss: &SuspectedLoss, disk: Option<Partition>) -> String {
     let (since, now) = (loss.since, loss.seen.blocks);
     let then = record.intact.clone().unwrap_or_default();
     match loss.sign {
@@ -150,9 +153,17 @@ fn finding(record: &DatabaseRecord, loss: &SuspectedLoss) -> String {
             "lost more than half of its block count of {} with no sign of deletions (first seen at {since}); it is about {now} now",
             then.blocks
         ),
-        LossSign::UnaccountedData => format!(
-            "had far more on its data disk than its database accounts for (first seen at {since}); its block count is about {now}"
-        ),
+        LossSign::UnaccountedData => {
+            let size = |bytes: i64| coarse_size(bytes.unsigned_abs().into());
+            let usage = disk
+                .map(|disk| format!("{} of {} are in use, and ", size(used(disk)), size(signed(disk.total))))
+                .unwrap_or_default();
+            format!(
+                "had far more on its data disk than its database accounts for (first seen at {since}): {usage}its block count of \
+                 about {now} explains at most {}. This is harmless if the rest is other files on the same file system",
+                size(accounted(&loss.seen))
+            )
+        }
         LossSign::NoBuckets => {
             format!("had no trace of any bucket although the site is not new (first seen at {since})")
         }

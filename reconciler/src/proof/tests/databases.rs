@@ -144,11 +144,14 @@ struct Edited {
     w: World,
     /// Whether the metadata is on the data file system.
     shared: bool,
+    /// When the oldest bucket was created, if Garage tells.
+    oldest_bucket: Option<i64>,
+    message: String,
 }
 
 impl Edited {
     fn new(shared: bool) -> Self {
-        Self { w: world(), shared }
+        Self { w: world(), shared, oldest_bucket: None, message: String::new() }
     }
 
     /// One reconcile in which every node has these blocks, references and GiB in use of 1,000.
@@ -172,9 +175,11 @@ impl Edited {
         let w = &mut self.w;
         w.garage.advance(60);
         let mut view = observe(&mut w.garage, true, ReadFault::None);
+        view.oldest_bucket = self.oldest_bucket.map(time);
         edit(&mut view);
         let step = step(&w.site, &view, w.stored.as_ref(), time(w.garage.now), &w.settings);
         w.stored = step.redundancy;
+        self.message.clone_from(&step.condition.as_ref().unwrap().message);
         let sign = self.records().iter().find_map(|r| Some(r.suspected_loss.as_ref()?.sign));
         assert_eq!(sign.is_some(), step.condition.unwrap().reason == Reason::MetadataMayBeLost);
         sign
@@ -301,6 +306,69 @@ fn a_shared_file_system_counts_only_once_the_site_is_not_new() {
     }
 }
 
+/// A site that completed a scrub this many seconds after its oldest bucket was created.
+fn scrubbed(shared: bool, after: i64) -> Edited {
+    let mut site = Edited::new(shared);
+    site.w.garage.advance(600);
+    site.w.garage.scrub(0);
+    site.oldest_bucket = Some(site.w.garage.now - after);
+    site
+}
+
+#[test]
+fn other_files_on_a_shared_file_system_are_no_loss_if_a_bucket_is_older_than_the_scrubs() {
+    let lost = Some(LossSign::UnaccountedData);
+    assert_eq!(scrubbed(true, 60).sees(150, 150, 400), None);
+    assert_eq!(scrubbed(true, -30).sees(150, 150, 400), lost, "the bucket was created again");
+    assert_eq!(scrubbed(false, 60).sees(150, 150, 400), lost, "the disk is only for data");
+
+    let mut site = scrubbed(true, -30);
+    site.w.garage.advance(120);
+    site.w.garage.scrub(1);
+    assert_eq!(site.sees(150, 150, 400), lost, "one node's scrub is older than the database");
+}
+
+#[test]
+fn an_old_bucket_does_not_vouch_for_nodes_that_have_synced_it_from_a_fuller_one() {
+    let mut site = scrubbed(true, 60);
+    site.w.site.replication_factor = Some(2);
+    let sign = site.with(|view| {
+        for (index, database) in view.databases.values_mut().enumerate() {
+            database.sizes.blocks = if index == 0 { 400_000 } else { 150 };
+        }
+        for node in view.core.as_mut().unwrap().nodes.values_mut() {
+            node.data_partition = Some(Partition { available: 600 * GIB, total: 1000 * GIB });
+            node.metadata_partition = node.data_partition;
+        }
+    });
+    assert_eq!(sign, Some(LossSign::UnaccountedData));
+}
+
+#[test]
+fn a_suspicion_for_lack_of_a_bucket_date_ends_with_that_date_but_not_with_a_later_scrub() {
+    let mut site = scrubbed(true, 60);
+    let date = site.oldest_bucket.take();
+    assert!(site.sees(150, 150, 400).is_some());
+    site.oldest_bucket = date;
+    assert_eq!(site.sees(150, 150, 400), None);
+
+    let mut site = scrubbed(true, -30);
+    assert!(site.sees(150, 150, 400).is_some());
+    site.w.garage.advance(600);
+    (0..3).for_each(|x| site.w.garage.scrub(x));
+    assert_eq!(site.sees(150, 150, 400), Some(LossSign::UnaccountedData));
+}
+
+#[test]
+fn the_message_gives_the_sizes_and_the_harmless_cause_before_any_restore() {
+    let mut site = scrubbed(true, -30);
+    site.sees(150, 150, 400);
+    let said = &site.message;
+    let order = ["400 GiB", "1000 GiB", "4832 MiB", "other files", "can be read", "snapshot", "loses"];
+    let places: Vec<_> = order.iter().map(|words| said.find(words)).collect();
+    assert!(places[0].is_some() && places.is_sorted(), "{said}");
+}
+
 #[test]
 fn an_old_record_of_an_empty_site_does_not_vouch_for_a_later_process() {
     let mut site = Edited::new(false);
@@ -312,7 +380,7 @@ fn an_old_record_of_an_empty_site_does_not_vouch_for_a_later_process() {
 
 #[test]
 fn a_proof_of_an_earlier_release_stands_after_an_upgrade() {
-    let mut site = Edited { w: verified(), shared: false };
+    let mut site = Edited { w: verified(), ..Edited::new(false) };
     site.w.stored.as_mut().unwrap().databases.clear();
     let sign = site.with(|view| {
         let nodes = view.core.as_mut().unwrap().nodes.values_mut();

@@ -52,6 +52,7 @@ pub fn observe(g: &mut Garage, ask_views: bool, fault: ReadFault) -> GarageView 
             fetched_blocks: BTreeMap::new(),
             worker_variables: BTreeMap::new(),
             databases: BTreeMap::new(),
+            oldest_bucket: None,
             calls: 6,
         };
     };
@@ -118,6 +119,7 @@ pub fn observe(g: &mut Garage, ask_views: bool, fault: ReadFault) -> GarageView 
         fetched_blocks: BTreeMap::new(),
         worker_variables: BTreeMap::new(),
         databases,
+        oldest_bucket: None,
         calls: 6 + u32::from(ask_views) * 3,
     }
 }

@@ -350,6 +350,7 @@ impl World {
             fetched_blocks: BTreeMap::new(),
             worker_variables: BTreeMap::new(),
             databases: BTreeMap::new(),
+            oldest_bucket: None,
             calls: 5,
         }
     }
