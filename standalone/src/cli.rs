@@ -88,6 +88,10 @@ pub struct Replace {
     /// Maximum time to wait, such as 90s, 30m or 12h [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub timeout: Option<Duration>,
+    /// Accept the current metadata after a report that it may be lost, with the code from that message. The proof then deletes every block
+    /// that the metadata does not reference
+    #[arg(long, value_name = "CODE")]
+    pub accept_metadata_loss: Option<String>,
     /// File that contains the admin_token of the node at ADDRESS, if it refuses the cluster's token
     #[arg(long, value_name = "FILE")]
     pub node_token_file: Option<PathBuf>,

@@ -12,6 +12,7 @@ use std::io::Write as _;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
+use holdfast_crds::conditions::FullyReplicatedReason;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::Time;
 use holdfast_reconciler::maintenance::refill::swap::Intent;
@@ -157,7 +158,8 @@ impl<'a> Job<'a> {
             "replace the disk with `kubectl holdfast` instead",
         )?;
         let settings = Settings { timings: timings.clone() };
-        let session = Session::open(&args.flags, http, access, settings, core, variable)?;
+        let mut session = Session::open(&args.flags, http, access, settings, core, variable)?;
+        session.accepted_loss.clone_from(&args.accept_metadata_loss);
         let factor = look.factor.map_or(0, |factor| factor as usize);
         Ok((Self { args, session, screen, target, factor, connected: false }, look))
     }
@@ -364,8 +366,11 @@ impl<'a> Job<'a> {
         };
         let wish = Wish { goes_on, begun: Instant::now(), timeout: None, keep_waiting: false, sure: SURE };
         let proven = verify::prove(&mut self.session, wish, self.screen, after_each).await;
-        let outcome = proven.map_err(|(failure, _)| match case {
-            Case::Running if failure.code == code::ACT => Failure {
+        // While metadata may be lost, stopping a node for a new disk is the wrong way on.
+        let is_loss =
+            |outcome: &verify::Outcome| outcome.reason == FullyReplicatedReason::MetadataMayBeLost.as_str();
+        let outcome = proven.map_err(|(failure, outcome)| match case {
+            Case::Running if failure.code == code::ACT && !outcome.as_deref().is_some_and(is_loss) => Failure {
                 what: format!(
                     "{}\nIf the failing disk itself prevents the proof, stop Garage on that node, keep its disk unchanged, and run \
                      this command again for the next steps.",

@@ -1,10 +1,17 @@
 //! Garage starts with empty databases beside its block files.
 
+use std::time::Duration;
+
+use holdfast_reconciler::garage::Nodes;
 use holdfast_tests::bed::assets;
 use holdfast_tests::load::{Load, Store};
+use holdfast_tests::times::sleep;
+use serde_json::json;
 
-use crate::garages::{Error, TOKEN};
-use crate::{Ground, OBJECT, OBJECTS, end, evidence};
+use crate::access::admin_call;
+use crate::garages::{Error, RPC_TIMEOUT, TOKEN};
+use crate::stopping::until;
+use crate::{Ground, OBJECT, OBJECTS, end, evidence, program, says};
 
 const STATE: &str = "state.json";
 
@@ -39,6 +46,38 @@ pub async fn an_accepted_loss_lets_the_oldest_garage_delete_its_old_blocks() -> 
         end(ground.verify(STATE).args(["--accept-metadata-loss", &accepting]).spawn()?).await?;
     assert_eq!(code, Some(0), "{said}{log}");
     assert_eq!((ground.garages.nodes[0].blocks()?.len(), load.verify().await?), (2, 2));
+    Ok(())
+}
+
+pub async fn a_scrub_on_a_shared_disk_is_no_loss_but_a_later_empty_database_is() -> Result<(), Error> {
+    let mut ground = Ground::new(assets::GARAGE, 2).await?;
+    let (client, first) = (ground.garages.client(0), ground.garages.nodes[0].id);
+    // Dates are compared in whole seconds.
+    sleep(Duration::from_secs(2)).await;
+    admin_call(&ground, "LaunchRepairOperation?node=self", json!({"repairType": {"scrub": "start"}})).await?;
+    until("the scrub is complete", async || {
+        let workers = client.list_workers(Nodes::Itself).await?.into_one(first)?;
+        Ok(workers.iter().flat_map(|it| &it.freeform).any(|it| it.starts_with("Last scrub completed at 2")))
+    })
+    .await?;
+    let disk = client.status().await?.1[&first].data_partition.ok_or("no disk usage")?;
+    if disk.total - disk.available < disk.total / 16 + (2 << 30) {
+        println!("not run: the temporary directory's file system holds too few other files");
+        return Ok(());
+    }
+    says(ground.verify("healthy.json"), 0, &["Verified"]).await?;
+
+    switch_engine(&mut ground, "lmdb", "sqlite").await?;
+    let load = recreate(&ground).await?;
+    let said = says(ground.verify(STATE), 3, &["metadata may be lost", "other files"]).await?;
+    assert_untouched(&ground, OBJECTS + 2).await?;
+
+    let (_, code) = said.trim_end().trim_end_matches('`').rsplit_once(' ').ok_or("no code")?;
+    let mut replace = program("replace", &ground.garages.addresses(), &ground.state(STATE));
+    replace.arg(ground.garages.nodes[1].admin.to_string()).arg(format!("--rpc-timeout={RPC_TIMEOUT}s"));
+    let (_, said, log) = end(replace.args(["--yes", "--accept-metadata-loss", code]).spawn()?).await?;
+    assert!(format!("{said}{log}").contains("Full redundancy verified"), "{said}{log}");
+    assert_eq!(load.verify().await?, 2);
     Ok(())
 }
 

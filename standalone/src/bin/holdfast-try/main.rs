@@ -178,6 +178,7 @@ async fn replace_node(address: String, flags: Flags, timings: &Timings) -> Resul
         dry_run: false,
         old_identity: None,
         timeout: None,
+        accept_metadata_loss: None,
         node_token_file: None,
         ignore_operator_tags: false,
     };
