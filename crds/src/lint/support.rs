@@ -1,8 +1,9 @@
-//! Warns about the fields that the operator does not run (V40).
+//! Warns about the fields that the operator does not run (V40), and about values with a wrong unit.
 
 use super::{Severity, Subject};
 use crate::manifest::{Node, Position};
 use crate::support::{Values, unsupported};
+use crate::validate::unit_slips;
 
 pub(super) fn warn(subject: &mut Subject<'_>) {
     for finding in unsupported(&subject.value()) {
@@ -17,6 +18,9 @@ pub(super) fn warn(subject: &mut Subject<'_>) {
             let rule = if finding.is_known { "V40" } else { "unknown field" };
             subject.add(at, Severity::Warning, rule, finding.to_string());
         }
+    }
+    for slip in unit_slips(&subject.value()) {
+        subject.add(locate(subject.object, &slip.path).0, Severity::Warning, "V41", slip.message);
     }
 }
 

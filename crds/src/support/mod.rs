@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::convert::{Version, convert_value};
 use crate::ids::Quoted;
-use crate::validate::ascii;
+use crate::validate::{ascii, unit_slips};
 
 mod reference;
 mod table;
@@ -242,7 +242,8 @@ fn unknown(table: &[Row], object: &Value) -> Vec<Unsupported> {
     found
 }
 
-/// Admission's warnings: what `new` asks for and does not get, unless `old` asked for it already (V40).
+/// Admission's warnings: what `new` asks for and does not get, unless `old` asked for it already (V40), and its new values with a
+/// wrong unit.
 pub fn warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
     /// The API server truncates a response whose warnings exceed 4096 characters.
     const MOST: usize = 12;
@@ -255,5 +256,8 @@ pub fn warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
         warnings
             .push(format!("{} more fields are not run; garage-holdfast lint lists them", added.len() - MOST));
     }
+    let known = old.map(unit_slips).unwrap_or_default();
+    let slips = unit_slips(new).into_iter().filter(|slip| !known.contains(slip));
+    warnings.extend(slips.map(|slip| slip.message).take(MOST.saturating_sub(added.len())));
     warnings
 }

@@ -197,6 +197,22 @@ fn a_misspelled_field_is_found_where_the_crd_has_no_schema() {
 }
 
 #[test]
+fn a_memory_size_without_its_unit_gets_a_warning_once() {
+    let with = |memory: Value| {
+        site(&json!({"storage": {"resources": {"limits": {"cpu": "500m", "memory": memory}}}}))
+    };
+    for typo in [json!("512m"), json!(512)] {
+        let said = warnings(None, &with(typo.clone()));
+        assert!(said.len() == 1 && said[0].starts_with("spec.storage.resources.limits.memory"), "{said:?}");
+        assert!(said[0].contains("512Mi"), "{said:?}");
+        assert_eq!(warnings(Some(&with(typo.clone())), &with(typo)), [""; 0]);
+    }
+    for meant in ["512Mi", "512M", "0", "1288490188800m"] {
+        assert_eq!(warnings(None, &with(json!(meant))), [""; 0], "{meant}");
+    }
+}
+
+#[test]
 fn admission_warns_only_about_what_a_change_adds() {
     let old = site(&json!({"gateway": {}}));
     assert_eq!(warnings(None, &old).len(), 1);

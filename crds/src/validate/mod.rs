@@ -18,6 +18,7 @@ mod flux;
 mod image;
 mod node;
 mod removal;
+mod resources;
 mod sent;
 mod settings;
 #[cfg(test)]
@@ -32,6 +33,7 @@ use std::fmt;
 pub(crate) use about::{About, Findings, Refused, ascii};
 pub use flux::takes_back;
 pub use removal::StoredSite;
+pub(crate) use resources::unit_slips;
 pub use sent::{Sent, SentCluster, SentNode};
 pub use view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadable};
 
