@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{NodeId, Pair};
 use holdfast_crds::names::label;
@@ -34,11 +35,30 @@ pub(crate) fn excluded(view: &KubernetesView) -> BTreeSet<Pair> {
     with_claims.filter_map(RemovedMember::pair).chain(view.cluster.excluded_members()).collect()
 }
 
+/// Another member that names this claim.
+fn other_user<'v>(view: &'v KubernetesView, member: &str, claim: &str) -> Option<&'v str> {
+    let mut others =
+        view.garage_nodes.iter().flat_map(|nodes| nodes.iter()).filter(|(name, _)| *name != member);
+    let user = others.find(|(name, node)| {
+        Volumes::of_node(node.spec.storage.as_ref())
+            .is_ok_and(|it| it.all().any(|one| one.claim_name(name) == claim))
+    });
+    user.map(|(name, _)| name.as_str())
+}
+
 /// What keeps a member that was asked for again from starting.
 pub(crate) fn in_the_way(view: &KubernetesView, name: &str) -> Option<Problem> {
     let last =
         removed(view).iter().rfind(|member| member.member == name).filter(|member| !member.excluded)?;
     let claims = Some(old_claims(view, last)).filter(|claims| !claims.is_empty())?;
+    if let Some((claim, user)) = claims.iter().find_map(|claim| Some((claim, other_user(view, name, claim)?)))
+    {
+        let message = format!(
+            "{name} is not started on the claims of the removed member of that name. Do not delete them: {user} uses {claim}. Hold \
+             {user} and name another claim in its existingClaim, or lower spec.storage.replicas again"
+        );
+        return Some(Problem::new(PoolsReason::RemovalNotManaged, message));
+    }
     let message = format!(
         "{name} is not started on the claims of the removed member of that name, whose data is outdated: run `kubectl delete pvc \
          -n {} {}`",
@@ -74,5 +94,38 @@ pub(crate) fn note(condition: &mut Condition, view: &KubernetesView) {
             "{}; {who} removed and will not be started (see 'Remove a member' in the manual)",
             condition.message
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use serde_json::json;
+
+    use super::*;
+    use crate::act::Kind;
+    use crate::testing::sim::pools::{NAME, NAMESPACE, World, id};
+
+    #[test]
+    fn an_old_claim_that_another_member_uses_is_not_offered_for_deletion() {
+        let (removed, claim) = ("site-a-storage-3", "data-site-a-storage-3-0");
+        let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3"]);
+        world.settle();
+        world.edit(Kind::GarageCluster, NAME, |cluster| {
+            cluster["status"]["memberRemoval"] = json!({"acceptsRequests": true,
+                "removed": [{"member": removed, "nodeId": id(0x44), "stoppedAt": "2100-01-01T00:00:00Z", "excluded": false}]});
+        });
+        let metadata = json!({"name": claim, "namespace": NAMESPACE, "labels": {label::NODE: removed}});
+        world.put(
+            Kind::PersistentVolumeClaim,
+            json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata}),
+        );
+        let said = |world: &World| in_the_way(&world.kubernetes(), removed).unwrap().message;
+        assert!(said(&world).contains("kubectl delete pvc"), "{}", said(&world));
+        world.edit(Kind::GarageNode, "site-a-storage-1", |node| {
+            node["spec"]["storage"]["data"] = json!({"existingClaim": claim});
+        });
+        let said = said(&world);
+        assert!(!said.contains("kubectl delete") && said.contains("site-a-storage-1 uses"), "{said}");
     }
 }
