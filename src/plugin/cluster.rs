@@ -12,13 +12,14 @@ use holdfast_crds::node::GarageNode;
 use holdfast_crds::v1beta2::GarageCluster;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{Node, PersistentVolume, Pod};
+use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config};
 
 pub use self::claims::Namespaced;
 pub use self::inventory::Resource;
+use crate::claims::kept::Inventory;
 use crate::cli::Target;
 use crate::machines::{Machines, last_node, node_of};
 use crate::notice::Notice;
@@ -44,14 +45,14 @@ pub struct Site {
     pub nodes: Vec<GarageNode>,
     /// What must be said before its status, the most important first.
     pub notices: Vec<Notice>,
-    /// The kept volumes, perhaps of other sites too, or why they cannot be listed. Only `status` reads them.
-    pub volumes: Result<Vec<PersistentVolume>, String>,
+    /// The volumes, or why they cannot be listed. Only `status` reads them.
+    pub volumes: Result<Inventory, String>,
 }
 
 impl Site {
     /// From its objects.
     pub const fn new(cluster: GarageCluster, nodes: Vec<GarageNode>) -> Self {
-        Self { cluster, nodes, notices: Vec::new(), volumes: Ok(Vec::new()) }
+        Self { cluster, nodes, notices: Vec::new(), volumes: Ok(Inventory::EMPTY) }
     }
 
     /// Its namespace.

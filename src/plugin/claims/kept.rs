@@ -5,10 +5,12 @@ use holdfast_crds::names::{annotation, label};
 use holdfast_crds::status::{NodeLocalService, Time};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt as _;
+use kube::api::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::plan::bound_claim;
+use super::storage::{self, Shared};
 use crate::cluster::Site;
 use crate::pending::{pending, proof_is_pending};
 
@@ -73,6 +75,28 @@ pub struct KeptVolume {
     pub replaced_at: Time,
     /// Whether it is still needed.
     pub state: State,
+    /// What else uses its storage, or why that is not known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shared: Option<String>,
+}
+
+/// What `status` reads to decide about kept volumes.
+#[derive(Debug, Clone)]
+pub struct Inventory {
+    /// All PersistentVolumes. Empty if none of the sites that are shown has a kept one.
+    pub volumes: Vec<PersistentVolume>,
+    /// All Nodes, or why they are not known.
+    pub nodes: Result<Vec<ObjectMeta>, String>,
+}
+
+impl Inventory {
+    /// Of a site without kept volumes.
+    pub const EMPTY: Self = Self { volumes: Vec::new(), nodes: Ok(Vec::new()) };
+
+    /// Whether the Nodes have to be read for these kept volumes.
+    pub fn needs_nodes(kept: &[PersistentVolume]) -> bool {
+        kept.iter().any(storage::is_on_a_host)
+    }
 }
 
 /// Whether a kept volume is still needed.
@@ -82,14 +106,21 @@ pub enum State {
     InUse,
     /// It may have the only copy of some data.
     Needed,
-    /// A proof that began after its claim was replaced has verified the site, and is still valid.
+    /// Another volume or a pool uses its storage.
+    SharesStorage,
+    /// The site does not need it, but it cannot be ruled out that something else uses its storage.
+    MayShareStorage,
+    /// A proof that began after its claim was replaced has verified the site and is still valid, and nothing else uses its storage.
     MayBeDeleted,
 }
 
 impl KeptVolume {
     /// What to do with it.
     pub fn advice(&self) -> String {
+        let shared = self.shared.as_deref().unwrap_or_default();
         match self.state {
+            State::SharesStorage => format!("do not delete or wipe it: {shared}"),
+            State::MayShareStorage => format!("keep it until you have checked that nothing else uses its storage: {shared}"),
             State::InUse => "do not delete it: its claim still exists; to replace that, run `replace-claims` during a hold".to_owned(),
             State::Needed => "keep it until a new proof verifies the site".to_owned(),
             State::MayBeDeleted => format!("may be deleted: kubectl delete persistentvolume {}", self.name),
@@ -98,9 +129,9 @@ impl KeptVolume {
 }
 
 /// The kept volumes of a site, among volumes of all sites.
-pub fn of_site(site: &Site, volumes: &[PersistentVolume]) -> Vec<KeptVolume> {
+pub fn of_site(site: &Site, inventory: &Inventory) -> Vec<KeptVolume> {
     let proof_began = valid_proof(site);
-    let kept = volumes.iter().filter_map(|volume| {
+    let by_proof = |volume: &PersistentVolume| {
         let record = Record::of(volume, site)?;
         let phase = volume.status.as_ref().and_then(|status| status.phase.as_deref());
         let state = match phase {
@@ -110,10 +141,38 @@ pub fn of_site(site: &Site, volumes: &[PersistentVolume]) -> Vec<KeptVolume> {
             Some("Released" | "Failed") => State::Needed,
             _ => State::InUse,
         };
-        let Record { member, claim, replaced_at, .. } = record;
-        Some(KeptVolume { name: volume.name_any(), member, claim, replaced_at, state })
+        Some((record, state))
+    };
+    let is_spare = |volume: &PersistentVolume| matches!(by_proof(volume), Some((_, State::MayBeDeleted)));
+    let kept = inventory.volumes.iter().filter_map(|volume| {
+        let (Record { member, claim, replaced_at, .. }, state) = by_proof(volume)?;
+        let others =
+            inventory.volumes.iter().filter(|it| it.metadata.name != volume.metadata.name && !is_spare(it));
+        let nodes = inventory.nodes.as_deref().map_err(String::as_str);
+        let (state, shared) = match (state, storage::shared(volume, others, nodes)) {
+            (State::Needed | State::MayBeDeleted, Some(Shared::Yes(why))) => {
+                (State::SharesStorage, Some(why))
+            }
+            (State::MayBeDeleted, Some(Shared::Maybe(why))) => (State::MayShareStorage, Some(why)),
+            _ => (state, None),
+        };
+        Some(KeptVolume { name: volume.name_any(), member, claim, replaced_at, state, shared })
     });
     kept.collect()
+}
+
+/// A warning if a new claim could bind to a free volume that has the storage of the one that is kept.
+pub fn reuse_warning(kept: &str, volumes: &[PersistentVolume]) -> Option<String> {
+    let volume = volumes.iter().find(|volume| volume.name_any() == kept)?;
+    let is_free =
+        |it: &&PersistentVolume| it.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Available");
+    let Shared::Yes(why) = storage::shared(volume, volumes.iter().filter(is_free), Ok(&[]))? else {
+        return None;
+    };
+    Some(format!(
+        "volume {kept} is kept, but the free {why}. If the new claim binds to it, the member runs on its old files, unless you \
+         replace the disk behind it first"
+    ))
 }
 
 /// When the proof began that verifies the whole site now. Any notice, also a check that could not be made, is a doubt.

@@ -7,6 +7,9 @@ pub mod kept;
 mod plan;
 mod run;
 #[cfg(test)]
+mod sharing_tests;
+mod storage;
+#[cfg(test)]
 mod tests;
 
 pub use plan::Selection;

@@ -13,7 +13,7 @@ use kube::{Resource, ResourceExt as _};
 use tokio::time::Instant;
 
 use super::helper;
-use super::kept::Record;
+use super::kept::{self, Record};
 use super::plan::{self, Found, METADATA, Mounted, Selection, Step, Stopped};
 use crate::cluster::{Cluster, Namespaced, Site};
 use crate::disk::New;
@@ -56,7 +56,9 @@ impl Held {
         let pair = request::pair(&site, word)?;
         let Some(name) = pair.garage_node() else {
             let what = format!(
-                "{pair} is a member of a pool and has no claims; prepare its disks with `kubectl holdfast disk`"
+                "{pair} is a member of a pool and has no claims; prepare its disks with `kubectl holdfast disk{} {pair} --new all` \
+                 (or --new data)",
+                site.arguments()
             );
             return Err(Failure::with(code::USAGE, what));
         };
@@ -176,6 +178,15 @@ pub async fn replace(api: &Cluster, cluster: &str, word: &str, options: &Options
         let _ = writeln!(text, "  {}: {}", mounted.claim, describe(step));
     }
     print(&text)?;
+    // The warning is no reason to require the permission to list volumes.
+    let volumes = api.volumes().await.unwrap_or_default();
+    for (_, step) in &steps {
+        if let Step::Replace { keep: Some(volume), .. } = step
+            && let Some(warning) = kept::reuse_warning(volume, &volumes)
+        {
+            eprintln!("warning: {warning}");
+        }
+    }
     if options.dry_run {
         return print("  nothing was changed\n");
     }

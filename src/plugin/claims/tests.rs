@@ -10,7 +10,7 @@ use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use serde_json::{Value, from_value, json};
 
 use super::helper;
-use super::kept::{self, Record, State};
+use super::kept::{self, Inventory, Record, State};
 use super::plan::{self, Found, Mounted, Selection, Step, Stopped};
 use crate::cluster::Site;
 use crate::machines::Machines;
@@ -21,7 +21,7 @@ use crate::request;
 
 const MEMBER: &str = "site-a-storage-1";
 
-fn at(minute: u8) -> Time {
+pub(super) fn at(minute: u8) -> Time {
     from_value(json!(format!("2026-01-02T03:{minute:02}:00Z"))).unwrap()
 }
 
@@ -36,11 +36,11 @@ fn member(n: u8) -> GarageNode {
     .unwrap()
 }
 
-fn site(annotations: &Value, status: &Value) -> Site {
+pub(super) fn site(annotations: &Value, status: &Value) -> Site {
     Site::new(cluster(annotations, status), (1..=3).map(member).collect())
 }
 
-fn condition(kind: &str, status: &str, reason: &str) -> Value {
+pub(super) fn condition(kind: &str, status: &str, reason: &str) -> Value {
     json!([{"type": kind, "status": status, "reason": reason, "message": "m", "lastTransitionTime": at(0)}])
 }
 
@@ -80,7 +80,7 @@ fn claim(created: u8) -> PersistentVolumeClaim {
 
 fn volume(claim_uid: &str, phase: &str) -> PersistentVolume {
     from_value(json!({"metadata": {"name": "pv-1"}, "status": {"phase": phase},
-        "spec": {"persistentVolumeReclaimPolicy": "Delete", "claimRef": {"uid": claim_uid}}}))
+        "spec": {"persistentVolumeReclaimPolicy": "Delete", "claimRef": {"uid": claim_uid}, "local": {"path": "/srv/data"}}}))
     .unwrap()
 }
 
@@ -243,7 +243,11 @@ fn a_kept_volume_may_be_deleted_only_after_a_later_proof() {
             &json!({"conditions": condition("FullyReplicated", value, "Verified"), "redundancy": proof}),
         )
     };
-    let state = |site: &Site, volume| kept::of_site(site, &[volume]).pop().map(|kept| kept.state);
+    let state = |site: &Site, volume| {
+        kept::of_site(site, &Inventory { volumes: vec![volume], ..Inventory::EMPTY })
+            .pop()
+            .map(|kept| kept.state)
+    };
     let released = || marked("c-1", "Released");
     assert_eq!(state(&proven(21, "True"), released()), Some(State::MayBeDeleted));
     assert_eq!(state(&proven(19, "True"), released()), Some(State::Needed));

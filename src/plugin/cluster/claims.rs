@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use super::{Cluster, Site};
 use crate::Failure;
+use crate::claims::kept::{Inventory, Record};
 
 const VOLUMES: &str = "persistentvolumes";
 
@@ -82,6 +83,29 @@ impl Cluster {
         Ok(self.call(VOLUMES, "", Api::all(self.client.clone()).list(&kept)).await?.items)
     }
 
+    /// All PersistentVolumes.
+    pub async fn volumes(&self) -> Result<Vec<PersistentVolume>, Failure> {
+        Ok(self.call(VOLUMES, "", Api::all(self.client.clone()).list(&ListParams::default())).await?.items)
+    }
+
+    /// The long lists are read only if one of these sites has a kept volume.
+    async fn volume_inventory(&self, sites: &[&mut Site]) -> Result<Inventory, Failure> {
+        let mut kept = self.kept_volumes().await?;
+        kept.retain(|volume| sites.iter().any(|site| Record::of(volume, site).is_some()));
+        if kept.is_empty() {
+            return Ok(Inventory::EMPTY);
+        }
+        let volumes = self.volumes().await?;
+        if !Inventory::needs_nodes(&kept) {
+            return Ok(Inventory { volumes, nodes: Err("they were not read".to_owned()) });
+        }
+        let nodes = self
+            .call("nodes", "", Api::<Node>::all(self.client.clone()).list_metadata(&ListParams::default()))
+            .await;
+        let nodes = nodes.map(|list| list.items.into_iter().map(|node| node.metadata).collect());
+        Ok(Inventory { volumes, nodes: nodes.map_err(|failure| failure.what) })
+    }
+
     /// Adds the kept volumes, or why they cannot be listed, to the sites that have members on claims.
     pub async fn add_kept_volumes(&self, sites: &mut [Site]) {
         let on_claims = |site: &&mut Site| {
@@ -91,7 +115,7 @@ impl Cluster {
         if sites.is_empty() {
             return;
         }
-        let volumes = self.kept_volumes().await.map_err(|failure| failure.what);
+        let volumes = self.volume_inventory(&sites).await.map_err(|failure| failure.what);
         for site in sites {
             site.volumes.clone_from(&volumes);
         }
