@@ -1,6 +1,8 @@
 //! The meaning and the next step of every condition reason. `kubectl holdfast` and the generated reference page both read
 //! this table.
 
+mod claims;
+
 use crate::conditions::ConditionType;
 
 /// Whether an administrator has to act on a condition.
@@ -41,8 +43,25 @@ pub struct Explanation {
     pub urgency: Urgency,
     /// What it means, in a sentence.
     pub meaning: &'static str,
-    /// The next step, in a sentence or two.
+    /// The next step, in a sentence or two. See also [`Self::next_on_claims`].
     pub next: &'static str,
+}
+
+impl Explanation {
+    /// The next step for a member on claims, where `next` fits only a member of a pool.
+    pub fn next_on_claims(&self) -> Option<&'static str> {
+        let own =
+            claims::NEXT.iter().find(|(kind, reason, _)| *kind == self.condition && *reason == self.reason);
+        own.map(|(.., next)| *next)
+    }
+
+    /// The next step for a reader who may have either kind of member.
+    pub fn next_for_both(&self) -> String {
+        match self.next_on_claims() {
+            Some(on_claims) => format!("On claims: {on_claims} In a pool: {}", self.next),
+            None => self.next.to_owned(),
+        }
+    }
 }
 
 /// What the reason of a condition means; `None` for a reason of another operator or release.
@@ -65,13 +84,13 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
             "Every block is on every node that should hold it. Only a completed proof sets this condition to True. It never affects `Ready`."
         }
         ConditionType::NodeLocalOutOfService => {
-            "The state of the hold that `node-local-out-of-service` requests. Do not touch the disk unless this condition is True."
+            "The state of the hold that `node-local-out-of-service` requests. Wipe the disk only while this condition is True. With the reasons `Stopped` and `NotProven`, you may install another disk if you keep the old one unchanged. With any other reason, do not touch the disk unless the message allows it."
         }
         ConditionType::NodeLocalIdentityReplaced => {
             "The state of the replacement that `node-local-replace-identity` authorizes. True means that the new identity has the old identity's role. The refill follows, and a proof shows when it is complete."
         }
         ConditionType::NodeLocalPoolsReady => {
-            "Every Node that a pool selects runs an active member that is connected and in the layout."
+            "Every member, on claims or in a pool, runs, is connected and is in the layout."
         }
         ConditionType::AnotherController => {
             "Whether another controller writes this operator's status fields."
@@ -112,7 +131,7 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
             "The state of the current or last removal of a member. Keep the member's disk unless this condition is True and its message names that member."
         }
         ConditionType::StorageRolloutReady => {
-            "Every pool member runs the image and the configuration in the spec. The operator rolls out a change to one member at a time."
+            "Every member runs the image and the configuration in the spec. The operator rolls out a change to one member at a time."
         }
     }
 }
@@ -146,8 +165,8 @@ table! {
             "A proof is requested, but something must be fixed or finished first. The message names the first obstacle and its node."
             "Fix what the message names: a node without free space, staged layout changes, a drain, a suspended cluster or clock skew. The proof then continues automatically. For free space, see 'A disk is full' in the troubleshooting guide.";
         MetadataMayBeLost False Act
-            "A storage node's metadata database is empty, is far smaller than recorded, or uses another engine. A blocks repair would delete every block that the database does not reference, so the operator starts none."
-            "Do not wipe a disk or run `garage repair blocks`. Restore the previous database, or accept the loss with the code in the message. See 'Metadata may be lost' in the troubleshooting guide.";
+            "A storage node's metadata database is empty, is far smaller than recorded or than its disk suggests, or uses another engine. A blocks repair would delete every block that the database does not reference, so the operator starts none."
+            "Do not wipe a disk or run `garage repair blocks`. First check whether all objects can be read. Then follow the message: bring back the right database, or accept the current one with the code. See 'Metadata may be lost' in the troubleshooting guide.";
         Stalled False Act
             "The proof is stuck: it made no progress for 30 minutes, a repair reports errors, or block errors are increasing."
             "Check the Pod log, the disk and the network of the node in the message. The proof continues automatically when the work progresses. A new verify-redundancy token restarts it.";
@@ -173,7 +192,7 @@ table! {
     NodeLocalOutOfService {
         SafeToService True Good
             "You may touch the disk. The member's Pod has terminated, Garage reports its identity as down, and nothing can start it."
-            "Do the maintenance, then run `kubectl holdfast release CLUSTER`. If you wiped the disk, also run `kubectl holdfast replace CLUSTER MEMBER`.";
+            "Do the maintenance. If you install a new disk, prepare it with `kubectl holdfast disk CLUSTER MEMBER --new all` (or --new data). Then run `kubectl holdfast release CLUSTER`. Only if the reason then becomes DifferentIdentity, run `kubectl holdfast replace CLUSTER MEMBER`.";
         WaitingForProof False Waiting
             "FullyReplicated is not True for the current layout, so the other copies may be incomplete."
             "Wait for FullyReplicated. The hold then continues automatically. Run `kubectl holdfast verify CLUSTER` only if no proof is running, because a new request restarts a running proof.";
@@ -200,24 +219,24 @@ table! {
             "Free or add space on the node in the message. See 'A disk is full' in the troubleshooting guide. Garage does not report a full disk as unhealthy.";
         Refused False Act
             "The request is not allowed on this site. The message names the rule."
-            "Correct or remove the annotation as the message says. Nothing was changed.";
+            "Nothing was changed. Correct the annotation as the message says, or withdraw it with `kubectl holdfast release CLUSTER`.";
         Deactivating False Working
-            "All preconditions are met, and the operator is removing the activation label from the Node."
+            "All preconditions are met, and the operator is stopping the member."
             "Do not touch the disk yet. Wait.";
         Terminating False Working
             "The member's Pod is terminating, or Garage still reports its identity as up."
             "Do not touch the disk yet. Wait.";
         TerminationUnconfirmed False Act
-            "The member's Node is not Ready, or was not Ready when its Pod disappeared. The process may still be running and writing to the disk."
-            "Do not touch the disk. Bring the Node back to Ready, or make sure that the machine is off and taint the Node with node.kubernetes.io/out-of-service.";
+            "The operator has not seen the member's process exit, for example because its Node is not Ready or was deleted. The process may still be running and writing to the disk."
+            "Do not touch the disk. Follow the message. If the machine is lost, make sure that it is off and taint its Node with node.kubernetes.io/out-of-service. Remove the taint if the machine returns.";
         ActivationContested False Act
-            "Another client keeps restoring the activation label during the hold."
+            "Another client keeps starting the member during the hold."
             "Do not touch the disk. Find and stop the client that sets the label, such as a script or another operator, or release the hold.";
         QuorumLost False Act
             "During the hold, another member went down or the remaining members lost their quorum. The operator does not release the hold automatically."
             "Bring the other member back, or release the hold to bring this one back, whichever is quicker.";
         Restoring False Working
-            "The hold is released. The activation label is restored and the member is starting."
+            "The hold is released, and the member is starting."
             "Wait until every node has seen the member up for 30 seconds. If the message names an obstacle, fix it: for example a missing marker file, a Node that the pool no longer selects, or a damaged record. To work on the disk again, hold the member again.";
         InService False Good
             "The member is back with its own identity."
@@ -227,7 +246,7 @@ table! {
             "If you replaced or wiped the disk, run `kubectl holdfast replace CLUSTER MEMBER`. Otherwise the wrong disk is mounted: hold the member again with `kubectl holdfast hold CLUSTER MEMBER`, and put the correct disk back when the hold says that it is safe.";
         Spent False Act
             "The annotation was in the manifest that created the cluster, so it has no effect. The member is running and is not held."
-            "Remove the annotation, also from the manifest in Git. To hold the member now, set it again afterwards.";
+            "Remove the annotation with `kubectl holdfast release CLUSTER`, and from the manifest in Git. To hold the member now, request the hold again afterwards.";
         NotObserved Unknown Act
             "Garage's Admin API or the API server did not respond, so it is unknown whether the disk is safe to touch."
             "Do not touch the disk. Fix the component that the message names. The condition then updates automatically.";
@@ -238,7 +257,7 @@ table! {
             "Do not touch another node unless FullyReplicated is True. If it is not, request a proof with `kubectl holdfast verify CLUSTER`. You can remove the annotation.";
         Refused False Act
             "The request is not allowed, or does not name the member's current identity. The message names the rule."
-            "Correct or remove the annotation as the message says. Nothing was changed.";
+            "Nothing was changed. Correct the annotation as the message says, or withdraw it with `kubectl holdfast withdraw CLUSTER node-local-replace-identity`.";
         WaitingForService False Waiting
             "A hold or another replacement is not finished."
             "Wait until the member that the message names is back. NodeLocalOutOfService shows what it is waiting for.";
@@ -247,7 +266,7 @@ table! {
             "Follow the message. A replacement requires at least as many storage nodes as the replication factor.";
         WaitingForOldIdentity False Waiting
             "The identity to replace is still up, or does not have this member's role."
-            "If it runs on a healthy disk, remove the annotation: there is nothing to replace. If it still runs on a dead or removed disk, delete its Pod. Otherwise wait. Garage detects a stopped node within seconds, and a lost network link within 90 seconds.";
+            "If it runs on a healthy disk, there is nothing to replace: run `kubectl holdfast replace CLUSTER MEMBER --withdraw`. If it still runs on a dead or removed disk, delete its Pod. Otherwise wait. Garage detects a stopped node within seconds, and a lost network link within 90 seconds.";
         WaitingForQuorum False Waiting
             "A running node reports a partition without quorum, or a gateway is down and would keep the new layout from settling."
             "Bring the other nodes back and fix the network between them. If a gateway is permanently gone, see 'A gateway is down' in the disk replacement runbook.";
@@ -267,14 +286,14 @@ table! {
             "The member's Kubernetes Node is gone, and its pool does not have exactly one member without a role. Or there is nothing left to replace."
             "Follow the message. The pool needs exactly one member without a role, which takes over from the missing member.";
         WaitingForNewProcess False Waiting
-            "The operator has not yet confirmed a process with a new identity on that Node. No Pod is running, its Admin API does not respond, or it still has the old identity."
-            "Check the member's Pod. With hostPathType Directory, a new file system needs the marker file. NodeLocalPoolsReady shows its path.";
+            "The operator has not yet confirmed a process with a new identity for the member. No Pod is running, its Admin API does not respond, or it still has the old identity."
+            "Check the member's Pod. With hostPathType Directory, a new file system needs the marker file, whose path NodeLocalPoolsReady shows. If you kept the metadata disk, there is nothing to replace: run `kubectl holdfast replace CLUSTER MEMBER --withdraw`.";
         WaitingForPeers False Waiting
             "The other nodes do not see the new identity, or it already has a role."
             "Fix the network between the nodes. If the identity already has a role, it was assigned manually: check `garage layout show`.";
         IdentityInUse False Act
             "The new identity belongs to another GarageNode: a metadata disk was copied or moved."
-            "Never run two processes on copies of one metadata directory. Wipe the copy, so that the member starts with its own identity.";
+            "Never run two processes on copies of one metadata directory. Check that the two members do not use the same storage. Only then wipe the copy, so that the member starts with its own identity.";
         WaitingForRoom False Waiting
             "The new process's file systems have no free space, or its data file system is much smaller than both the old one and the role's capacity."
             "Mount the correct file systems at the declared paths, or free some space.";
@@ -291,25 +310,25 @@ table! {
             "Another node is down, so skipping the dead identity would risk data. The old layout version stays active."
             "Bring the named node back immediately. Until then, one more failure stops reads and writes. If it is the new node and its disk is lost too, see 'The new disk dies as well' in the disk replacement runbook.";
         RepairingPins False Working
-            "The operator is updating the records on the Node and the GarageNode to the new identity."
+            "The operator is updating the member's records to the new identity."
             "Wait.";
         IdentityReappeared False Act
             "Another client put the old identity back into the layout after the replacement."
             "Find that client. The operator does not undo its change. Clean up the layout, then make a new request.";
         Spent False Act
             "The annotation was in the manifest that created the cluster, so it has no effect. Nothing is replaced."
-            "Remove the annotation, also from the manifest in Git. If a disk has been wiped since then, set it again with the member's recorded identity.";
+            "Remove the annotation with `kubectl holdfast withdraw CLUSTER node-local-replace-identity`, and from the manifest in Git. If a disk has been wiped since then, request the replacement again.";
     }
     NodeLocalPoolsReady {
         Converged True Good
-            "Every selected member is active, connected and in the layout."
+            "Every member runs, is connected and is in the layout."
             "Nothing.";
         WaitingForMembers False Waiting
             "Some members are not yet scheduled, started, connected or assigned a role."
             "Wait. If this persists, check the Pod and the Node that the message names.";
         WaitingForReplacement False Waiting
             "A member started with an identity other than the recorded one, or a replacement is not finished."
-            "If the member's disk is only unmounted, mount it. If it is dead, run `kubectl holdfast hold CLUSTER POOL/NODE --unverified` and follow 'The disk is dead already' in the runbook. If the new disk is in place, run `kubectl holdfast replace CLUSTER POOL/NODE` and watch NodeLocalIdentityReplaced.";
+            "If a hold or a replacement is in progress, follow its condition. If the member's disk is only unmounted, mount it. If it is dead, run `kubectl holdfast hold CLUSTER MEMBER --unverified` and follow 'The disk is dead already' in the runbook. If the new disk is in place, run `kubectl holdfast replace CLUSTER MEMBER` and watch NodeLocalIdentityReplaced.";
         WaitingForLayoutSync False Waiting
             "The layout is still changing, or something else controls it: another client's staged changes, a drain or a Manual layout policy."
             "If the message names staged changes, apply them with `garage layout apply` while every node is up, or revert them with `garage layout revert --yes`. With a Manual policy, apply the layout manually. Other causes resolve automatically.";
@@ -317,8 +336,8 @@ table! {
             "An older Pod of the pool still uses the directory on that Node."
             "Wait for the Pod to terminate. A Pod on a dead Node remains until the Node is removed.";
         IdentityCollision False Act
-            "Two records of a member's identity differ, or the identity on the disk differs from the recovery pin."
-            "Put the correct disk back, or replace the identity with `kubectl holdfast replace CLUSTER POOL/NODE`. The operator never adds the new identity to the layout automatically.";
+            "Two records of a member's identity differ, or two members have the same identity."
+            "Keep every disk. Compare the identities in the message with `garage layout show`, and correct the record that is wrong. If two members have one identity, give the one with the copied disk its own disk back. No replacement begins until then.";
         SelectorConflict False Act
             "A Node is selected by two pools."
             "Change the selectors or the Node's labels so that each Node is in one pool.";
@@ -326,7 +345,7 @@ table! {
             "Pool directories on one Node are the same, or one contains another."
             "Give each pool its own directories.";
         MemberLimitExceeded False Act
-            "There are more pools or selected Nodes than the limits allow."
+            "There are more members, pools or selected Nodes than the limits allow."
             "Narrow the selectors, or use fewer pools.";
         MarkerMissing False Act
             "The marker file is missing, so the operator treats the disk as not mounted and the Pod does not start."
@@ -347,7 +366,7 @@ table! {
             "No Node matches a pool's selector."
             "Label the Nodes, or correct the selector.";
         ConfigurationInvalid False Act
-            "A Secret or a setting that the pools need is missing or damaged."
+            "A Secret or a setting that the members need is missing or damaged."
             "Fix what the message names.";
         RecordDamaged False Act
             "A record on a Node (the HostPath claim or the identity) cannot be read."
@@ -362,7 +381,7 @@ table! {
             "A member is down, and its Node is not Ready."
             "Do not stop another member. Start the machine, unless it is rebooting. If it or its disk is lost, follow the runbook for replacing a disk.";
         Stopping False Working
-            "A member is being taken out of service. Its activation label is removed, but its process may still be running."
+            "A member is being taken out of service. Its process may still be running."
             "Do not touch the disk yet. NodeLocalOutOfService shows what the hold is waiting for.";
         OutOfService False Waiting
             "A member is out of service. Its process has ended and stays stopped until you release the hold."
@@ -377,7 +396,7 @@ table! {
     AnotherController {
         StatusContested True Act
             "Another controller changed status.redundancy or status.nodeLocalService. The operator has stopped acting on this cluster."
-            "Run only one controller for these fields: set pools.manage to false, or uninstall one of the two. See 'Beside another operator'.";
+            "Stop one of the two operators. Setting pools.manage to false is not enough, because this operator writes these fields in that mode too. To replace garage-operator, see 'Migrate from garage-operator'.";
     }
     UnsupportedFields {
         FeatureNotRun True Act
@@ -414,7 +433,7 @@ table! {
             "Some of the cluster's Pods are not ready."
             "Check the Pods.";
         NodeLocalPoolsNotReady False Waiting
-            "The node-local pools are not converged."
+            "The members, on claims or in pools, are not converged."
             "See NodeLocalPoolsReady.";
         ReconcileFailed False Act
             "The operator could not reconcile this object. The message shows the error."
@@ -515,7 +534,7 @@ table! {
             "Stop the clients before a reboot. Editing the factor in the spec does not help: the running members keep theirs.";
         PreconditionsNotMet False Waiting
             "A hold or a replacement is in progress, another operator is working on the site, the layout is changing, or a node has no free space. The message says which."
-            "Finish or fix what the message names. The condition then updates automatically.";
+            "Finish or fix what the message names. The condition then updates automatically. For free space, see 'A disk is full' in the troubleshooting guide.";
         NodeAway False Waiting
             "A storage node is down or has just started, or two storage nodes cannot reach each other."
             "If a machine is rebooting, wait for it. Otherwise, NodeLocalPoolsReady shows what is wrong with the member.";
@@ -523,8 +542,8 @@ table! {
             "A storage node reports blocks that it needs and could not fetch."
             "Wait: Garage retries automatically, at intervals of up to an hour. If the errors persist, see 'A block missing on every replica'.";
         CatchingUp False Working
-            "A storage node was down, and Garage's periodic table sync is delivering the writes that it missed. The operator starts no repair for this."
-            "Wait. With Garage's default RPC timeout, this takes at least 23 minutes. The message shows the earliest end.";
+            "A storage node is new or was down, and Garage's periodic table sync is delivering any writes that it missed. Every new site starts in this state. The operator starts no repair for this."
+            "Clients are served; only a reboot or a drain has to wait. With Garage's default RPC timeout, this takes at least 23 minutes. The message shows the earliest end. A completed proof also ends the wait.";
         NotObserved Unknown Waiting
             "Garage's Admin API or the API server did not respond, so it is unknown whether a node can be stopped."
             "Do not reboot or drain any machine. Check the Garage Pods and the component that the message names.";
@@ -532,10 +551,10 @@ table! {
     MemberRemoved {
         Removed True Good
             "The member was stopped after a proof found all data on the remaining nodes, and its records are gone."
-            "Check that the message names the member that you mean. You may then wipe or reuse its disk.";
+            "Check that the message names the member that you mean and says that its disk is free. You may then wipe its directories or delete its claims, unless another member or volume uses the same storage.";
         Refused False Act
             "The removal cannot begin: too few nodes, zones or free space would remain, the member is down or damaged, another removal is requested too, or the site is federated. Nothing was changed."
-            "Follow the message, or withdraw the request.";
+            "Follow the message, or withdraw the request with `kubectl holdfast remove CLUSTER MEMBER --withdraw`.";
         RequestIgnored False Waiting
             "A request was already present when this operator began to remove members, so it has no effect. An ignored drain annotation means that another operator has the member."
             "If you want the member removed, follow the message.";
@@ -550,7 +569,7 @@ table! {
             "Wait, or apply or revert the staged changes.";
         MemberDown False Waiting
             "The member is down and may still have data to hand over."
-            "Start it again. Only if its disk is lost, acknowledge that with kubectl holdfast remove --lost.";
+            "Start it again. Only if its disk is lost, acknowledge that with `kubectl holdfast remove CLUSTER MEMBER --lost`.";
         Applying False Working
             "The operator is removing the member's role in one layout version."
             "Wait.";
@@ -565,13 +584,13 @@ table! {
             "Keep the member's disk. FullyReplicated shows the progress.";
         Stopping False Working
             "The remaining nodes are proven, and the member is being stopped."
-            "Wait. If its machine has died, acknowledge that with kubectl holdfast remove --lost.";
+            "Wait. If its machine has died, acknowledge that with `kubectl holdfast remove CLUSTER MEMBER --lost`.";
         Cleaning False Working
             "The member is stopped, and its records are being removed. The request can no longer be withdrawn."
             "Wait.";
         Stalled False Act
             "The removal has made no progress for 30 minutes, its proof cannot finish, or another client gave the member a role again."
-            "Keep the member's disk. Fix what the message names, or withdraw the request.";
+            "Keep the member's disk. Fix what the message names, or withdraw the request with `kubectl holdfast remove CLUSTER MEMBER --withdraw`.";
         Withdrawn False Waiting
             "The request was withdrawn after the member had lost its role. Its disk may still hold the only copy of some data."
             "Keep the member running until it has its role back, then request a proof.";
@@ -584,7 +603,7 @@ table! {
             "Every member runs the configuration in the spec."
             "Nothing.";
         Initializing False Working
-            "The operator is creating the pools' workloads, or updating them after a spec change."
+            "The operator is creating the members' workloads, or updating them after a spec change."
             "Wait a few seconds. If this persists, NodeLocalPoolsReady shows what is missing.";
         RollingOut False Working
             "A member is restarting or catching up on missed writes. The next member waits for it, with no time limit."
@@ -674,9 +693,19 @@ mod tests {
     }
 
     #[test]
+    fn every_step_on_claims_belongs_to_a_reason() {
+        for (condition, reason, next) in claims::NEXT {
+            assert_eq!(
+                explain(condition.as_str(), reason).and_then(Explanation::next_on_claims),
+                Some(*next)
+            );
+        }
+    }
+
+    #[test]
     fn explanations_are_whole_sentences_that_name_a_next_step() {
         for e in TABLE {
-            for text in [e.meaning, e.next] {
+            for text in [e.meaning, e.next].into_iter().chain(e.next_on_claims()) {
                 assert!(text.ends_with('.') && !text.contains('|'), "{}/{}: {text}", e.condition, e.reason);
             }
             if e.urgency == Urgency::Act {

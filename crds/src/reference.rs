@@ -140,7 +140,8 @@ pub fn page() -> Result<String, CrdError> {
         let _ = writeln!(out, "\n### {condition}\n\n{}\n", condition_meaning(*condition));
         out.push_str("| status | reason | what it means | what to do |\n| --- | --- | --- | --- |\n");
         for e in TABLE.iter().filter(|e| e.condition == *condition) {
-            let _ = writeln!(out, "| {} | `{}` | {} | {} |", e.status, e.reason, e.meaning, e.next);
+            let _ =
+                writeln!(out, "| {} | `{}` | {} | {} |", e.status, e.reason, e.meaning, e.next_for_both());
         }
     }
     out.push_str(&crate::support::section());

@@ -146,6 +146,9 @@ pub enum Command {
         cluster: String,
         /// Member: its GarageNode, POOL/NODE, or the name of its Node or (on claims) its Pod if that is unambiguous
         member: String,
+        /// Withdraw the request. This is refused while the layout or the records are being changed
+        #[arg(long)]
+        withdraw: bool,
         /// Do not prompt for confirmation
         #[arg(short = 'y', long)]
         yes: bool,
@@ -230,6 +233,21 @@ pub enum Command {
         /// Restart a running proof and discard its progress
         #[arg(long)]
         again: bool,
+        /// Submit a server-side dry run without persisting the change
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Withdraw a request, by removing its annotation from the GarageCluster
+    ///
+    /// What the operator has already done is not undone. To withdraw a removal, use `remove --withdraw`.
+    #[command(after_help = "Examples:
+  kubectl holdfast withdraw -n objects site-a upgrade-without-snapshot")]
+    Withdraw {
+        /// Name of the GarageCluster
+        cluster: String,
+        /// The annotation, without its prefix
+        #[arg(value_parser = crate::withdraw::parser())]
+        request: holdfast_crds::requests::RequestKind,
         /// Submit a server-side dry run without persisting the change
         #[arg(long)]
         dry_run: bool,

@@ -24,7 +24,7 @@ pub fn text(word: Option<&str>, style: Style) -> Result<String, String> {
         let reason = style.paint(Some(e.urgency), e.reason);
         let _ = writeln!(out, "{} {}={}", reason, e.condition, e.status);
         let _ = writeln!(out, "  what it means: {}", e.meaning);
-        let _ = writeln!(out, "  what to do:    {}", e.next);
+        let _ = writeln!(out, "  what to do:    {}", e.next_for_both());
     }
     Ok(out)
 }

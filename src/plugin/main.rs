@@ -1,6 +1,8 @@
 //! `kubectl holdfast`: inspects and operates sites. The rules and explanations come from `holdfast-crds`. The plugin changes
 //! annotations, which the webhook validates like any other change. Only `replace-claims` changes other objects.
 
+#[cfg(test)]
+mod advice_tests;
 mod claims;
 mod cli;
 mod cluster;
@@ -23,6 +25,7 @@ mod request;
 mod table;
 mod verdict;
 mod wait;
+mod withdraw;
 mod writers;
 
 use std::io::Write as _;
@@ -136,9 +139,13 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
         Command::Release { cluster, dry_run } => {
             api.perform(&cluster, request::release, false, dry_run).await
         }
-        Command::Replace { cluster, member, yes, dry_run } => {
-            let ask = !dry_run && !yes;
-            api.perform(&cluster, |site| request::replace(site, &member), ask, dry_run).await
+        Command::Replace { cluster, member, withdraw, yes, dry_run } => {
+            let plan = if withdraw { withdraw::replacement } else { request::replace };
+            let ask = !withdraw && !dry_run && !yes;
+            api.perform(&cluster, |site| plan(site, &member), ask, dry_run).await
+        }
+        Command::Withdraw { cluster, request, dry_run } => {
+            api.perform(&cluster, |site| withdraw::any(site, request), false, dry_run).await
         }
         Command::Remove(arguments) => Box::pin(remove::run(&api, &arguments)).await,
         Command::Verify { cluster, again, dry_run } => {

@@ -1,64 +1,133 @@
-//! Makes a next step ready to run, by filling the site and the member into commands such as `kubectl holdfast release CLUSTER`.
+//! H41: makes advice ready to run. It chooses the next step for the kind of member, and fills the site and the member into commands
+//! such as `kubectl holdfast replace CLUSTER MEMBER`.
 
+use holdfast_crds::conditions::{ConditionType, RemovalReason};
+use holdfast_crds::explain::Explanation;
+use holdfast_crds::ids::{Pair, is_named_in};
+use holdfast_crds::node::GarageNode;
+use holdfast_crds::removal::Removal;
+use holdfast_crds::status::NodeLocalService;
 use holdfast_crds::v1beta2::GarageCluster;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube::ResourceExt as _;
 
 const COMMAND: &str = "`kubectl holdfast ";
+const MEMBER: &str = "MEMBER";
+/// The subcommands that take a site and a member.
+const OF_A_MEMBER: [&str; 5] = ["hold", "replace", "replace-claims", "disk", "remove"];
+/// The subcommands that take only a site.
+const OF_A_SITE: [&str; 5] = ["status", "wait", "release", "verify", "withdraw"];
 
-/// Names the cluster, and the member that is serviced, in each command of ours that a text has between backticks.
-pub fn addressed(text: &str, cluster: &GarageCluster) -> String {
-    let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
-    let name = cluster.metadata.name.as_deref().unwrap_or_default();
-    let service = cluster.service();
+/// The message of a condition, with the commands completed that it names without a site.
+pub fn message(condition: &Condition, cluster: &GarageCluster) -> String {
+    addressed(&condition.message, cluster, on_record(condition, cluster).as_ref())
+}
+
+/// The next step after a condition. `nodes` may include those of other sites.
+pub fn step(
+    entry: &Explanation,
+    condition: &Condition,
+    cluster: &GarageCluster,
+    nodes: &[GarageNode],
+) -> String {
+    let name = cluster.name_any();
+    let own = nodes.iter().filter(|node| node.namespace() == cluster.namespace() && node.belongs_to(&name));
+    let members: Vec<Pair> = own.filter_map(GarageNode::member).collect();
+    let subject = on_record(condition, cluster).or_else(|| named(&condition.message, &members));
+    let meant = subject.as_ref().map_or(&members[..], std::slice::from_ref);
+    let on_claims = meant.iter().filter(|member| member.garage_node().is_some()).count();
+    let text = match entry.next_on_claims() {
+        Some(next) if on_claims > 0 && on_claims == meant.len() => next.to_owned(),
+        Some(_) if on_claims > 0 || meant.is_empty() => entry.next_for_both(),
+        _ => entry.next.to_owned(),
+    };
+    addressed(&text, cluster, subject.as_ref())
+}
+
+/// The member of the hold, the replacement or the removal that a condition reports on.
+fn on_record(condition: &Condition, cluster: &GarageCluster) -> Option<Pair> {
+    let is = |kind: ConditionType| condition.type_ == kind.as_str();
+    if is(ConditionType::MemberRemoved) && condition.reason != RemovalReason::RequestIgnored.as_str() {
+        return cluster.removal().and_then(Removal::pair);
+    }
+    let kind = |service: &NodeLocalService| {
+        if service.is_hold() {
+            ConditionType::NodeLocalOutOfService
+        } else {
+            ConditionType::NodeLocalIdentityReplaced
+        }
+    };
+    cluster.service().filter(|service| is(kind(service)))?.pair()
+}
+
+/// The member that a message begins with, if it names no other.
+fn named(message: &str, members: &[Pair]) -> Option<Pair> {
+    let mut named = members.iter().filter(|member| is_named_in(message, &member.to_string()));
+    let first = named.next().filter(|member| message.starts_with(&member.to_string()))?;
+    named.next().is_none().then(|| first.clone())
+}
+
+/// Completes each of our commands that a text has between backticks.
+fn addressed(text: &str, cluster: &GarageCluster, member: Option<&Pair>) -> String {
+    let site = format!("-n {} {}", cluster.namespace().unwrap_or_default(), cluster.name_any());
+    let member = member.map_or_else(|| MEMBER.to_owned(), Pair::to_string);
     let mut out = String::with_capacity(text.len() + 64);
     let mut rest = text;
-    while let Some((before, command)) = rest.split_once(COMMAND) {
-        let (command, after) = command.split_once('`').unwrap_or((command, ""));
-        let mut words = command.split(' ');
-        out.push_str(before);
-        out.push_str(COMMAND);
-        out.push_str(words.next().unwrap_or_default());
-        for word in ["-n", namespace, name].into_iter().chain(words.filter(|word| *word != "CLUSTER")) {
-            out.push(' ');
-            match service {
-                Some(service) if word == "MEMBER" => out.push_str(&service.member()),
-                _ => out.push_str(word),
-            }
-        }
-        out.push('`');
+    while let Some((before, (command, after))) =
+        rest.split_once(COMMAND).and_then(|(before, rest)| Some((before, rest.split_once('`')?)))
+    {
+        out.extend([before, COMMAND, &completed(command, &site, &member), "`"]);
         rest = after;
     }
-    out.push_str(rest);
-    out
+    out + rest
+}
+
+fn completed(command: &str, site: &str, member: &str) -> String {
+    let mut words: Vec<&str> = command.split(' ').collect();
+    let Some(&verb) = words.first() else { return String::new() };
+    let takes_member = OF_A_MEMBER.contains(&verb);
+    let has_operands = words.get(1).is_some_and(|word| *word != "CLUSTER" && !word.starts_with("--"));
+    if has_operands || words.contains(&"-n") || !(takes_member || OF_A_SITE.contains(&verb)) {
+        return command.to_owned();
+    }
+    words.retain(|word| !["CLUSTER", MEMBER].contains(word));
+    words.insert(1, site);
+    if takes_member && words.get(2).is_none_or(|word| word.starts_with("--")) {
+        words.insert(2, member);
+    }
+    words.join(" ")
 }
 
 #[cfg(test)]
 mod tests {
-    use holdfast_crds::explain::TABLE;
     use serde_json::json;
 
     use super::*;
     use crate::report::tests::cluster;
 
     #[test]
-    fn a_next_step_can_be_typed_as_it_stands() {
-        let held = json!({"nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-1", "operation": "OutOfService", "phase": "Restoring"}});
-        let site = cluster(&json!({}), &held);
-        for (text, expected) in [
-            ("Wait.", "Wait."),
-            ("Wait: `kubectl holdfast wait`.", "Wait: `kubectl holdfast wait -n objects site-a`."),
-            (
-                "Run `kubectl holdfast replace CLUSTER MEMBER` or `garage layout`.",
-                "Run `kubectl holdfast replace -n objects site-a fast/kn-1` or `garage layout`.",
-            ),
+    fn a_command_gets_its_site_and_its_member_once() {
+        let (site, member) = (cluster(&json!({}), &json!({})), Pair::on_claims("attic"));
+        for (command, expected) in [
+            ("wait", "wait -n objects site-a"),
+            ("replace CLUSTER MEMBER --withdraw", "replace -n objects site-a attic --withdraw"),
+            ("hold CLUSTER cellar", "hold -n objects site-a cellar"),
+            ("hold --unverified", "hold -n objects site-a attic --unverified"),
+            ("hold -n other b cellar", "hold -n other b cellar"),
+            ("explain Stalled", "explain Stalled"),
         ] {
-            assert_eq!(addressed(text, &site), expected);
+            let text = |command: &str| format!("Run {COMMAND}{command}` or `garage layout`.");
+            assert_eq!(addressed(&text(command), &site, member.as_ref()), text(expected));
         }
-        for entry in TABLE {
-            let text = addressed(entry.next, &site);
-            assert!(!text.contains("CLUSTER") && !text.contains("MEMBER"), "{}: {text}", entry.reason);
-        }
-        // No member is serviced: which one is meant is the person's to say.
-        let idle = addressed("`kubectl holdfast hold CLUSTER MEMBER`", &cluster(&json!({}), &json!({})));
-        assert_eq!(idle, "`kubectl holdfast hold -n objects site-a MEMBER`");
+        let unknown = addressed("`kubectl holdfast remove`", &site, None);
+        assert_eq!(unknown, "`kubectl holdfast remove -n objects site-a MEMBER`");
+    }
+
+    #[test]
+    fn a_message_about_several_members_names_none() {
+        let members: Vec<Pair> = ["attic", "cellar"].into_iter().filter_map(Pair::on_claims).collect();
+        assert_eq!(named("cellar is down", &members), Pair::on_claims("cellar"));
+        assert_eq!(named("cellar and attic are down", &members), None);
+        assert_eq!(named("a node cannot reach attic", &members), None);
     }
 }

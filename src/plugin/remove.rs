@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Site};
 use crate::request::{self, Plan};
-use crate::verdict::{Verdict, condition, not_yet, words};
+use crate::verdict::{Verdict, condition, not_requested, not_yet, words};
 use crate::{Failure, code, print};
 
 /// The arguments of `remove`.
@@ -136,9 +136,18 @@ fn withdraw(site: &Site, node: &GarageNode) -> Result<Plan, Failure> {
     }
     let ignored = cluster.member_removal().map_or(&[][..], |record| &record.ignored_requests);
     if removal::written(cluster, node).iter().any(|it| it.by_replicas && !ignored.contains(it)) {
+        let position =
+            member.rsplit_once('-').and_then(|(_, position)| position.parse::<u16>().ok().map(u32::from));
+        let how = position.map_or_else(String::new, |position| {
+            format!(
+                ", in your manifest or with `kubectl scale garagecluster{} --replicas={}`",
+                site.arguments(),
+                position + 1
+            )
+        });
         return Err(Failure::with(
             code::ACT,
-            format!("spec.storage.replicas requests the removal of {member}: raise it first"),
+            format!("spec.storage.replicas requests the removal of {member}: raise it first{how}"),
         ));
     }
     if node.annotation(DRAIN).or(node.annotation(ACKNOWLEDGE_LOST_SOURCE)).is_none() {
@@ -164,13 +173,11 @@ pub fn verdict(site: &Site) -> Verdict {
         it.phase == RemovalPhase::Waiting && requests.iter().any(|node| node.name_any() == it.garage_node)
     });
     match said {
-        _ if is_answered || cluster.removal_under_way().is_some() => not_yet(cluster, said),
+        _ if is_answered || cluster.removal_under_way().is_some() => not_yet(site, said),
         _ if !requests.is_empty() => Verdict::Waiting("the operator has not seen the request yet".to_owned()),
         Some(said) if said.status == "True" => Verdict::Reached(words(said)),
         Some(said) => Verdict::Nothing(words(said)),
-        None => {
-            Verdict::Nothing("no removal is requested; request one with `kubectl holdfast remove`".to_owned())
-        }
+        None => not_requested(site, "removal", "remove"),
     }
 }
 

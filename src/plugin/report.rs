@@ -13,7 +13,7 @@ use serde::Serialize;
 use crate::claims::kept::{self, KeptVolume};
 use crate::cluster::Site;
 use crate::machines::PERMISSIONS;
-use crate::next::addressed;
+use crate::next;
 use crate::nodes::{Member, Node};
 use crate::notice::{Notice, Reason};
 use crate::pending::{Pending, hold_stands, pending, proof_is_pending};
@@ -151,7 +151,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         pending,
         service,
         removal: cluster.removal().cloned(),
-        conditions: status.conditions.iter().map(|c| condition(c, cluster)).collect(),
+        conditions: status.conditions.iter().map(|c| condition(c, cluster, nodes)).collect(),
         kept_volumes: Vec::new(),
         kept_volumes_error: None,
         namespace,
@@ -234,22 +234,22 @@ const OUTDATED: &str = "Do not touch the disk: the request was changed or remove
 fn condition(
     c: &k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition,
     cluster: &GarageCluster,
+    nodes: &[GarageNode],
 ) -> Condition {
     let outdated = c.status == "True"
         && c.type_ == ConditionType::NodeLocalOutOfService.as_str()
         && !hold_stands(cluster);
     let known = explain(&c.type_, &c.reason).filter(|e| e.status == c.status);
     let weight = if outdated { Some(Urgency::Waiting) } else { known.map(|e| e.urgency) };
-    let next =
-        if outdated { Some(OUTDATED) } else { known.map(|e| e.next).filter(|next| *next != "Nothing.") };
+    let step = known.filter(|e| e.next != "Nothing.").map(|e| next::step(e, c, cluster, nodes));
     Condition {
         kind: c.type_.clone(),
         status: c.status.clone(),
         reason: c.reason.clone(),
-        message: c.message.clone(),
+        message: next::message(c, cluster),
         since: Time::new(c.last_transition_time.0),
         urgency: weight.map(Urgency::word),
-        next: next.map(|next| addressed(next, cluster)),
+        next: if outdated { Some(OUTDATED.to_owned()) } else { step },
         weight,
     }
 }

@@ -3,12 +3,13 @@
 
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 
+use holdfast_crds::conditions::{OutOfServiceReason, PoolsReason};
 use holdfast_crds::ids::Pair;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::requests::ReplaceRequest;
 use holdfast_crds::status::NodeLocalService;
-use holdfast_crds::validate::{self, Fact, Kind, Lookup, Operation, Version};
+use holdfast_crds::validate::{self, Fact, Kind, Lookup, Operation, Rule, Version};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -39,26 +40,20 @@ pub struct Plan {
 /// An annotation that changes together with the request; `None` removes it.
 type Also = (&'static str, Option<String>);
 
-/// Takes a member out of service. The request of a replacement that is completed does nothing more, and is
-/// removed by the same write.
+/// Takes a member out of service. The same write removes a replacement request that is in the way.
 pub fn hold(site: &Site, member: &str) -> Result<Plan, Failure> {
     let pair = pair_of(find(site, member)?);
-    let spent = spent_replacement(site);
+    let also = superseded(site, &pair).into_iter().chain(left_acknowledgement(site)).collect();
     let mut plan = plan(
         site,
-        Change { key: key::OUT_OF_SERVICE, value: Some(pair.clone()), also: in_the_way(site).collect() },
+        Change { key: key::OUT_OF_SERVICE, value: Some(pair.clone()), also },
         format!("{pair} will be taken out of service"),
         format!(
             "do not touch the disk until `kubectl holdfast wait{} --for hold` reports that it is safe",
             site.arguments()
         ),
     )?;
-    if let Some(key) = spent {
-        plan.warnings.push(format!(
-            "{key} of the completed replacement is removed. If a manifest in Git has it, remove it there too; applying it \
-             again is accepted and does not repeat the replacement"
-        ));
-    }
+    plan.warnings.extend(of_superseded(site, &pair));
     Ok(plan)
 }
 
@@ -74,14 +69,13 @@ pub fn hold_unverified(site: &Site, member: &str) -> Result<Plan, Failure> {
             ),
         ));
     };
-    let spent = spent_replacement(site).map(|key| (key, None));
     let acknowledged = (key::ACKNOWLEDGE_UNVERIFIED, Some(identity.to_string()));
     let mut plan = plan(
         site,
         Change {
             key: key::OUT_OF_SERVICE,
             value: Some(pair.clone()),
-            also: spent.into_iter().chain([acknowledged]).collect(),
+            also: superseded(site, &pair).into_iter().chain([acknowledged]).collect(),
         },
         format!(
             "{pair} ({}) will be stopped without a proof, as soon as the other members can serve the site",
@@ -93,6 +87,7 @@ pub fn hold_unverified(site: &Site, member: &str) -> Result<Plan, Failure> {
         ),
     )?;
     plan.cost = "Data that exists only on its disk is unavailable while it is stopped, and is lost if you wipe the disk.";
+    plan.warnings.extend(of_superseded(site, &pair));
     for other in site.members().filter(|other| other.member().is_some() && pair_of(other) != pair) {
         if !other.status.as_ref().is_some_and(|status| status.connected) {
             plan.warnings.push(format!(
@@ -104,20 +99,43 @@ pub fn hold_unverified(site: &Site, member: &str) -> Result<Plan, Failure> {
     Ok(plan)
 }
 
-/// What admission would refuse a new hold beside: the request of a completed replacement, and the acknowledgement of an
-/// earlier hold.
-fn in_the_way(site: &Site) -> impl Iterator<Item = Also> {
+/// The acknowledgement of an earlier hold, beside which admission would refuse a new one.
+fn left_acknowledgement(site: &Site) -> Option<Also> {
     let left = site.cluster.annotation(key::OUT_OF_SERVICE).is_none()
         && site.cluster.annotation(key::ACKNOWLEDGE_UNVERIFIED).is_some();
-    let left = left.then_some(key::ACKNOWLEDGE_UNVERIFIED);
-    spent_replacement(site).into_iter().chain(left).map(|key| (key, None))
+    left.then_some((key::ACKNOWLEDGE_UNVERIFIED, None))
 }
 
-/// The key of the replacement request, if it is spent.
-fn spent_replacement(site: &Site) -> Option<&'static str> {
-    let request: ReplaceRequest = site.cluster.annotation(key::REPLACE_IDENTITY)?.parse().ok()?;
-    let service = site.cluster.service()?;
-    validate::Service::from(service).has_replaced(&request).then_some(key::REPLACE_IDENTITY)
+/// The replacement that is requested.
+pub fn requested_replacement(site: &Site) -> Option<ReplaceRequest> {
+    site.cluster.annotation(key::REPLACE_IDENTITY)?.parse().ok()
+}
+
+fn is_completed(site: &Site, request: &ReplaceRequest) -> bool {
+    site.cluster.service().is_some_and(|service| validate::Service::from(service).has_replaced(request))
+}
+
+/// The replacement request that a hold of this member removes: a completed one, or its own. Admission refuses that once the
+/// replacement has begun.
+fn superseded(site: &Site, member: &str) -> Option<Also> {
+    let request = requested_replacement(site)?;
+    (is_completed(site, &request) || request.pair.to_string() == member)
+        .then_some((key::REPLACE_IDENTITY, None))
+}
+
+/// The warning that goes with [`superseded`].
+fn of_superseded(site: &Site, member: &str) -> Option<String> {
+    let (key, _) = superseded(site, member)?;
+    Some(if is_completed(site, &requested_replacement(site)?) {
+        format!(
+            "{key} of the completed replacement is removed. If a manifest in Git has it, remove it there too; applying it \
+             again is accepted and does not repeat the replacement"
+        )
+    } else {
+        format!(
+            "the replacement of {member} has not begun, and is withdrawn. If a manifest in Git has {key}, remove it there too"
+        )
+    })
 }
 
 /// Ends a hold.
@@ -170,8 +188,28 @@ pub fn replace(site: &Site, member: &str) -> Result<Plan, Failure> {
             "Garage last saw {} up: if its disk still works, nothing needs replacing, and the replacement will wait",
             old.short()
         ));
+    } else if !shows_new_identity(site) {
+        plan.warnings.push(format!(
+            "the operator has not reported a new identity, so the replacement will wait for one. If you replaced only a data disk or \
+             a data claim, {pair} keeps its identity: run `kubectl holdfast hold{} {pair} --unverified` instead",
+            site.arguments()
+        ));
     }
     Ok(plan)
+}
+
+/// Whether a condition reports a process with another identity than its recorded one, or a machine that another one may succeed.
+fn shows_new_identity(site: &Site) -> bool {
+    let reasons = [
+        OutOfServiceReason::DifferentIdentity.as_str(),
+        PoolsReason::WaitingForReplacement.as_str(),
+        PoolsReason::RemovalNotManaged.as_str(),
+    ];
+    site.cluster
+        .status
+        .iter()
+        .flat_map(|status| &status.conditions)
+        .any(|it| reasons.contains(&it.reason.as_str()))
 }
 
 /// Requests a proof by a token that was never used. One that runs would begin from nothing, after hours perhaps: that has
@@ -240,14 +278,15 @@ pub fn patch(site: &Site, plan: &Plan) -> Value {
 }
 
 /// What a plan does to the annotations.
-struct Change {
+pub struct Change {
     key: &'static str,
     value: Option<String>,
     also: Vec<Also>,
 }
 
 impl Change {
-    const fn one(key: &'static str, value: Option<String>) -> Self {
+    /// Sets or removes one annotation.
+    pub const fn one(key: &'static str, value: Option<String>) -> Self {
         Self { key, value, also: Vec::new() }
     }
 }
@@ -297,7 +336,7 @@ fn pair_of(node: &GarageNode) -> String {
 }
 
 /// Judges the change by the rules of admission: what the webhook would refuse is not even sent.
-fn plan(site: &Site, change: Change, means: String, then: String) -> Result<Plan, Failure> {
+pub fn plan(site: &Site, change: Change, means: String, then: String) -> Result<Plan, Failure> {
     let Change { key, value, also } = change;
     // To write it again would change nothing, and nobody would be told.
     if value.is_some() && value.as_deref() == site.cluster.annotation(key) && is_spent(&site.cluster, key) {
@@ -305,8 +344,10 @@ fn plan(site: &Site, change: Change, means: String, then: String) -> Result<Plan
         return Err(Failure::with(
             code::ACT,
             format!(
-                "{key}={value} is already set and has no further effect: remove the annotation, also from any manifest in Git, \
-                 wait a few seconds and try again"
+                "{key}={value} is already set and has no further effect: remove the annotation with `kubectl holdfast withdraw{} \
+                 {}` and from any manifest in Git, wait a few seconds and try again",
+                site.arguments(),
+                crate::withdraw::short(key)
             ),
         ));
     }
@@ -341,9 +382,24 @@ fn plan(site: &Site, change: Change, means: String, then: String) -> Result<Plan
         validate::validate(&request, &Lookup { members: Fact::Known(members), ..Lookup::default() });
     if let Some(refusal) = verdict.refusal {
         let standing = standing(site.cluster.service());
-        return Err(Failure::with(code::ACT, format!("refused by {}{standing}", refusal.message)));
+        let way_on = if refusal.rule == Rule::V2 { way_past_the_other(site, key) } else { String::new() };
+        return Err(Failure::with(code::ACT, format!("refused by {}{standing}{way_on}", refusal.message)));
     }
     Ok(Plan { key, value, also, means, then, warnings: verdict.warnings, cost: "" })
+}
+
+/// The command that removes the replacement in the way of a hold, or the hold in the way of a replacement.
+fn way_past_the_other(site: &Site, asked: &str) -> String {
+    let arguments = site.arguments();
+    if asked == key::REPLACE_IDENTITY {
+        return format!("; end the hold with `kubectl holdfast release{arguments}`");
+    }
+    requested_replacement(site).map_or_else(String::new, |request| {
+        format!(
+            "; withdraw the replacement with `kubectl holdfast replace{arguments} {} --withdraw`",
+            request.pair
+        )
+    })
 }
 
 /// What is under way, after a refusal.

@@ -9,7 +9,6 @@ use holdfast_crds::v1beta2::GarageCluster;
 
 use crate::cli::Goal;
 use crate::cluster::Site;
-use crate::next::addressed;
 use crate::pending::proof_is_pending;
 
 /// What a look says.
@@ -43,12 +42,12 @@ pub fn judge(site: &Site, goal: Goal) -> Verdict {
         }
     }
     match goal {
-        Goal::Redundancy => redundancy(cluster),
-        Goal::Hold => hold(cluster),
+        Goal::Redundancy => redundancy(site),
+        Goal::Hold => hold(site),
         Goal::Release => release(site),
-        Goal::Replacement => replacement(cluster),
+        Goal::Replacement => replacement(site),
         Goal::Removal => crate::remove::verdict(site),
-        Goal::Next => next(cluster),
+        Goal::Next => next(site),
     }
 }
 
@@ -63,16 +62,25 @@ pub fn words(c: &Condition) -> String {
 }
 
 /// A condition that is not True: a person's turn, or not yet.
-pub fn not_yet(cluster: &GarageCluster, c: Option<&Condition>) -> Verdict {
+pub fn not_yet(site: &Site, c: Option<&Condition>) -> Verdict {
     let Some(c) = c else {
         return Verdict::Waiting("the operator has not reconciled this site yet".to_owned());
     };
+    let said = words(&Condition { message: crate::next::message(c, &site.cluster), ..c.clone() });
     match explain(&c.type_, &c.reason) {
         Some(e) if e.urgency == Urgency::Act => {
-            Verdict::Act(format!("{}; next: {}", words(c), addressed(e.next, cluster)))
+            Verdict::Act(format!("{said}; next: {}", crate::next::step(e, c, &site.cluster, &site.nodes)))
         }
-        _ => Verdict::Waiting(words(c)),
+        _ => Verdict::Waiting(said),
     }
+}
+
+/// There is nothing to wait for. Only the administrator knows which member is meant.
+pub fn not_requested(site: &Site, what: &str, command: &str) -> Verdict {
+    Verdict::Nothing(format!(
+        "no {what} is requested; request one with `kubectl holdfast {command}{} MEMBER`",
+        site.arguments()
+    ))
 }
 
 /// Ends the wait if the returning member is still down and the pools report a fault that an administrator must fix, such as a missing
@@ -85,11 +93,12 @@ fn kept_away(site: &Site, service: &NodeLocalService) -> Option<Verdict> {
     }
     let pools = condition(&site.cluster, ConditionType::NodeLocalPoolsReady)
         .filter(|c| c.reason != PoolsReason::NodeNotReady.as_str())?;
-    let verdict = not_yet(&site.cluster, Some(pools));
+    let verdict = not_yet(site, Some(pools));
     matches!(verdict, Verdict::Act(_)).then_some(verdict)
 }
 
-fn redundancy(cluster: &GarageCluster) -> Verdict {
+fn redundancy(site: &Site) -> Verdict {
+    let cluster = &site.cluster;
     if cluster.spec.connect_to.is_some() {
         return Verdict::Nothing(
             "this GarageCluster only connects to another cluster: run the command on the site that has the storage".to_owned(),
@@ -98,7 +107,7 @@ fn redundancy(cluster: &GarageCluster) -> Verdict {
     let c = condition(cluster, ConditionType::FullyReplicated);
     // What is said before any request is taken up.
     if let Some(c) = c.filter(|c| c.reason == "SiteRoleUnset" || c.reason == "NotObserved") {
-        return not_yet(cluster, Some(c));
+        return not_yet(site, Some(c));
     }
     if proof_is_pending(cluster) {
         return Verdict::Waiting("the operator has not seen the request yet".to_owned());
@@ -106,13 +115,14 @@ fn redundancy(cluster: &GarageCluster) -> Verdict {
     match c {
         Some(c) if c.status == "True" => Verdict::Reached(words(c)),
         Some(c) if c.reason == "NotVerified" => Verdict::Nothing(words(c)),
-        c => not_yet(cluster, c),
+        c => not_yet(site, c),
     }
 }
 
-fn hold(cluster: &GarageCluster) -> Verdict {
+fn hold(site: &Site) -> Verdict {
+    let cluster = &site.cluster;
     let Some(asked) = cluster.annotation(key::OUT_OF_SERVICE) else {
-        return Verdict::Nothing("no hold is requested; request one with `kubectl holdfast hold`".to_owned());
+        return not_requested(site, "hold", "hold");
     };
     let c = condition(cluster, ConditionType::NodeLocalOutOfService);
     let ours = cluster.service().is_some_and(|s| s.is_hold() && s.member() == asked);
@@ -121,7 +131,7 @@ fn hold(cluster: &GarageCluster) -> Verdict {
         Some(c) if c.status == "True" => {
             Verdict::Waiting("the operator has not seen the request yet".to_owned())
         }
-        c => not_yet(cluster, c),
+        c => not_yet(site, c),
     }
 }
 
@@ -129,7 +139,8 @@ fn release(site: &Site) -> Verdict {
     let cluster = &site.cluster;
     if let Some(held) = cluster.annotation(key::OUT_OF_SERVICE) {
         return Verdict::Nothing(format!(
-            "the hold of {held} is still set; end it with `kubectl holdfast release`"
+            "the hold of {held} is still set; end it with `kubectl holdfast release{}`",
+            site.arguments()
         ));
     }
     let service = cluster.service();
@@ -143,7 +154,7 @@ fn release(site: &Site) -> Verdict {
             Some(c) if c.status == "True" => {
                 Verdict::Waiting("the operator has not seen the release yet".to_owned())
             }
-            c => match not_yet(cluster, c) {
+            c => match not_yet(site, c) {
                 Verdict::Waiting(message) => kept_away(site, s).unwrap_or(Verdict::Waiting(message)),
                 verdict => verdict,
             },
@@ -151,7 +162,8 @@ fn release(site: &Site) -> Verdict {
     }
 }
 
-fn replacement(cluster: &GarageCluster) -> Verdict {
+fn replacement(site: &Site) -> Verdict {
+    let cluster = &site.cluster;
     let service = cluster.service();
     let service = service.filter(|s| !s.is_hold());
     let c = condition(cluster, ConditionType::NodeLocalIdentityReplaced);
@@ -159,10 +171,8 @@ fn replacement(cluster: &GarageCluster) -> Verdict {
     let Some(asked) = cluster.annotation(key::REPLACE_IDENTITY) else {
         return match service {
             Some(s) if s.phase == ServicePhase::Completed => completed("the identity is replaced"),
-            Some(_) => not_yet(cluster, c),
-            None => Verdict::Nothing(
-                "no replacement is requested; request one with `kubectl holdfast replace`".to_owned(),
-            ),
+            Some(_) => not_yet(site, c),
+            None => not_requested(site, "replacement", "replace"),
         };
     };
     let asked = match asked.parse::<ReplaceRequest>() {
@@ -173,13 +183,14 @@ fn replacement(cluster: &GarageCluster) -> Verdict {
         |s: &&NodeLocalService| s.replacement.as_ref().is_some_and(|r| r.old_node_id == asked.old_node_id);
     match service.filter(same) {
         Some(s) if s.phase == ServicePhase::Completed => completed("the identity is replaced"),
-        Some(_) => not_yet(cluster, c),
+        Some(_) => not_yet(site, c),
         // Until the layout is changed there is no record, and the condition says what that waits for.
-        None => not_yet(cluster, c.filter(|c| c.status != "True")),
+        None => not_yet(site, c.filter(|c| c.status != "True")),
     }
 }
 
-fn next(cluster: &GarageCluster) -> Verdict {
+fn next(site: &Site) -> Verdict {
+    let cluster = &site.cluster;
     if cluster.spec.storage.is_none() || cluster.spec.connect_to.is_some() {
         return Verdict::Nothing(
             "this GarageCluster has no storage, so there is nothing to wait for".to_owned(),
@@ -188,7 +199,7 @@ fn next(cluster: &GarageCluster) -> Verdict {
     match condition(cluster, ConditionType::DisruptionAllowed) {
         Some(c) if c.status == "True" => Verdict::Reached(words(c)),
         Some(c) if c.reason == DisruptionReason::NoSpareNode.as_str() => Verdict::Nothing(words(c)),
-        c => not_yet(cluster, c),
+        c => not_yet(site, c),
     }
 }
 

@@ -166,7 +166,10 @@ fn unasked(facts: &Facts<'_>) -> Option<String> {
 
 fn catching_up(record: &Disruption, waits: &catch_up::Waits) -> String {
     let who = match record.node_id {
-        Some(id) => format!("storage node {} was down or missed writes, and is catching up", id.short()),
+        Some(id) => format!(
+            "storage node {} is new, has restarted or has missed writes, so it may still be catching up",
+            id.short()
+        ),
         None => "it is not yet known whether every storage node has the latest writes".to_owned(),
     };
     let what = match record.phase {

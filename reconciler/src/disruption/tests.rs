@@ -316,6 +316,15 @@ fn a_record_begins_where_nobody_was_looked_at() {
 }
 
 #[test]
+fn a_site_that_starts_for_the_first_time_is_not_said_to_have_had_an_outage() {
+    let mut site = Looker::new(9);
+    site.record = Some(Disruption::default());
+    site.look();
+    let said = site.pass(10).condition.message;
+    assert!(said.contains("is new") && !said.contains("was down"), "{said}");
+}
+
+#[test]
 fn a_layout_change_that_moves_data_makes_all_nodes_catch_up_again() {
     let mut site = Looker::new(10);
     site.until_allowed();

@@ -150,12 +150,16 @@ pub(crate) fn not_running(pair: &Pair, node: &str, pod: &Pod) -> NotRunning {
         state.and_then(|state| state.terminated.as_ref()).or(last)
     });
     if let Some(ended) = ended.filter(|ended| made && ended.exit_code != 0) {
+        let steps = match pair.garage_node() {
+            Some(_) => "'A data claim was replaced manually' in the runbook for claims",
+            None => "the disk replacement runbook",
+        };
         return NotRunning::Known(Problem::new(
             PoolsReason::WaitingForMembers,
             format!(
                 "Garage in Pod {pod} of {pair} on Node {} ended with exit code {}: read its log (kubectl \
                  logs -n {} {pod} --previous). If you installed a new data disk and kept the old metadata, \
-                 see the disk replacement runbook",
+                 see {steps}",
                 node,
                 ended.exit_code,
                 pod.namespace().unwrap_or_default(),

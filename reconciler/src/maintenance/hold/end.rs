@@ -71,7 +71,7 @@ pub(super) fn unconfirmed(facts: &Facts, node: &NodeFacts, next: &mut NodeLocalS
         next.termination_unconfirmed_since.get_or_insert(facts.now);
         return said(format!(
             "do not wipe the old volumes of {}: its Node {} was deleted, so the operator cannot confirm that the process has \
-             exited. If that machine is permanently gone, give the member new claims with `kubectl holdfast replace-claims`, \
+             exited. If that machine is permanently gone, give the member new claims with `kubectl holdfast replace-claims --new all`, \
              which keeps the old volumes",
             facts.pair, next.kubernetes_node
         ));

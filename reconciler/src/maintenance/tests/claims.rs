@@ -1,7 +1,7 @@
 //! What is particular to the hold of a member on claims.
 
 use holdfast_crds::conditions::ConditionType::NodeLocalOutOfService;
-use holdfast_crds::names::annotation::cluster::{ACKNOWLEDGE_UNVERIFIED, OUT_OF_SERVICE};
+use holdfast_crds::names::annotation::cluster::{ACKNOWLEDGE_UNVERIFIED, OUT_OF_SERVICE, REPLACE_IDENTITY};
 use holdfast_crds::status::ServicePhase as Phase;
 use serde_json::json;
 
@@ -44,6 +44,21 @@ fn a_member_that_is_scaled_up_during_its_hold_is_not_safe_until_it_has_stopped_a
     let (reason, message) = turns(&mut world, 1);
     assert!(reason == "Deactivating" && message.contains("scaling its StatefulSet to 0"), "{message}");
     world.turn_to(Phase::OutOfService);
+    assert_eq!(world.label(SERVICED), None);
+}
+
+/// The plugin makes this change in one write.
+#[test]
+fn a_hold_can_take_the_place_of_a_replacement_that_waits() {
+    let mut world = World::on(Backend::Claims);
+    (world.off, world.hands_off) = (Some(SERVICED.to_owned()), true);
+    world.annotate(REPLACE_IDENTITY, Some(&format!("{MEMBER}/{}", old())));
+    turns(&mut world, 4);
+    assert!(world.service().is_some_and(|it| !it.is_hold() && it.phase == Phase::Waiting));
+    world.annotate(REPLACE_IDENTITY, None);
+    world.annotate(OUT_OF_SERVICE, Some(MEMBER));
+    world.annotate(ACKNOWLEDGE_UNVERIFIED, Some(&old().to_string()));
+    turns(&mut world, 8);
     assert_eq!(world.label(SERVICED), None);
 }
 

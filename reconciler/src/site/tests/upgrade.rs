@@ -253,6 +253,26 @@ fn a_container_that_never_ran_has_not_written_the_disk(#[case] status: Value, #[
     assert_eq!(template_image(&reverted_after(&status)), expected);
 }
 
+/// The steps of the manual. Without scaling down, the StatefulSet would start the wrong image again.
+#[test]
+fn a_version_that_was_recorded_by_mistake_can_be_reset_on_claims() {
+    const MEMBER: &str = "site-a-storage-1";
+    let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3"]);
+    patch(&mut world, &json!({"spec": {"image": NEW}}));
+    prepare(&mut world, NEW);
+    let pod = format!("{MEMBER}-0");
+    let image = |world: &World| world.get(Kind::Pod, &pod).unwrap()["spec"]["containers"][0]["image"].clone();
+    world.remove(Kind::Pod, &pod);
+    world.settle();
+    assert_eq!(image(&world), NEW);
+    patch(&mut world, &json!({"spec": {"image": OLD, "maintenance": {"suspended": true}}}));
+    world.edit(Kind::StatefulSet, MEMBER, |set| set["spec"]["replicas"] = 0.into());
+    world.settle();
+    world.edit(Kind::GarageNode, MEMBER, |node| node["status"]["newestVersion"] = "2.5.0".into());
+    patch(&mut world, &json!({"spec": {"maintenance": null}}));
+    assert_eq!(image(&world), OLD);
+}
+
 /// The steps of the manual.
 #[test]
 fn a_version_that_was_recorded_by_mistake_can_be_reset() {
