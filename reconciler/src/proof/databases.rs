@@ -232,10 +232,13 @@ fn scrubs<'a>(f: &'a Facts<'_>) -> impl Iterator<Item = Time> + 'a {
 
 /// Whether a bucket shows that this database existed before every node's last scrub. Garage stores the date of a scrub outside the
 /// database, so a database that was emptied since has only younger buckets. The exception is one that has synced them from an intact
-/// node: a much fuller one, or one of another site.
+/// node: a much fuller one, a gateway, one of another site, or one that is silent and does not store everything.
 fn predates_scrubs(f: &Facts<'_>, database: &Database) -> bool {
     let blocks = signed(database.sizes.blocks);
+    let is_spread = f.site.replication_factor.is_none_or(|factor| factor < f.storage.len());
     let may_be_synced = f.remote().next().is_some()
+        || f.core.layout.roles.values().any(|role| !role.is_storage())
+        || is_spread && f.storage.iter().any(|id| !f.garage.databases.contains_key(id))
         || f.garage.databases.values().any(|other| is_far_below(blocks, signed(other.sizes.blocks)));
     let is_older = f.garage.oldest_bucket.zip(scrubs(f).min()).is_some_and(|(bucket, scrub)| bucket < scrub);
     is_older && database.sizes.buckets > 0 && !may_be_synced

@@ -3,7 +3,7 @@
 use holdfast_crds::databases::{DatabaseRecord, LossSign};
 
 use super::*;
-use crate::observe::{GarageView, Partition};
+use crate::observe::{GarageView, Partition, Role};
 
 const LOST: &str = "MetadataMayBeLost";
 const GIB: u64 = 1 << 30;
@@ -342,6 +342,29 @@ fn an_old_bucket_does_not_vouch_for_nodes_that_have_synced_it_from_a_fuller_one(
         }
     });
     assert_eq!(sign, Some(LossSign::UnaccountedData));
+}
+
+#[test]
+fn an_old_bucket_does_not_vouch_for_nodes_that_may_have_synced_it_from_a_gateway_or_a_silent_node() {
+    for has_gateway in [true, false] {
+        let mut site = scrubbed(true, 60);
+        site.w.site.replication_factor = Some(if has_gateway { 3 } else { 2 });
+        let sign = site.with(|view| {
+            let core = view.core.as_mut().unwrap();
+            for node in core.nodes.values_mut() {
+                node.data_partition = Some(Partition { available: 600 * GIB, total: 1000 * GIB });
+                node.metadata_partition = node.data_partition;
+            }
+            if has_gateway {
+                core.layout
+                    .roles
+                    .insert(identity(7), Role { zone: "z".to_owned(), capacity: None, tags: Vec::new() });
+            } else {
+                view.databases.pop_last();
+            }
+        });
+        assert_eq!(sign, Some(LossSign::UnaccountedData), "{has_gateway}");
+    }
 }
 
 #[test]
