@@ -29,6 +29,7 @@ fn main() -> ExitCode {
             test!(a_size_that_was_never_granted_is_reported_and_can_be_taken_back),
             test!(a_drain_does_not_evict_a_member_whose_claim_was_deleted),
             test!(members_that_share_a_node_are_evicted_one_at_a_time),
+            test!(an_existing_claim_in_the_default_group_leaves_the_site_ready),
             test!(claims_are_deleted_only_if_the_spec_says_so_when_the_site_is_deleted),
         ],
     )
@@ -139,10 +140,18 @@ async fn a_drain_does_not_evict_a_member_whose_claim_was_deleted(bed: Arc<Bed>) 
 async fn members_that_share_a_node_are_evicted_one_at_a_time(bed: Arc<Bed>) -> TestResult {
     let admin = crowded(&bed).await?;
     says(&admin, "DisruptionAllowed", &["NoSpareNode", "kn-11"]).await?;
-    prints(&admin, "get pdb site-a -o jsonpath={.spec.minAvailable}/{.status.disruptionsAllowed}", "2/1")
-        .await?;
+    let budget = eventually("the budget opens", async || {
+        let budget = admin
+            .kubectl("get pdb site-a -o jsonpath={.spec.minAvailable}/{.status.disruptionsAllowed}")
+            .await?;
+        if budget.ends_with("/0") { Err(budget.into()) } else { Ok(budget) }
+    });
+    assert_eq!(budget.await?, "2/1");
+    Ok(())
+}
 
-    // A member gets an existing claim, as the runbook offers it, and the site stays operable.
+async fn an_existing_claim_in_the_default_group_leaves_the_site_ready(bed: Arc<Bed>) -> TestResult {
+    let admin = crowded(&bed).await?;
     let member = admin.member_on("kn-12").await?;
     let claim = json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "own", "namespace": "crowded"},
