@@ -10,9 +10,8 @@ use futures::StreamExt;
 use holdfast_crds::ids::{KubernetesNodeName, NodeId};
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
-use k8s_openapi::Resource as _;
 use k8s_openapi::api::apps::v1::DaemonSet;
-use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service};
 use k8s_openapi::api::events::v1::Event;
 use kube::api::{Api, ListParams};
 use serde::de::DeserializeOwned;
@@ -29,7 +28,7 @@ use crate::site::{Incarnation, Memory, Settings, identity, pods, restart};
 const SECRET_DEADLINE: Duration = Duration::from_secs(5);
 
 /// What the caches hold of a site.
-pub(crate) fn cached(cluster: Arc<GarageCluster>, stores: &Stores) -> KubernetesView {
+fn cached(cluster: Arc<GarageCluster>, stores: &Stores) -> KubernetesView {
     let namespace = cluster.metadata.namespace.clone().unwrap_or_default();
     let name = cluster.metadata.name.clone().unwrap_or_default();
     KubernetesView {
@@ -119,7 +118,34 @@ fn referenced(view: &KubernetesView, source: restart::Source) -> BTreeSet<String
     names.filter(|name| name.parse::<KubernetesNodeName>().is_ok()).map(str::to_owned).collect()
 }
 
-/// Reads the user's ConfigMaps that a new Pod needs. The cache has only those of the site, and the operator may list but not get.
+/// What the deletion of a cluster is decided from. Whether its headless Service still has its owner is read live.
+pub(crate) async fn deleted(
+    cluster: Arc<GarageCluster>,
+    stores: &Stores,
+    client: &kube::Client,
+    settings: &Settings,
+) -> Result<KubernetesView, String> {
+    let mut view = cached(cluster, stores);
+    if let Some(id) =
+        view.cluster.id().filter(|_| settings.manage && claims::retention::has_finalizer(&view.cluster))
+    {
+        let name = id.headless_service();
+        let found = list_one::<Service>(&Api::namespaced(client.clone(), &id.namespace), &name).await?;
+        view.services = Arc::new(found.map(|service| (name, service)).into_iter().collect());
+    }
+    Ok(view)
+}
+
+/// Reads one object of a kind that the operator may list but not get.
+async fn list_one<K>(api: &Api<K>, name: &str) -> Result<Option<Arc<K>>, String>
+where
+    K: k8s_openapi::Resource + Clone + DeserializeOwned + Debug,
+{
+    let named = ListParams::default().fields(&format!("metadata.name={name}"));
+    Ok(answer(K::KIND, name, api.list(&named)).await?.into_iter().next().map(Arc::new))
+}
+
+/// Reads the user's ConfigMaps that a new Pod needs. The cache has only those of the site.
 async fn read_referenced_config_maps(
     view: &mut KubernetesView,
     client: &kube::Client,
@@ -130,10 +156,8 @@ async fn read_referenced_config_maps(
         if view.config_maps.contains_key(&name) {
             continue;
         }
-        let named = ListParams::default().fields(&format!("metadata.name={name}"));
-        let found = answer(ConfigMap::KIND, &name, api.list(&named)).await?;
-        Arc::make_mut(&mut view.config_maps)
-            .extend(found.into_iter().map(|map| (name.clone(), Arc::new(map))));
+        let found = list_one(&api, &name).await?;
+        Arc::make_mut(&mut view.config_maps).extend(found.map(|map| (name, map)));
     }
     Ok(())
 }

@@ -24,8 +24,9 @@ use crate::site::model::Site;
 use crate::site::record::{self, Record};
 use crate::site::secrets::{self, Ready};
 use crate::site::{
-    Input, PoolStep, Settings, adoption, clients, connect, eviction, image, layout, lifecycle_guard,
-    node_status, objects, pods, removed, restart, rolling, running, spec, speed, status, upgrade, workers,
+    Input, PoolStep, Settings, adoption, clients, connect, eviction, image, last_run, layout,
+    lifecycle_guard, node_status, objects, pods, removed, restart, rolling, running, spec, speed, status,
+    upgrade, workers,
 };
 
 /// The names of the Secrets that a reconcile must read for this cluster, given those that it has. None if the operator runs no
@@ -127,6 +128,7 @@ pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
             step.eviction = eviction::Guard::read(input, step.obstacle.as_ref(), &mut Vec::new());
         }
     }
+    step.actions.extend(last_run::plan(kubernetes));
     if claims::opt_in::is_allowed(kubernetes) {
         step.actions.extend(claims::retention::plan(kubernetes));
     }

@@ -251,7 +251,9 @@ fn texts(path: &Path, all: &mut Vec<(String, String)>) {
         return;
     }
     if path.is_dir() {
-        std::fs::read_dir(path).unwrap().for_each(|entry| texts(&entry.unwrap().path(), all));
+        for entry in std::fs::read_dir(path).unwrap() {
+            texts(&entry.unwrap().path(), all);
+        }
     } else if path.extension().is_some_and(|it| it == "rs" || it == "md") {
         let text = std::fs::read_to_string(path).unwrap();
         let product = text.split("#[cfg(test)]\nmod tests {").next().unwrap();

@@ -76,8 +76,6 @@ pub struct Pools {
     pub upgrade: Upgrade,
     /// A digest that changes when a hand-written GarageNode is edited; `None` if there is none.
     pub written_nodes: Option<String>,
-    /// A member of the default group has an `existingClaim`.
-    pub has_existing_claims: bool,
 }
 
 /// The Pod that `status.memberRollout` names.

@@ -151,7 +151,10 @@ impl Guard {
             unwanted.filter_map(|name| objects::delete_budget(&self.cluster, view, name)).collect();
         let mut actions: Vec<Action> =
             wanted.into_iter().filter_map(|budget| self.apply(budget, view, &mut Vec::new())).collect();
-        actions.extend(deletions);
+        // After a failed read, an obstacle may only be out of sight.
+        if view.unread.is_none() {
+            actions.extend(deletions);
+        }
         if self.fewest.is_some() && state == State::Whole && !is_busy {
             actions.extend(self.unlabels.iter().chain(&self.labels).cloned());
         }

@@ -13,7 +13,7 @@ use super::member::{Member, Roster};
 use super::model::Site;
 use super::record::Record;
 use super::status::{seconds, whole};
-use super::{Input, image, last_run};
+use super::{Input, image};
 use crate::act::{Action, Kind, Target};
 use crate::garage::Version;
 use crate::observe::Partition;
@@ -73,9 +73,6 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
         status.insert("observedPodUid".into(), pod.metadata.uid.clone().unwrap_or_default().into());
     }
     status.extend(member.own_status.clone());
-    status.extend(
-        member.pod.into_iter().flat_map(|pod| last_run::status(&input.observation.kubernetes, record, pod)),
-    );
     if let Some(generation) = record.value["metadata"]["generation"].as_i64() {
         status.insert("observedGeneration".into(), generation.into());
     }

@@ -1,6 +1,5 @@
 //! What a rollout needs to know about the pools' members (`rollout`).
 
-use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::h16;
 use k8s_openapi::api::core::v1::Pod;
@@ -52,9 +51,6 @@ pub(crate) fn read(
         by_hand: site.by_hand,
         upgrade: upgrade::read(site, members, observation),
         written_nodes: written_nodes(site),
-        has_existing_claims: site.claims.iter().filter(|member| member.is_generated).any(|member| {
-            member.volumes.iter().flat_map(Volumes::all).any(|volume| volume.managed().is_none())
-        }),
     }
 }
 
@@ -78,7 +74,7 @@ fn look_at(member: &Member<'_>, core: Option<&Core>) -> rollout::Member {
         is_current: pod.is_some() && member.is_current,
         runs,
         is_up: runs && is_seen,
-        is_stuck: !runs && !is_seen && pod.is_some_and(is_stuck),
+        is_stuck: !runs && !is_seen && pod.is_some_and(is_stuck) && member.obstacle.is_none(),
         node: member.identity(),
         changes_version: pod.is_some_and(|pod| changes_version(pod, member.image)),
         is_cordoned: member.is_cordoned(),

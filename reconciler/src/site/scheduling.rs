@@ -1,6 +1,6 @@
 //! Evaluates the scheduling rules of a Pod as Kubernetes does.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::Pair;
 use k8s_openapi::api::core::v1::{
@@ -69,7 +69,8 @@ impl Rules {
             .unwrap_or_default()
     }
 
-    fn selects(&self, node: &Node) -> bool {
+    /// Whether the `nodeSelector` and the node affinity allow a Node.
+    pub(crate) fn selects(&self, node: &Node) -> bool {
         self.selector.iter().all(|(key, value)| node.labels().get(key) == Some(value))
             && allows(self.affinity.as_ref(), node)
     }
@@ -118,19 +119,29 @@ fn meets_another(term: &PodAffinityTerm, view: &KubernetesView, member: &Pair, n
             .any(|other| other.labels().get(&term.topology_key) == Some(domain))
 }
 
-/// The Node of each other Pod of the site that the selector matches.
+/// The Node of each other Pod of the site that the selector matches. A member on claims without a scheduled Pod counts on the Node
+/// where it last ran, because it is expected back there.
 fn nodes_of_others<'v>(
     selector: Option<&LabelSelector>,
     view: &'v KubernetesView,
     member: &Pair,
 ) -> impl Iterator<Item = &'v Node> {
+    let scheduled = view.pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
+    let mut all: Vec<_> = scheduled
+        .filter_map(|pod| Some((pods::member_of(pod), pod.labels(), pods::node_name(pod)?)))
+        .collect();
+    let placed: BTreeSet<Pair> = all.iter().filter_map(|(member, ..)| member.clone()).collect();
+    all.extend(view.stateful_sets.iter().filter_map(|(name, set)| {
+        let member = Pair::on_claims(name).filter(|it| !placed.contains(it))?;
+        let labels = set.spec.as_ref()?.template.metadata.as_ref()?.labels.as_ref()?;
+        let node = view.garage_nodes.as_ref()?.get(name)?.status.as_ref()?.kubernetes_node.as_deref()?;
+        Some((Some(member), labels, node))
+    }));
     let selector = selector.cloned().and_then(|it| Selector::try_from(it).ok());
-    let others = view.pods.iter().filter(move |pod| {
-        pod.metadata.deletion_timestamp.is_none()
-            && selector.as_ref().is_some_and(|it| it.matches(pod.labels()))
-            && pods::member_of(pod).as_ref() != Some(member)
+    all.retain(|(other, labels, _)| {
+        other.as_ref() != Some(member) && selector.as_ref().is_some_and(|it| it.matches(labels))
     });
-    others.filter_map(|pod| view.nodes.get(pods::node_name(pod)?)).map(AsRef::as_ref)
+    all.into_iter().filter_map(|(.., node)| view.nodes.get(node)).map(AsRef::as_ref)
 }
 
 /// Reads a part of a Pod template, which holds values that were serialized from these types.

@@ -43,7 +43,7 @@ pub async fn a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it
         let garages = &ground.garages;
         let one_list = cost(garages, async || list(&garages.nodes[BIG]).await).await?;
         let pass = cost(garages, async || {
-            let view = look(garages, Ask::default()).await?;
+            let view = Box::pin(look(garages, Ask::default())).await?;
             heard(&view, garages, in_error);
             let unlisted = view.block_errors.values().flatten().filter(|errors| !errors.listed).count();
             assert!(unlisted >= 2, "a list was asked for that could not matter: {:?}", view.block_errors);
@@ -51,7 +51,7 @@ pub async fn a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it
         })
         .await?;
         let listing = cost(garages, async || {
-            let view = look(garages, Ask { block_errors: true, ..Ask::default() }).await?;
+            let view = Box::pin(look(garages, Ask { block_errors: true, ..Ask::default() })).await?;
             heard(&view, garages, in_error);
             Ok(())
         })

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::claims::{
-    BoundVolumes, Claim, GroupMember, Volume, Volumes, group_capacity, group_size, group_storage, is_manual,
-    slot_name,
+    Claim, GroupMember, Volume, Volumes, group_capacity, group_size, group_storage, is_manual, slot_name,
 };
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::Pair;
 use holdfast_crds::names::{label, tag};
 use holdfast_crds::units::{Quantity, amount};
 use holdfast_crds::v1beta2::{GarageCluster, StorageTier};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 
@@ -57,6 +57,15 @@ pub(super) fn existing_claims(volumes: &Volumes) -> BTreeMap<String, String> {
         Claim::Managed(_) => None,
     };
     volumes.all().filter_map(existing).collect()
+}
+
+/// Whether a generated GarageNode names an `existingClaim`.
+pub(crate) fn has_existing_claims(view: &KubernetesView) -> bool {
+    let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    let is_cluster = |owner: &OwnerReference| Some(&owner.uid) == view.cluster.metadata.uid.as_ref();
+    let generated = nodes.filter(|node| node.metadata.owner_references.iter().flatten().any(is_cluster));
+    let mut volumes = generated.filter_map(|node| Volumes::of_node(node.spec.storage.as_ref()).ok());
+    volumes.any(|volumes| !existing_claims(&volumes).is_empty())
 }
 
 /// N76: the next `status.groupMembers`. An entry outlives its GarageNode, but the claims of a removed member are forgotten.
@@ -175,7 +184,7 @@ pub(crate) fn plan(
         spec.insert("storage".into(), wanted.storage_of(record));
         if forbidden.is_some() {
             spec.retain(|key, _| key != "storage" && key != "capacity");
-        } else if wanted.exceeds_grant(record, &volumes::bound(view, record)) {
+        } else if wanted.exceeds_grant(view, record) {
             spec.retain(|key, _| key != "capacity");
         }
         actions.extend(record.update(&node_labels(site, place), &json!({}), &spec.into(), &OPTIONAL));
@@ -233,11 +242,13 @@ impl Wanted {
     }
 
     /// N67: whether the member's capacity would rise although one of its data volumes has not reached the size of the spec.
-    fn exceeds_grant(&self, record: &Record, bound: &BoundVolumes) -> bool {
+    fn exceeds_grant(&self, view: &KubernetesView, record: &Record) -> bool {
         let current = Quantity::deserialize(&record.value["spec"]["capacity"]).ok();
         let size = |quantity: &Quantity| amount(quantity.as_str());
         let is_small = |volume: &Volume| {
-            bound.get(&volume.name).and_then(size) < volume.managed().and_then(|it| size(&it.size))
+            volume
+                .managed()
+                .is_some_and(|wanted| !volumes::has_size(view, record, &volume.name, &wanted.size))
         };
         record.has_data()
             && current.is_some_and(|current| size(&current) < size(&self.capacity))

@@ -96,9 +96,20 @@ fn keep_claims_apart(members: &mut [OnClaims], view: &KubernetesView, problems: 
     }
 }
 
-/// Whether these rules let the member run on this Node. Taints that Kubernetes sets for a Node's current state do not count.
-fn allow(rules: &Rules, view: &KubernetesView, member: &Pair, node: &Node) -> bool {
-    rules.excluding(view, member, node).is_none() && rules.untolerated(node).all(scheduling::is_about_state)
+/// Whether the requested rules keep the member off a Node in a way that the applied ones do not. Taints that Kubernetes sets for a
+/// Node's current state do not count.
+fn newly_excludes(
+    applied: &Rules,
+    requested: &Rules,
+    view: &KubernetesView,
+    member: &Pair,
+    node: &Node,
+) -> bool {
+    let tolerates = |rules: &Rules| rules.untolerated(node).all(scheduling::is_about_state);
+    let is_new = |rule| applied.excluding(view, member, node) != Some(rule);
+    applied.selects(node)
+        && tolerates(applied)
+        && (!tolerates(requested) || requested.excluding(view, member, node).is_some_and(is_new))
 }
 
 /// Local volumes tie a member to its Node, and the operator cannot tell which volumes are local.
@@ -118,7 +129,7 @@ fn keep_placement(
         tolerations: typed(member.template.tolerations.as_ref()).unwrap_or_default(),
         spread: typed(member.template.topology_spread_constraints.as_ref()).unwrap_or_default(),
     };
-    if !allow(&applied, view, &member.pair, node) || allow(&requested, view, &member.pair, node) {
+    if !newly_excludes(&applied, &requested, view, &member.pair, node) {
         return;
     }
     problems.push(Problem::new(

@@ -66,13 +66,22 @@ pub(crate) fn on_deletion(view: &KubernetesView, manages: bool) -> Vec<Action> {
     if !has_finalizer(cluster) {
         return Vec::new();
     }
-    let orphans = cluster.finalizers().iter().any(|name| name == "orphan");
-    let actions = match (manages, deletes_claims(cluster) && !orphans) {
+    let actions = match (manages, deletes_claims(cluster) && !is_orphaning(view)) {
         (false, _) => Vec::new(),
         (true, false) => release_all(view),
         (true, true) => give_up(view),
     };
     if actions.is_empty() { remove_finalizer(cluster).into_iter().collect() } else { actions }
+}
+
+/// Whether the cluster was deleted with `--cascade=orphan`. Kubernetes removes that finalizer as soon as it has taken the owner from
+/// the site's objects, so the headless Service is the witness afterwards. It must have been read after the cluster.
+fn is_orphaning(view: &KubernetesView) -> bool {
+    let cluster = &view.cluster;
+    let Some(id) = cluster.id() else { return true };
+    let service = view.services.get(&id.headless_service());
+    cluster.finalizers().iter().any(|name| name == "orphan")
+        || service.is_some_and(|it| it.owner_references().iter().all(|owner| owner.uid != id.uid))
 }
 
 /// Makes each StatefulSet the owner of the claims that were created for it, so that they last exactly as long as it does. A
@@ -166,10 +175,11 @@ fn deletes_claims(cluster: &GarageCluster) -> bool {
     policy.and_then(|policy| policy.when_deleted) == Some(PvcRetention::Delete)
 }
 
-fn has_finalizer(cluster: &GarageCluster) -> bool {
+pub(crate) fn has_finalizer(cluster: &GarageCluster) -> bool {
     cluster.finalizers().iter().any(|name| name == DELETE_CLAIMS_FINALIZER)
 }
 
-fn remove_finalizer(cluster: &GarageCluster) -> Option<Action> {
+/// Lets a deleted cluster go, and keeps its claims.
+pub(crate) fn remove_finalizer(cluster: &GarageCluster) -> Option<Action> {
     adoption::release(Kind::GarageCluster, cluster, DELETE_CLAIMS_FINALIZER)
 }

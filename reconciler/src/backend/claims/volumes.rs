@@ -82,6 +82,18 @@ fn capacity(claim: &PersistentVolumeClaim) -> Option<&str> {
     Some(&claim.status.as_ref()?.capacity.as_ref()?.get("storage")?.0)
 }
 
+/// The size of a bound claim's volume, which can be more than it asks for.
+fn size(claim: &PersistentVolumeClaim) -> Option<&str> {
+    capacity(claim).or_else(|| requested(claim)).filter(|_| is_bound(claim))
+}
+
+/// Whether this volume of a member is known to have at least this size.
+pub(super) fn has_size(view: &KubernetesView, record: &Record, volume: &str, wanted: &Quantity) -> bool {
+    let mut mounted = view.stateful_sets.get(&record.name).into_iter().flat_map(|set| disks(set));
+    let claim = mounted.find(|(name, _)| name == volume).and_then(|(_, claim)| view.claims.get(&claim));
+    claim.and_then(|claim| size(claim)).and_then(amount) >= amount(wanted.as_str())
+}
+
 /// What a bound claim has of the size that it asks for.
 fn granted(claim: &PersistentVolumeClaim) -> Option<&str> {
     requested(claim)
@@ -130,8 +142,8 @@ pub(crate) fn bound(view: &KubernetesView, record: &Record) -> BoundVolumes {
     let mut bound = BoundVolumes::deserialize(&record.value["status"]["boundVolumes"]).unwrap_or_default();
     let pod = view.stateful_sets.get(&record.name).into_iter();
     for (volume, claim) in pod.flat_map(|set| disks(set)) {
-        let size = view.claims.get(&claim).and_then(|claim| granted(claim));
-        bound.extend(size.and_then(|size| Some((volume, Quantity::deserialize(json!(size)).ok()?))));
+        let granted = view.claims.get(&claim).and_then(|claim| granted(claim));
+        bound.extend(granted.and_then(|size| Some((volume, Quantity::deserialize(json!(size)).ok()?))));
     }
     bound
 }
@@ -203,7 +215,7 @@ pub(crate) fn note(condition: &mut Condition, site: &Site, input: &Input<'_>) {
     });
     let mut small = volumes.filter_map(|(name, volume)| {
         let (claim, asked) = (input.observation.kubernetes.claims.get(&name)?, volume.managed()?.size.as_str());
-        let has = granted(claim).filter(|has| amount(has) < amount(asked))?;
+        let has = size(claim).filter(|has| amount(has) < amount(asked))?;
         Some(match input.memory.unexpanded.get(&name).filter(|it| it.size == asked) {
             Some(refused) => format!(
                 "claim {name} cannot be expanded to {asked} ({}), and the operator tries again every {} minutes: allow expansion \

@@ -15,6 +15,7 @@ use super::read::{self, Live, Stored};
 use super::status_write::{unwatched, write};
 use super::{Error, Shared, disruption_pass, monitoring_pass, removal_pass, rollout_pass, service_pass};
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
+use crate::backend::claims::retention;
 use crate::finalizers::waits_for;
 use crate::last_check::may_launch;
 use crate::node_names::Places;
@@ -52,12 +53,16 @@ pub(super) async fn run(
     let now = Timestamp::now();
     let clock = memory.clock.look(Instant::now(), now, live.answered_at).err();
     memory.notice_another_hand(&live.raw, now);
+    let is_deleted = live.cluster.metadata.deletion_timestamp.is_some();
     if let Some(why) = unreadable {
         close_budgets(shared, &live).await?;
         write(shared, &live, &unwatched(&live.raw["status"], &why), memory, now).await?;
+        if let Some(action) = retention::remove_finalizer(&live.cluster).filter(|_| is_deleted) {
+            shared.context.write(&action).await?;
+        }
         return Err(Error::Load(why));
     }
-    if live.cluster.metadata.deletion_timestamp.is_some() {
+    if is_deleted {
         // Owned objects go by garbage collection; nothing is launched or changed on the way out, which another
         // controller's finalizer can make long.
         let finalizers = live.cluster.metadata.finalizers.as_deref().unwrap_or_default();
@@ -118,8 +123,10 @@ async fn close_budgets(shared: &Shared, live: &Live) -> Result<(), Error> {
 
 /// Applies the retention policy of a deleted cluster, and removes the finalizers of garage-operator.
 async fn release_finalizers(shared: &Shared, live: &Live) -> Result<Next, Error> {
-    let view = load::cached(live.cluster.clone(), &shared.stores);
-    let actions = operate::on_deletion(&view, &shared.settings.pools);
+    let (client, settings) = (&shared.context.client, &shared.settings.pools);
+    let view =
+        load::deleted(live.cluster.clone(), &shared.stores, client, settings).await.map_err(Error::Load)?;
+    let actions = operate::on_deletion(&view, settings);
     let mut next = Next::Idle;
     for action in &actions {
         let is_done = shared.context.write(action).await?.executed();

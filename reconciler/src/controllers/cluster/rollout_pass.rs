@@ -17,6 +17,7 @@ use kube::{Api, ResourceExt as _};
 use super::read::{self, Live, target};
 use super::{Error, Shared};
 use crate::act::{Event, Outcome};
+use crate::backend::claims::group;
 use crate::garage::Client;
 use crate::node_names::Places;
 use crate::observe::{self, KubernetesView, Observation};
@@ -166,15 +167,20 @@ pub(super) fn judge(observation: &Observation, input: &Input<'_>, now: Timestamp
         copies: &input.copies.now(),
     };
     let previous = status.and_then(|status| status.member_rollout.as_ref());
-    Some(rollout::step(&facts, previous.map(|record| after_upgrade(record, cluster, pools)).as_ref()))
+    let existing = group::has_existing_claims(&observation.kubernetes);
+    Some(rollout::step(&facts, previous.map(|record| after_upgrade(record, cluster, existing)).as_ref()))
 }
 
 /// A change that an earlier release refused to roll out is treated as settled, because an upgrade of the operator must not restart
 /// members. One that wrote no `runningConfig` refused a configuration in a Secret, and one that wrote no `groupMembers` refused every
 /// change beside an `existingClaim`.
-fn after_upgrade(record: &MemberRollout, cluster: &GarageCluster, pools: &Pools) -> MemberRollout {
+fn after_upgrade(
+    record: &MemberRollout,
+    cluster: &GarageCluster,
+    has_existing_claims: bool,
+) -> MemberRollout {
     let status = cluster.status.as_ref().filter(|status| {
-        status.running_config.is_none() || pools.has_existing_claims && status.group_members.is_empty()
+        status.running_config.is_none() || has_existing_claims && status.group_members.is_empty()
     });
     let condition = status.and_then(|status| status.condition(ConditionType::StorageRolloutReady.as_str()));
     let was_refused = condition.is_some_and(|condition| condition.reason == RolloutReason::Refused.as_str());
@@ -281,14 +287,14 @@ mod upgrade_tests {
     #[test]
     fn a_change_that_an_earlier_release_refused_is_not_rolled_out_by_the_upgrade() {
         let settled = |reason: &str, running: Value, has_existing_claims: bool| {
-            let pools = Pools { has_existing_claims, ..Pools::default() };
             let condition = json!({"type": "StorageRolloutReady", "status": "False", "reason": reason, "message": "",
                 "lastTransitionTime": "2026-01-01T00:00:00Z"});
             let cluster = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "metadata": {},
                 "spec": {}, "status": {"conditions": [condition], "runningConfig": running}});
             let record =
                 MemberRollout { settled_generation: 4, observed_generation: 5, ..MemberRollout::default() };
-            after_upgrade(&record, &serde_json::from_value(cluster).unwrap(), &pools).settled_generation
+            after_upgrade(&record, &serde_json::from_value(cluster).unwrap(), has_existing_claims)
+                .settled_generation
         };
         let running =
             json!({"databaseEngine": "lmdb", "replicationFactor": 3, "consistencyModes": ["consistent"]});

@@ -222,3 +222,25 @@ fn beside_another_operator_a_hold_does_not_miss_the_secrets_that_it_never_reads(
     world.kube.remove(Kind::Secret, "site-a-rpc-secret");
     world.turn_to(Phase::OutOfService);
 }
+
+#[test]
+fn the_end_of_an_earlier_process_says_nothing_about_one_that_ran_while_the_site_was_suspended() {
+    let mut world = World::on(Backend::Claims);
+    let suspend = |world: &mut World, suspended: bool| {
+        world.kube.edit(Kind::GarageCluster, "site-a", |it| {
+            it["spec"]["maintenance"] = json!({ "suspended": suspended })
+        });
+    };
+    world.hands_off = true;
+    suspend(&mut world, true);
+    world.ended.push(world.kube.get(Kind::Pod, POD).unwrap()["metadata"]["uid"].as_str().unwrap().to_owned());
+    world.kube.edit(Kind::Pod, POD, |pod| pod["metadata"]["uid"] = json!("the next Pod"));
+    turns(&mut world, 2);
+    world.kube.remove(Kind::Pod, POD);
+    world.kube.edit(Kind::PersistentVolumeClaim, &format!("data-{POD}"), |claim| {
+        claim["spec"]["storageClassName"] = json!("unschedulable");
+    });
+    suspend(&mut world, false);
+    turns(&mut world, 3);
+    assert_eq!(hold_unverified(&mut world).0, "TerminationUnconfirmed");
+}

@@ -83,7 +83,10 @@ fn a_site_of_the_full_operator_is_adopted_without_a_change_to_its_objects() {
     for _ in 0..3 {
         let planned = world.plan();
         for action in &planned.actions {
-            assert!(matches!(action, Action::MergeStatus { .. }), "{action:#?}");
+            assert!(
+                matches!(action, Action::MergeStatus { .. } | Action::Patch { status: true, .. }),
+                "{action:#?}"
+            );
             world.perform(action);
         }
         world.write_status(&planned);

@@ -216,3 +216,14 @@ fn a_member_without_a_role_does_not_count_as_a_spare_one() {
     evict(&mut world, "site-a-storage-0-0");
     assert_eq!(evictable(&world), 0);
 }
+
+#[test]
+fn a_failed_read_removes_no_budget() {
+    let mut world = settled();
+    world.remove(Kind::Secret, "site-a-rpc-secret");
+    reconcile(&mut world, State::Whole, false);
+    let mut observation = world.observe();
+    observation.kubernetes.unread = Some("Secret site-a-admin could not be read".to_owned());
+    let guard = world.plan_on(&observation).eviction.unwrap();
+    assert_eq!((evictable(&world), guard.plan(&observation.kubernetes, State::Behind, false)), (0, vec![]));
+}

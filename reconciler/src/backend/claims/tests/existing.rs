@@ -17,7 +17,7 @@ fn with_existing_claim() -> World {
     world.held = Pair::on_claims(FIRST);
     world.edit(Kind::StatefulSet, FIRST, |set| set["spec"]["replicas"] = json!(0));
     world.edit(Kind::GarageNode, FIRST, |node| {
-        node["spec"]["storage"]["data"] = json!({ "existingClaim": "new" })
+        node["spec"]["storage"]["data"] = json!({ "existingClaim": "new" });
     });
     world.settle();
     world.held = None;

@@ -76,6 +76,7 @@ fn a_refused_expansion_is_reported_and_not_repeated_at_once() {
     let mut world = settled();
     world.edit(Kind::PersistentVolumeClaim, "data-site-a-storage-1-0", |claim| {
         claim["spec"]["resources"]["requests"]["storage"] = json!("4Gi");
+        claim["status"]["capacity"]["storage"] = json!("4Gi");
     });
     world.edit(Kind::GarageNode, "site-a-storage-1", |node| {
         node["status"]["boundVolumes"]["data"] = json!("4Gi");

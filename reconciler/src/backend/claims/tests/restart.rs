@@ -19,6 +19,9 @@ fn an_anti_affinity_is_not_applied_to_members_that_share_a_node() {
     let mut world = on_two_nodes();
     edit(&mut world, |spec| spec["storage"]["affinity"] = anti_affinity());
     world.settle();
+    // One of them is away for a moment.
+    world.remove(Kind::Pod, POD);
+    world.settle();
     let is_applied =
         |name| world.get(Kind::StatefulSet, name).unwrap().to_string().contains("requiredDuring");
     assert_eq!([FIRST, "site-a-storage-1", "site-a-storage-2"].map(is_applied), [false, false, true]);
@@ -56,6 +59,9 @@ fn a_pod_in_a_long_crash_loop_is_replaced_only_if_it_would_return(
     let deletes = |action: &Action| matches!(action, Action::Delete { target, .. } if target.name == POD);
     assert_eq!(step.actions.iter().any(deletes), is_replaced);
     assert!(!step.condition.unwrap().message.contains("delete Pod"));
+    // A rollout replaces a stuck Pod without waiting for the site.
+    let is_stuck = step.rolling.unwrap().members.is_some_and(|members| members[0].is_stuck);
+    assert_eq!(is_stuck, is_replaced);
 }
 
 #[test]
@@ -123,13 +129,13 @@ fn a_deleted_rpc_secret_names_where_its_copy_is() {
 }
 
 fn add_env_from(world: &mut World, source: Value) {
-    edit(world, |spec| spec["storage"]["envFrom"] = json!([source]));
+    edit(world, |spec| spec["storage"]["envFrom"] = Value::Array(vec![source]));
     world.settle();
 }
 
 fn taint(world: &mut World) {
     world.edit(Kind::Node, "kn-1", |node| {
-        node["spec"] = json!({ "taints": [{ "key": "old", "effect": "NoSchedule" }] })
+        node["spec"] = json!({ "taints": [{ "key": "old", "effect": "NoSchedule" }] });
     });
 }
 

@@ -114,3 +114,13 @@ fn a_deletion_in_the_foreground_deletes_the_claims_of_members_but_no_existing_or
         ["data-site-a-storage-0-0", "data-site-a-storage-1-0", "metadata-site-a-storage-1-0"]
     );
 }
+
+#[test]
+fn an_orphaning_deletion_is_recognized_after_kubernetes_has_finished_it() {
+    let mut world = with_policy("Delete");
+    world
+        .edit(Kind::Service, "site-a-headless", |service| service["metadata"]["ownerReferences"] = json!([]));
+    world.remove(Kind::StatefulSet, FIRST);
+    delete(&mut world, &[]);
+    assert_eq!((owned(&world).len(), world.of(Kind::PersistentVolumeClaim).len()), (0, 6));
+}

@@ -14,7 +14,7 @@ fn asked_for(size: &str) -> World {
     for claim in names(&world, Kind::PersistentVolumeClaim).into_iter().map(str::to_owned).collect::<Vec<_>>()
     {
         world.edit(Kind::PersistentVolumeClaim, &claim, |it| {
-            it["metadata"]["annotations"][NO_RESIZER] = json!("")
+            it["metadata"]["annotations"][NO_RESIZER] = json!("");
         });
     }
     resize(&mut world, size);
@@ -71,4 +71,25 @@ fn a_capacity_that_an_earlier_release_raised_is_not_lowered_by_the_upgrade() {
     let versions = world.versions.len();
     world.settle();
     assert_eq!((world.layout.roles[&id(0x11)].capacity, world.versions.len()), (Some(5 << 40), versions));
+}
+
+#[test]
+fn a_volume_that_is_larger_than_its_claim_counts_with_its_own_size() {
+    let mut world = asked_for("5Gi");
+    world.edit(Kind::PersistentVolumeClaim, CLAIM, |claim| {
+        claim["status"]["capacity"]["storage"] = json!("1Ti")
+    });
+    for name in names(&world, Kind::GarageNode).into_iter().map(str::to_owned).collect::<Vec<_>>() {
+        world.edit(Kind::GarageNode, &name, |node| node["spec"]["storage"]["data"]["size"] = json!("8Gi"));
+    }
+    edit(&mut world, |spec| spec["storage"]["data"]["size"] = json!("8Gi"));
+    // The API server refuses the expansion.
+    for action in
+        world.plan().actions.iter().filter(|it| !format!("{it:?}").contains("PersistentVolumeClaim, "))
+    {
+        world.perform(action);
+    }
+    let capacity = |name| world.get(Kind::GarageNode, name).unwrap()["spec"]["capacity"].clone();
+    assert_eq!([FIRST, "site-a-storage-1"].map(capacity), ["8Gi", "5Gi"]);
+    assert!(!said(&world).1.contains(CLAIM));
 }
