@@ -177,7 +177,7 @@ pub fn plan(
     let revision = revision(&site.id, &rpc, &values);
     let name = names::static_credentials_name(&site.id.name, &revision);
     if !secrets.contains_key(&name) {
-        actions.push(Action::Create(credentials_object(&site.id, &name, &values)));
+        actions.push(Action::Create(credentials_object(&site.id, &name, &revision, &values)));
         return Plan::Making(actions);
     }
     let sources =
@@ -331,14 +331,17 @@ fn rpc_object(site: &Site, rpc: &[u8; 32], source: Option<&SecretKey>) -> Object
     )
 }
 
-fn credentials_object(id: &ClusterId, name: &str, values: &[Credential<'_>]) -> Object {
+/// garage-operator refuses a copy without its revision (N82).
+fn credentials_object(id: &ClusterId, name: &str, revision: &str, values: &[Credential<'_>]) -> Object {
     let mut labels = labels::cluster(id);
     labels.insert(label::STATIC_CREDENTIALS_SNAPSHOT.into(), "true".into());
     let data: Map<String, Value> = values
         .iter()
         .map(|value| (value.key.to_owned(), String::from_utf8_lossy(value.bytes).into_owned().into()))
         .collect();
-    secret_object(id, name, &labels, &Map::new(), &data.into())
+    let annotations =
+        Map::from_iter([(annotation::cluster::STATIC_CREDENTIALS_REVISION.to_owned(), revision.into())]);
+    secret_object(id, name, &labels, &annotations, &data.into())
 }
 
 fn secret_object(

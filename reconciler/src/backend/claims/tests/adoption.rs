@@ -214,3 +214,16 @@ fn an_operator_that_runs_no_members_releases_nothing() {
     delete(&mut world, Kind::GarageNode, NODE);
     assert_eq!(world.plan().actions, []);
 }
+
+#[test]
+fn a_new_copy_of_the_tokens_has_the_metadata_that_garage_operator_requires() {
+    const COPY: &str = "garage-credentials-6ba21b2169815c93";
+    let mut world = adopted();
+    let theirs = world.get(Kind::Secret, COPY).unwrap()["metadata"].clone();
+    world.objects.retain(|target, _| target.name != COPY);
+    world.settle();
+    let ours = &world.get(Kind::Secret, COPY).unwrap()["metadata"];
+    for field in ["annotations", "labels", "ownerReferences"] {
+        assert_eq!(ours[field], theirs[field], "{field}");
+    }
+}
