@@ -23,7 +23,7 @@ const fn ignored(parents: Names, fields: Names, values: Values, effect: &'static
     Row { parents, fields, support: Support::Limited(limit) }
 }
 
-/// A limit that can break a running site.
+/// A limit that can break a running site, or its restore.
 const fn breaks(parents: Names, fields: Names, values: Values, effect: &'static str) -> Row {
     let limit = Limit { values, effect, forbids_migration: true, when: "", applies: |_| true };
     Row { parents, fields, support: Support::Limited(limit) }
@@ -109,7 +109,8 @@ const NODE_VOLUMES: Names = &["storage.metadata", "storage.data", "storage.dataP
 const EMPTY_DIR: &str =
     "the operator does not run a member whose data is erased with its Pod; use PersistentVolumeClaim";
 const CLAIM_TEMPLATE: &str = "claims are created without it; use the other fields of the volume";
-const DATA_SOURCE: &str = "new claims start empty, and existing claims are unaffected";
+const DATA_SOURCE: &str = "new claims start empty, so a restore from backups would start an empty site; remove the field, and \
+                           create restored claims yourself";
 const ATTRIBUTES_CLASS: &str =
     "existing claims keep their class, and new claims get none; set it on the claims";
 const PUBLIC_ENDPOINT: &str = "the operator creates no RPC Service and advertises no address for it; create the Service and set the \
@@ -265,7 +266,7 @@ pub static CLUSTER: &[Row] = &[
     ignored(&["", "storage"], &["layoutPolicy"], Only("Manual"), "the operator assigns no role to a new pool member; assign it yourself")
         .when("with pools", has_pools),
     ignored(GROUP_VOLUMES, &["volumeClaimTemplateSpec"], Any, CLAIM_TEMPLATE),
-    ignored(GROUP_VOLUMES, &["dataSourceRef"], Any, DATA_SOURCE),
+    breaks(GROUP_VOLUMES, &["dataSourceRef"], Any, DATA_SOURCE),
     ignored(GROUP_VOLUMES, &["volumeAttributesClassName"], Any, ATTRIBUTES_CLASS),
     ignored(&["storage.metadata"], &["paths"], Any, "Garage has one metadata directory; remove the field"),
     ignored(
@@ -332,7 +333,7 @@ pub static NODE: &[Row] = &[
     .when("for another namespace", names_another_namespace),
     breaks(NODE_VOLUMES, &["type"], Only("EmptyDir"), EMPTY_DIR).only_if(is_storage_node),
     ignored(NODE_VOLUMES, &["volumeClaimTemplateSpec"], Any, CLAIM_TEMPLATE),
-    ignored(NODE_VOLUMES, &["dataSourceRef"], Any, DATA_SOURCE),
+    breaks(NODE_VOLUMES, &["dataSourceRef"], Any, DATA_SOURCE),
     ignored(NODE_VOLUMES, &["volumeAttributesClassName"], Any, ATTRIBUTES_CLASS),
     ignored(&["clusterRef"], &["kubeConfigSecretRef"], Any, OTHER_KUBERNETES),
     ignored(&["logging"], &["journald"], Any, JOURNALD),
