@@ -258,8 +258,12 @@ pub enum Command {
     /// forbids the migration; 3 do not migrate yet; 5 nothing to migrate.
     #[command(after_help = "Examples:
   kubectl holdfast migrate
-  kubectl holdfast migrate --verify")]
+  kubectl holdfast migrate --verify
+  kubectl holdfast migrate --back")]
     Migrate {
+        /// Check the way back to garage-operator instead
+        #[arg(long)]
+        back: bool,
         /// Exit with code 3 unless the migration is complete
         #[arg(long)]
         verify: bool,

@@ -164,8 +164,9 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             let options = claims::Options { new, image, yes, dry_run };
             Box::pin(claims::replace(&api, &cluster, &member, &options)).await
         }
-        Command::Migrate { verify, operator } => {
-            Box::pin(migrate::run(&api, target, verify, operator.lease)).await
+        Command::Migrate { back, verify, operator } => {
+            let direction = if back { migrate::Direction::Back } else { migrate::Direction::Here };
+            Box::pin(migrate::run(&api, target, direction, verify, operator.lease)).await
         }
         Command::Explain { .. } | Command::Completions { .. } | Command::Man { .. } => Ok(()),
     }

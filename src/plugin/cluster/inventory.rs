@@ -13,10 +13,10 @@ const PAGE: u32 = 200;
 
 /// The `apiVersion`, kind and plural of a resource.
 #[derive(Debug, Clone, Copy)]
-pub struct Resource(pub &'static str, pub &'static str, pub &'static str);
+pub struct Resource<'a>(pub &'a str, pub &'a str, pub &'a str);
 
 impl Cluster {
-    fn everywhere(&self, Resource(api_version, kind, plural): Resource) -> Api<DynamicObject> {
+    fn everywhere(&self, Resource(api_version, kind, plural): Resource<'_>) -> Api<DynamicObject> {
         let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
         let resource =
             ApiResource::from_gvk_with_plural(&GroupVersion::gv(group, version).with_kind(kind), plural);
@@ -24,7 +24,7 @@ impl Cluster {
     }
 
     /// The objects of all namespaces that match a label selector.
-    pub async fn list_all(&self, resource: Resource, selector: &str) -> Result<Vec<Value>, Failure> {
+    pub async fn list_all(&self, resource: Resource<'_>, selector: &str) -> Result<Vec<Value>, Failure> {
         let api = self.everywhere(resource);
         let mut params = ListParams::default().labels(selector).limit(PAGE);
         let mut all = Vec::new();
@@ -41,21 +41,21 @@ impl Cluster {
     }
 
     /// Only the metadata of such objects, so that no secret is transferred.
-    pub async fn list_metadata(&self, resource: Resource, selector: &str) -> Result<Vec<Value>, Failure> {
+    pub async fn list_metadata(&self, resource: Resource<'_>, selector: &str) -> Result<Vec<Value>, Failure> {
         let (api, params) = (self.everywhere(resource), ListParams::default().labels(selector));
         let found = self.call(resource.2, "", api.list_metadata(&params)).await?;
         found.items.iter().map(|item| as_json(resource, item)).collect()
     }
 
     /// An object that is in no namespace, if it exists.
-    pub async fn get_global(&self, resource: Resource, name: &str) -> Result<Option<Value>, Failure> {
+    pub async fn get_global(&self, resource: Resource<'_>, name: &str) -> Result<Option<Value>, Failure> {
         let found = self.call(resource.2, name, self.everywhere(resource).get_opt(name)).await?;
         found.map(|item| as_json(resource, &item)).transpose()
     }
 }
 
 /// The items of a list of a built-in kind do not say their kind.
-fn as_json(resource: Resource, item: &impl serde::Serialize) -> Result<Value, Failure> {
+fn as_json(resource: Resource<'_>, item: &impl serde::Serialize) -> Result<Value, Failure> {
     let mut value = serde_json::to_value(item)
         .map_err(|error| Failure::error(format!("a {} cannot be read: {error}", resource.1)))?;
     (value["apiVersion"], value["kind"]) = (resource.0.into(), resource.1.into());

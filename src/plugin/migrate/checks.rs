@@ -1,8 +1,11 @@
 //! Decides what is adopted, what forbids a migration, and what is not confirmed yet. Pure.
 
+use std::collections::BTreeMap;
+
 use holdfast_crds::buckets::names::COSI_MANAGED;
+use holdfast_crds::buckets::{Catalog, Name, Object};
 use holdfast_crds::conditions::{ConditionType, OF_THE_FULL_OPERATOR};
-use holdfast_crds::names::{ONE_SHOT, PREFIX, previous};
+use holdfast_crds::names::{GROUP, ONE_SHOT, PREFIX, label, previous};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::status::NodeLocalService;
 use holdfast_crds::support::unsupported;
@@ -10,9 +13,11 @@ use holdfast_crds::v1beta2::GarageCluster;
 use serde::Deserialize as _;
 use serde_json::Value;
 
+use super::installation::{self, Installation};
 use super::inventory::{
-    Inventory, annotation, belongs_to, condition, has_pods, items, name, namespace, text, title,
+    Inventory, annotation, belongs_to, condition, has_pods, is_deleted, items, name, namespace, text, title,
 };
+use super::{image, network, steps};
 
 /// The lines of the report.
 #[derive(Debug, Default)]
@@ -25,20 +30,32 @@ pub struct Findings {
     pub warnings: Vec<String>,
     /// What this operator has yet to confirm.
     pub pending: Vec<String>,
+    /// What stays unconfirmed until the administrator acts.
+    pub decisions: Vec<String>,
 }
 
 /// Which operators are installed.
-pub fn operators(inventory: &Inventory) -> Vec<String> {
+pub fn installed(inventory: &Inventory) -> Vec<String> {
     let mut lines = Vec::new();
     for (product, deployments) in
-        [(previous::NAME, &inventory.previous), ("garage-holdfast", &inventory.ours)]
+        [(previous::NAME, &inventory.previous), (label::APP_NAME_HOLDFAST, &inventory.ours)]
     {
         lines.extend(deployments.is_empty().then(|| format!("{product} is not installed")));
         lines.extend(deployments.iter().map(|deployment| {
-            let state = if has_pods(deployment) { "runs" } else { "is scaled to 0" };
+            let state = match (is_deleted(deployment), has_pods(deployment)) {
+                (true, _) => "is being deleted",
+                (false, true) => "runs",
+                (false, false) => "is scaled to 0",
+            };
             format!("{product} {state}: {}", title(deployment))
         }));
     }
+    lines
+}
+
+/// The same, with the webhook configurations that a migration must remove.
+pub fn operators(inventory: &Inventory) -> Vec<String> {
+    let mut lines = installed(inventory);
     let effect = if inventory.previous_runs() {
         "must be removed with garage-operator"
     } else {
@@ -64,14 +81,27 @@ pub fn check(inventory: &Inventory) -> Findings {
     for cluster in &inventory.clusters {
         site(inventory, cluster, &mut found);
     }
+    let catalog = catalog(inventory);
     for object in &inventory.others {
         other(inventory, object, &mut found);
+        access(inventory, &catalog, object, &mut found);
     }
+    found.blockers.extend(inventory.unknown.iter().map(|object| {
+        format!(
+            "{}: this operator does not run this kind, so its work, such as a backup, would stop without notice; replace it with \
+             another tool, and delete it while garage-operator runs",
+            title(object)
+        )
+    }));
+    let stopped = steps::installations(inventory).into_iter().filter(|it| !has_pods(it.deployment));
+    found.warnings.extend(stopped.map(|it| Installation::hazard(&it)));
+    found.warnings.extend(installation::abandoned(inventory).into_iter().map(|(place, release)| {
+        format!(
+            "Helm release {place}/{release} contains CRDs of this API. Uninstalling it can delete them, and every site with them; to \
+             remove it, delete its Secrets with the labels owner=helm,name={release}"
+        )
+    }));
     found
-}
-
-fn is_deleted(object: &Value) -> bool {
-    !object["metadata"]["deletionTimestamp"].is_null()
 }
 
 fn site(inventory: &Inventory, cluster: &Value, found: &mut Findings) {
@@ -130,6 +160,10 @@ fn site(inventory: &Inventory, cluster: &Value, found: &mut Findings) {
             title(secret)
         ));
     }
+    found
+        .warnings
+        .extend(network::warnings(inventory, cluster).into_iter().map(|what| format!("{site}: {what}")));
+    image::check(inventory, cluster, &site, found);
     if inventory.is_switched() && !is_handle {
         confirm(inventory, cluster, &site, is_adopted, found);
     }
@@ -196,7 +230,7 @@ fn confirm(inventory: &Inventory, cluster: &Value, site: &str, is_adopted: bool,
     // The API server writes these times, in a form that sorts.
     let created = |object: &Value| text(&object["metadata"]["creationTimestamp"]).to_owned();
     let installed = inventory.ours.iter().map(created).min().unwrap_or_default();
-    let pods: Vec<&Value> = inventory.pods.iter().filter(|pod| belongs_to(pod, cluster)).collect();
+    let pods: Vec<&Value> = inventory.members(cluster).collect();
     let older = pods.iter().filter(|pod| created(pod) < installed).count();
     found.sites.push(format!(
         "{site}: adopted; {older} of {} Pods are older than this operator's installation",
@@ -226,17 +260,76 @@ fn other(inventory: &Inventory, object: &Value, found: &mut Findings) {
             .warnings
             .push(format!("{title}: spec.websiteExposure is not supported; maintain its route yourself"));
     }
+    let retired = format!("{GROUP}/v1alpha1");
+    if items(&object["metadata"]["managedFields"]).any(|entry| entry["apiVersion"] == retired) {
+        found.warnings.push(format!(
+            "{title} was applied as v1alpha1, which this operator's CRDs do not serve; change its manifest to v1beta1"
+        ));
+    }
     match (inventory.is_switched(), condition(object, ConditionType::Adopted.as_str())) {
         (false, _) if is_deleted(object) => found.blockers.push(format!("the deletion of {title} is not finished")),
         (false, _) if object["status"]["phase"] != "Ready" => {
             found.warnings.push(format!("{title} is not Ready under garage-operator"));
         }
         (true, Some(adopted)) if adopted["status"] != "True" => {
-            found.pending.push(format!("{title}: {}", text(&adopted["message"])));
+            found.decisions.push(format!("{title}: {}", with_aliases(inventory, text(&adopted["message"]))));
         }
         (true, None) if object["status"]["phase"] == "Ready" => found.pending.push(format!(
             "{title}: the operator has not checked it yet. If that lasts, check the chart value buckets.manage"
         )),
         _ => {}
+    }
+}
+
+/// A difference names a bucket by the first 16 digits of its ID.
+fn with_aliases(inventory: &Inventory, message: &str) -> String {
+    inventory.others.iter().fold(message.to_owned(), |message, bucket| {
+        let status = &bucket["status"];
+        match text(&status["bucketId"]).get(..16).zip(status["globalAlias"].as_str()) {
+            Some((id, alias)) => {
+                message.replace(&format!("bucket {id} "), &format!("bucket {alias} ({id}) "))
+            }
+            None => message,
+        }
+    })
+}
+
+fn parse(object: &Value) -> Option<Object> {
+    Object::parse(text(&object["kind"]), object)
+}
+
+fn catalog(inventory: &Inventory) -> Catalog {
+    let mut catalog = Catalog::default();
+    for object in &inventory.others {
+        let name = Name::new(namespace(object), name(object));
+        match parse(object) {
+            Some(Object::Bucket(it)) => drop(catalog.buckets.insert(name, it.into())),
+            Some(Object::Key(it)) => drop(catalog.keys.insert(name, it.into())),
+            Some(Object::Grant(it)) => drop(catalog.grants.insert(name, it.into())),
+            None => {}
+        }
+    }
+    for place in &inventory.namespaces {
+        let labels = BTreeMap::deserialize(&place["metadata"]["labels"]).unwrap_or_default();
+        catalog.namespaces.insert(name(place).to_owned(), labels);
+    }
+    catalog
+}
+
+/// The references that this operator will refuse. garage-operator allows more, because it has no `bucketScope`.
+fn access(inventory: &Inventory, catalog: &Catalog, object: &Value, found: &mut Findings) {
+    let is_adopted =
+        condition(object, ConditionType::Adopted.as_str()).is_some_and(|it| it["status"] == "True");
+    for problem in parse(object).map(|it| it.forbidden(catalog)).unwrap_or_default() {
+        let what = format!("{}: {}", title(object), problem.message);
+        if !inventory.is_switched() {
+            found
+                .warnings
+                .push(format!("{what}. Do that after the switch; its access does not change until then"));
+        } else if !is_adopted {
+            found
+                .decisions
+                .push(format!("{what}. Do that before you accept its differences, or it loses that access"));
+        }
     }
 }

@@ -6,19 +6,12 @@ use serde_json::Value;
 use crate::Failure;
 use crate::cluster::{Cluster, Resource};
 
-const V1BETA1: &str = "garage.rajsingh.info/v1beta1";
-const CLUSTERS: Resource = Resource("garage.rajsingh.info/v1beta2", "GarageCluster", "garageclusters");
-const NODES: Resource = Resource(V1BETA1, "GarageNode", "garagenodes");
-const OTHERS: [Resource; 4] = [
-    Resource(V1BETA1, "GarageBucket", "garagebuckets"),
-    Resource(V1BETA1, "GarageKey", "garagekeys"),
-    Resource(V1BETA1, "GarageReferenceGrant", "garagereferencegrants"),
-    Resource(V1BETA1, "GarageAdminToken", "garageadmintokens"),
-];
-const CRDS: Resource =
+const OTHERS: [&str; 4] = ["GarageBucket", "GarageKey", "GarageReferenceGrant", "GarageAdminToken"];
+const CRDS: Resource<'_> =
     Resource("apiextensions.k8s.io/v1", "CustomResourceDefinition", "customresourcedefinitions");
+const SECRETS: Resource<'_> = Resource("v1", "Secret", "secrets");
 const ADMISSION: &str = "admissionregistration.k8s.io/v1";
-const WEBHOOKS: [Resource; 2] = [
+const WEBHOOKS: [Resource<'_>; 2] = [
     Resource(ADMISSION, "ValidatingWebhookConfiguration", "validatingwebhookconfigurations"),
     Resource(ADMISSION, "MutatingWebhookConfiguration", "mutatingwebhookconfigurations"),
 ];
@@ -34,16 +27,32 @@ pub struct Inventory {
     pub ours: Vec<Value>,
     /// The webhook configurations of garage-operator.
     pub webhooks: Vec<Value>,
+    /// The webhook configurations of this operator.
+    pub own_webhooks: Vec<Value>,
     pub clusters: Vec<Value>,
     pub nodes: Vec<Value>,
     /// Buckets, keys, grants and admin tokens.
     pub others: Vec<Value>,
+    /// The objects of any other kind of the API group, such as GarageReplication.
+    pub unknown: Vec<Value>,
     /// The metadata of the sites' claims.
     pub claims: Vec<Value>,
-    /// The metadata of the sites' Pods.
+    /// The sites' Pods.
     pub pods: Vec<Value>,
     /// The metadata of the Secrets with garage-operator's own admin tokens.
     pub token_secrets: Vec<Value>,
+    /// The metadata of the Secrets with the copies of the sites' tokens.
+    pub credentials: Vec<Value>,
+    /// The metadata of the Secrets in which Helm records its releases.
+    pub helm_records: Vec<Value>,
+    /// All other Deployments, and the metadata of the Secrets that Helm installed.
+    pub bystanders: Vec<Value>,
+    /// The metadata of all namespaces.
+    pub namespaces: Vec<Value>,
+    /// The Kubernetes Nodes.
+    pub machines: Vec<Value>,
+    /// The NetworkPolicies.
+    pub policies: Vec<Value>,
     /// Why a status may be outdated.
     pub doubts: Vec<String>,
 }
@@ -56,47 +65,87 @@ impl Inventory {
                 found.ours.push(deployment);
             } else if is_previous(&deployment) {
                 found.previous.push(deployment);
+            } else {
+                found.bystanders.push(deployment);
             }
         }
         for resource in WEBHOOKS {
-            let is_its =
-                |it: &Value| items(&it["webhooks"]).any(|it| previous::is_its_webhook(text(&it["name"])));
-            found.webhooks.extend(api.list_all(resource, "").await?.into_iter().filter(is_its));
+            for configuration in api.list_all(resource, "").await? {
+                if label_of(&configuration, label::APP_NAME) == Some(label::APP_NAME_HOLDFAST) {
+                    found.own_webhooks.push(configuration);
+                } else if items(&configuration["webhooks"])
+                    .any(|it| previous::is_its_webhook(text(&it["name"])))
+                {
+                    found.webhooks.push(configuration);
+                }
+            }
         }
-        for resource in [CLUSTERS, NODES].into_iter().chain(OTHERS) {
-            let Some(crd) = api.get_global(CRDS, &format!("{}.{GROUP}", resource.2)).await? else { continue };
-            found.crds.push(crd);
-            if !found.has_usable_crd() {
-                continue;
+        for listed in api.list_metadata(CRDS, "").await? {
+            if name(&listed).split_once('.').is_some_and(|(_, group)| group == GROUP) {
+                found.crds.extend(api.get_global(CRDS, name(&listed)).await?);
             }
-            let objects = api.list_all(resource, "").await?;
-            match resource.1 {
-                "GarageCluster" => found.clusters = objects,
-                "GarageNode" => found.nodes = objects,
-                _ => found.others.extend(objects),
-            }
+        }
+        if found.has_usable_crd() {
+            found.read_garage_objects(api).await?;
         }
         let claims = Resource("v1", "PersistentVolumeClaim", "persistentvolumeclaims");
         found.claims = api.list_metadata(claims, label::CLUSTER).await?;
-        found.pods = api.list_metadata(Resource("v1", "Pod", "pods"), label::CLUSTER).await?;
-        found.token_secrets =
-            api.list_metadata(Resource("v1", "Secret", "secrets"), previous::ADMIN_TOKEN_LABEL).await?;
+        found.pods = api.list_all(Resource("v1", "Pod", "pods"), label::CLUSTER).await?;
+        found.token_secrets = api.list_metadata(SECRETS, previous::ADMIN_TOKEN_LABEL).await?;
+        found.credentials = api.list_metadata(SECRETS, label::STATIC_CREDENTIALS_SNAPSHOT).await?;
+        found.helm_records = api.list_metadata(SECRETS, "owner=helm,status!=uninstalled").await?;
+        found
+            .bystanders
+            .extend(api.list_metadata(SECRETS, &format!("{}=Helm", label::APP_MANAGED_BY)).await?);
+        found.namespaces = api.list_metadata(Resource("v1", "Namespace", "namespaces"), "").await?;
+        found.machines = api.list_all(Resource("v1", "Node", "nodes"), "").await?;
+        found.policies =
+            api.list_all(Resource("networking.k8s.io/v1", "NetworkPolicy", "networkpolicies"), "").await?;
         Ok(found)
+    }
+
+    async fn read_garage_objects(&mut self, api: &Cluster) -> Result<(), Failure> {
+        for crd in &self.crds {
+            let names = &crd["spec"]["names"];
+            // The stored version needs no conversion webhook, which may be gone.
+            let version = format!("{GROUP}/{}", text(&stored_version(crd)["name"]));
+            let kind = text(&names["kind"]);
+            let list = match kind {
+                "GarageCluster" => &mut self.clusters,
+                "GarageNode" => &mut self.nodes,
+                _ if OTHERS.contains(&kind) => &mut self.others,
+                _ => &mut self.unknown,
+            };
+            list.extend(api.list_all(Resource(&version, kind, text(&names["plural"])), "").await?);
+        }
+        Ok(())
+    }
+
+    pub fn crd(&self, kind: &str) -> Option<&Value> {
+        self.crds.iter().find(|crd| crd["spec"]["names"]["kind"] == kind)
     }
 
     /// The CRD of GarageCluster.
     pub fn cluster_crd(&self) -> Option<&Value> {
-        self.crds.iter().find(|crd| crd["spec"]["names"]["kind"] == CLUSTERS.1)
+        self.crd("GarageCluster")
     }
 
     /// Whether GarageClusters are stored in the version that this operator stores.
     pub fn has_usable_crd(&self) -> bool {
-        let mut versions = self.cluster_crd().into_iter().flat_map(|crd| items(&crd["spec"]["versions"]));
-        versions.any(|version| version["name"] == "v1beta2" && version["storage"] == true)
+        self.cluster_crd().is_some_and(|crd| stored_version(crd)["name"] == "v1beta2")
     }
 
     pub fn previous_runs(&self) -> bool {
         self.previous.iter().any(has_pods)
+    }
+
+    pub fn ours_runs(&self) -> bool {
+        self.ours.iter().any(has_pods)
+    }
+
+    /// The Pods of a site that run Garage.
+    pub fn members<'a>(&'a self, cluster: &'a Value) -> impl Iterator<Item = &'a Value> {
+        self.pods.iter().filter(move |pod| belongs_to(pod, cluster) && !garage_container(pod).is_null())
     }
 
     /// Whether this operator has taken the other's place.
@@ -112,13 +161,32 @@ pub fn is_previous(deployment: &Value) -> bool {
         name.split([':', '@']).next() == Some(previous::NAME)
     };
     deployment["metadata"]["labels"][label::APP_NAME] == previous::NAME
-        || items(&deployment["spec"]["template"]["spec"]["containers"]).any(is_its_image)
+        || containers(deployment).any(is_its_image)
 }
 
 /// Whether a Deployment has a Pod, or will get one.
 pub fn has_pods(deployment: &Value) -> bool {
     deployment["spec"]["replicas"] != 0
         || deployment["status"]["replicas"].as_i64().is_some_and(|pods| pods > 0)
+}
+
+pub fn is_deleted(object: &Value) -> bool {
+    !object["metadata"]["deletionTimestamp"].is_null()
+}
+
+/// The entry of `spec.versions` in which a CRD's objects are stored, or null.
+pub fn stored_version(crd: &Value) -> &Value {
+    items(&crd["spec"]["versions"]).find(|version| version["storage"] == true).unwrap_or(&Value::Null)
+}
+
+/// The container of a Pod that runs Garage, or null.
+pub fn garage_container(pod: &Value) -> &Value {
+    items(&pod["spec"]["containers"]).find(|it| it["name"] == "garage").unwrap_or(&Value::Null)
+}
+
+/// The containers of a Deployment.
+pub fn containers(deployment: &Value) -> impl Iterator<Item = &Value> {
+    items(&deployment["spec"]["template"]["spec"]["containers"])
 }
 
 /// A string, or an empty one.
@@ -141,6 +209,10 @@ pub fn namespace(object: &Value) -> &str {
 
 pub fn annotation<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
     object["metadata"]["annotations"][key].as_str()
+}
+
+pub fn label_of<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
+    object["metadata"]["labels"][key].as_str()
 }
 
 pub fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {

@@ -1,8 +1,12 @@
 //! `kubectl holdfast migrate`: checks whether the sites of garage-operator can be adopted, prints the steps, and confirms the result
-//! (N83). It only reads, and needs neither the chart nor its CRDs.
+//! (N83). With `--back`, it does the same for the way back. It only reads, and needs neither the chart nor its CRDs.
 
+mod back;
 mod checks;
+mod image;
+mod installation;
 mod inventory;
+mod network;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -30,10 +34,18 @@ enum Verdict {
     Complete,
 }
 
+/// Which operator is to run the sites.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    Here,
+    Back,
+}
+
 /// Prints the report. With `verify`, only a complete migration is a success.
 pub async fn run(
     api: &Cluster,
     target: &Target,
+    direction: Direction,
     verify: bool,
     lease: Option<LeaseName>,
 ) -> Result<(), Failure> {
@@ -49,7 +61,8 @@ pub async fn run(
     if has_no_site && inventory.previous.is_empty() && inventory.webhooks.is_empty() {
         return Err(Failure::with(code::NOTHING, "found neither garage-operator nor a GarageCluster"));
     }
-    if inventory.is_switched() && inventory.has_usable_crd() && !inventory.clusters.is_empty() {
+    let has_sites = inventory.has_usable_crd() && !inventory.clusters.is_empty();
+    if direction == Direction::Here && inventory.is_switched() && has_sites {
         // An old status confirms nothing, so the sites are read again after the operator was seen running.
         let mut sites = api.sites(None, true).await?;
         Box::pin(Checker::new(api, lease).annotate(&mut sites)).await;
@@ -59,7 +72,10 @@ pub async fn run(
             inventory.doubts.extend(notices);
         }
     }
-    let (verdict, text) = report(&inventory, &Tools::new(target));
+    let (verdict, text) = match direction {
+        Direction::Here => report(&inventory, &Tools::new(target)),
+        Direction::Back => back::report(&inventory, &Tools::new(target)),
+    };
     print(&text)?;
     match verdict {
         Verdict::Blocked => {
@@ -73,56 +89,63 @@ pub async fn run(
 }
 
 fn report(inventory: &Inventory, tools: &Tools) -> (Verdict, String) {
-    let Findings { sites, blockers, warnings, pending } = checks::check(inventory);
-    let steps = steps::remaining(inventory, tools);
-    let verdict = if !blockers.is_empty() {
-        Verdict::Blocked
+    let found = checks::check(inventory);
+    let mut steps = steps::remaining(inventory, tools);
+    let (verdict, conclusion) = if !found.blockers.is_empty() {
+        steps.clear();
+        if inventory.previous_runs() {
+            (Verdict::Blocked, "Do not migrate yet. Nothing was changed.")
+        } else {
+            // These block claims in the whole cluster, whatever else is wrong.
+            steps.extend(steps::delete_webhooks(inventory, tools));
+            (
+                Verdict::Blocked,
+                "garage-operator is not running, and this operator cannot take over everything. Start garage-operator again if a \
+                 blocker needs it, and never run both.",
+            )
+        }
     } else if !steps.is_empty() {
-        Verdict::Ready
-    } else if pending.is_empty() {
-        Verdict::Complete
+        steps.push(tools.confirm("--verify"));
+        (Verdict::Ready, "Ready to migrate. Nothing was changed. Run these steps without a pause:")
+    } else if !found.decisions.is_empty() {
+        (
+            Verdict::Adopting,
+            "The migration is not confirmed yet. Resolve what is waiting for you, then run this command again.",
+        )
+    } else if !found.pending.is_empty() {
+        (Verdict::Adopting, "The migration is not confirmed yet. Run this command again in a minute.")
     } else {
-        Verdict::Adopting
+        steps = steps::afterwards(inventory, tools);
+        (Verdict::Complete, "The migration is complete.")
     };
+    (verdict, render(&checks::operators(inventory), &found, conclusion, &steps))
+}
+
+fn render(operators: &[String], found: &Findings, conclusion: &str, steps: &[Step]) -> String {
+    // Names and messages come from the cluster, and must not control the terminal.
+    let plain = |line: &str| line.replace(char::is_control, " ");
     let mut text = String::new();
-    for (title, lines) in [
-        ("Operators", &checks::operators(inventory)),
-        ("Sites", &sites),
-        ("Warnings", &warnings),
-        ("Blockers", &blockers),
-        ("Not confirmed yet", &pending),
-    ] {
-        if !lines.is_empty() {
-            let _ = writeln!(text, "{title}");
-            for line in lines {
-                // Names and messages come from the cluster, and must not control the terminal.
-                let _ = writeln!(text, "  - {}", line.replace(char::is_control, " "));
-            }
-            text.push('\n');
+    let sections: [(&str, &[String]); 6] = [
+        ("Operators", operators),
+        ("Sites", &found.sites),
+        ("Warnings", &found.warnings),
+        ("Blockers", &found.blockers),
+        ("Waiting for you", &found.decisions),
+        ("Not confirmed yet", &found.pending),
+    ];
+    for (title, lines) in sections.into_iter().filter(|(_, lines)| !lines.is_empty()) {
+        let _ = writeln!(text, "{title}");
+        for line in lines {
+            let _ = writeln!(text, "  - {}", plain(line));
         }
+        text.push('\n');
     }
-    text.push_str(match verdict {
-        Verdict::Blocked if inventory.previous_runs() => "Do not migrate yet. Nothing was changed.\n",
-        Verdict::Blocked => {
-            "garage-operator is not running, and this operator cannot take over everything. Start garage-operator again if a blocker \
-             needs it, and never run both.\n"
-        }
-        Verdict::Ready => "Ready to migrate. Nothing was changed. Run these steps without a pause:\n",
-        Verdict::Adopting => "The migration is not confirmed yet. Run this command again in a minute.\n",
-        Verdict::Complete => "The migration is complete.\n",
-    });
-    let steps = match verdict {
-        Verdict::Ready => [steps, vec![steps::confirm(tools)]].concat(),
-        // These block claims in the whole cluster, whatever else is wrong.
-        Verdict::Blocked if !inventory.previous_runs() => steps::delete_webhooks(inventory, tools, &[]),
-        Verdict::Complete => steps::afterwards(inventory, tools),
-        Verdict::Blocked | Verdict::Adopting => Vec::new(),
-    };
+    let _ = writeln!(text, "{conclusion}");
     for (index, Step { what, commands }) in steps.iter().enumerate() {
-        let _ = writeln!(text, "\n{}. {what}", index + 1);
+        let _ = writeln!(text, "\n{}. {}", index + 1, plain(what));
         for command in commands {
             let _ = writeln!(text, "     {command}");
         }
     }
-    (verdict, text)
+    text
 }

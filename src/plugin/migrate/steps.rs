@@ -1,16 +1,22 @@
 //! The commands that an administrator runs for a migration. Pure.
 
 use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason};
-use holdfast_crds::names::{flux, previous};
+use holdfast_crds::names::{label, previous};
 use serde_json::Value;
 
+use super::installation::{self, Installation, RELEASE_NAME, RELEASE_NAMESPACE, release};
 use super::inventory::{
-    Inventory, annotation, belongs_to, condition, has_pods, items, name, namespace, text,
+    Inventory, annotation, belongs_to, condition, containers, items, name, namespace, stored_version,
 };
+use super::{back, image};
 use crate::cli::Target;
 
-const KEEP: &str = "helm.sh/resource-policy";
-const INJECT_CA: &str = "cert-manager.io/inject-ca-from";
+pub const INJECT_CA: &str = "cert-manager.io/inject-ca-from";
+/// Where the printed steps install the operator.
+pub const DEFAULT_NAMESPACE: &str = "garage-holdfast";
+/// Helm 4 otherwise refuses to change a field of a CRD that another tool has set.
+pub const FORCE: &str = "--server-side=true --force-conflicts";
+pub const FORCE_NOTE: &str = "With Helm 3, leave out the last two flags.";
 
 /// What to do, and its commands.
 #[derive(Debug, Clone)]
@@ -19,7 +25,7 @@ pub struct Step {
     pub commands: Vec<String>,
 }
 
-fn step(what: &str, commands: Vec<String>) -> Step {
+pub fn step(what: &str, commands: Vec<String>) -> Step {
     Step { what: what.to_owned(), commands }
 }
 
@@ -43,10 +49,26 @@ impl Tools {
             helm: format!("{file}{}", flag("kube-context", context)),
         }
     }
+
+    pub fn kubectl(&self) -> String {
+        format!("kubectl{}", self.kubectl)
+    }
+
+    pub fn kubectl_in(&self, namespace: &str) -> String {
+        format!("{} -n {}", self.kubectl(), word(namespace))
+    }
+
+    pub fn helm(&self) -> String {
+        format!("helm{}", self.helm)
+    }
+
+    pub fn confirm(&self, flags: &str) -> Step {
+        step("Confirm the result.", vec![format!("kubectl holdfast{} migrate {flags}", self.kubectl)])
+    }
 }
 
 /// One word of a shell command.
-fn word(text: &str) -> String {
+pub fn word(text: &str) -> String {
     if !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./=,:@".contains(c)) {
         text.to_owned()
     } else {
@@ -54,73 +76,24 @@ fn word(text: &str) -> String {
     }
 }
 
-/// The namespace and name of an object's Helm release.
-fn release(object: &Value) -> Option<(&str, &str)> {
-    annotation(object, "meta.helm.sh/release-namespace").zip(annotation(object, "meta.helm.sh/release-name"))
+pub fn words<'a>(all: impl Iterator<Item = &'a str>) -> String {
+    all.map(word).collect::<Vec<_>>().join(" ")
 }
 
-/// Whether `helm uninstall` keeps a CRD. Helm reads the annotation from the release's manifest, so one that was added by hand does
-/// not count.
-fn is_kept(crd: &Value) -> bool {
-    let sets_it = |entry: &Value| {
-        entry["manager"] == "helm"
-            && !entry["fieldsV1"]["f:metadata"]["f:annotations"][format!("f:{KEEP}")].is_null()
-    };
-    annotation(crd, KEEP) == Some("keep") && items(&crd["metadata"]["managedFields"]).any(sets_it)
-}
-
-/// The tool that would restore a Deployment.
-fn gitops_tool(deployment: &Value) -> Option<&'static str> {
-    let has_label = |key: &str| !deployment["metadata"]["labels"][key].is_null();
-    if has_label("helm.toolkit.fluxcd.io/name") || has_label(flux::KUSTOMIZATION) {
-        Some("Flux")
-    } else if has_label("argocd.argoproj.io/instance")
-        || annotation(deployment, "argocd.argoproj.io/tracking-id").is_some()
-    {
-        Some("Argo CD")
-    } else {
-        None
-    }
+/// The installations of garage-operator.
+pub fn installations(inventory: &Inventory) -> Vec<Installation<'_>> {
+    inventory.previous.iter().map(|it| Installation::new(inventory, previous::NAME, it)).collect()
 }
 
 /// The steps that have not been run yet.
 pub fn remaining(inventory: &Inventory, tools: &Tools) -> Vec<Step> {
     let Tools { kubectl, helm } = tools;
-    let (mut steps, mut uninstalled) = (Vec::new(), Vec::new());
-    for deployment in inventory.previous.iter().filter(|it| has_pods(it)) {
-        let tool = gitops_tool(deployment);
-        let keeps_crds =
-            |own: &(&str, &str)| inventory.crds.iter().all(|crd| release(crd) != Some(*own) || is_kept(crd));
-        if let Some(own) = release(deployment).filter(|own| tool.is_none() && keeps_crds(own)) {
-            let (place, release) = (word(own.0), word(own.1));
-            let command =
-                format!("helm{helm} uninstall {release} --namespace {place} --cascade foreground --wait");
-            steps.push(step("Uninstall garage-operator. Its CRDs and your objects stay.", vec![command]));
-            uninstalled.push(own);
-            continue;
-        }
-        steps.extend(tool.map(|tool| {
-            let what = format!(
-                "Suspend garage-operator in {tool}, or {tool} will start it again. Do not remove it from Git yet: pruning its CRDs \
-                 deletes every site."
-            );
-            step(&what, Vec::new())
-        }));
-        let labels = deployment["spec"]["selector"]["matchLabels"].as_object().into_iter().flatten();
-        let selector: Vec<String> = labels.map(|(key, value)| format!("{key}={}", text(value))).collect();
-        let kubectl = format!("kubectl{kubectl} -n {}", word(namespace(deployment)));
-        steps.push(step(
-            "Stop garage-operator. Do not uninstall it: that may delete its CRDs, and every site with them.",
-            vec![
-                format!("{kubectl} scale deployment {} --replicas=0", word(name(deployment))),
-                format!(
-                    "{kubectl} wait pods --selector {} --for=delete --timeout=5m",
-                    word(&selector.join(","))
-                ),
-            ],
-        ));
+    let mut steps: Vec<Step> = installations(inventory).iter().flat_map(|it| it.stop(tools)).collect();
+    steps.extend(delete_webhooks(inventory, tools));
+    if inventory.previous_runs() && !inventory.ours_runs() {
+        // What an earlier installation of this operator left would count as current.
+        steps.extend(back::clean_up(inventory, tools));
     }
-    steps.extend(delete_webhooks(inventory, tools, &uninstalled));
     let is_ours = |from: &&str| {
         inventory.ours.iter().any(|it| *from == format!("{}/{}-webhook", namespace(it), name(it)))
     };
@@ -134,45 +107,84 @@ pub fn remaining(inventory: &Inventory, tools: &Tools) -> Vec<Step> {
     }
     if inventory.ours.is_empty() {
         steps.push(step(
-            "Install garage-holdfast. Replace CHART with the chart's location, and add your values.",
+            &format!(
+                "Install garage-holdfast. Replace CHART with the chart's location, and add your values. {FORCE_NOTE} New Garage Pods \
+                 will run its image as an init container, so a site needs spec.imagePullSecrets if the image is private."
+            ),
             vec![format!(
-                "helm{helm} install garage-holdfast CHART --namespace garage-holdfast --create-namespace --take-ownership --wait"
+                "helm{helm} install garage-holdfast CHART --namespace {DEFAULT_NAMESPACE} --create-namespace --take-ownership --wait {FORCE}"
             )],
         ));
     }
+    steps.extend(replace_bucket_crds(inventory, tools));
     steps
 }
 
-/// Deletes the webhook configurations that the `uninstalled` releases do not take with them.
-pub fn delete_webhooks(inventory: &Inventory, tools: &Tools, uninstalled: &[(&str, &str)]) -> Vec<Step> {
-    let left =
-        inventory.webhooks.iter().filter(|it| release(it).is_none_or(|own| !uninstalled.contains(&own)));
-    let delete = |it: &Value| {
-        format!("kubectl{} delete {} {}", tools.kubectl, text(&it["kind"]).to_lowercase(), word(name(it)))
-    };
-    let commands: Vec<String> = left.map(delete).collect();
-    if commands.is_empty() {
-        return Vec::new();
-    }
-    vec![step("Delete garage-operator's webhook configurations.", commands)]
+pub fn delete_webhooks(inventory: &Inventory, tools: &Tools) -> Option<Step> {
+    installation::delete_webhooks(previous::NAME, &inventory.webhooks, &installations(inventory), tools)
 }
 
-pub fn confirm(tools: &Tools) -> Step {
-    step("Confirm the result.", vec![format!("kubectl holdfast{} migrate --verify", tools.kubectl)])
+fn manages_buckets(deployment: &Value) -> bool {
+    let has = |flag: &str| containers(deployment).flat_map(|it| items(&it["args"])).any(|it| it == flag);
+    has("--buckets-manage=true") || !(has("--buckets-manage=false") || has("--pools-manage=false"))
+}
+
+/// The chart takes these CRDs over only together with that of GarageCluster, and its earlier releases never did (N103).
+fn replace_bucket_crds(inventory: &Inventory, tools: &Tools) -> Option<Step> {
+    let operator = inventory.ours.iter().find(|it| manages_buckets(it))?;
+    let lacks = |(kind, field): (&str, &str)| {
+        let pointer = format!("/schema/openAPIV3Schema/properties/spec/properties/{field}");
+        inventory.crd(kind).is_some_and(|crd| stored_version(crd).pointer(&pointer).is_none())
+    };
+    let fields =
+        [("GarageBucket", "deletionPolicy"), ("GarageReferenceGrant", "to/items/properties/bucketScope")];
+    if !fields.into_iter().any(lacks) {
+        return None;
+    }
+    let what = "Replace the CRDs of buckets, keys and grants, which lack deletionPolicy or bucketScope.";
+    let operator = Installation::new(inventory, label::APP_NAME_HOLDFAST, operator);
+    let Some((place, own)) =
+        operator.release.filter(|own| inventory.cluster_crd().and_then(release) == Some(*own))
+    else {
+        return Some(step(
+            &format!("{what} Apply those of this release, which `garage-holdfast crds` prints."),
+            Vec::new(),
+        ));
+    };
+    let crds = ["GarageBucket", "GarageKey", "GarageReferenceGrant"]
+        .into_iter()
+        .filter_map(|kind| inventory.crd(kind));
+    let (kubectl, crds, place, own) = (tools.kubectl(), words(crds.map(name)), word(place), word(own));
+    let mut commands = vec![
+        format!("{kubectl} label crd {crds} --overwrite {}=Helm", label::APP_MANAGED_BY),
+        format!("{kubectl} annotate crd {crds} --overwrite {RELEASE_NAME}={own} {RELEASE_NAMESPACE}={place}"),
+    ];
+    if let Some(tool) = operator.gitops {
+        return Some(step(
+            &format!("{what} Afterwards, force {} to upgrade garage-holdfast.", tool.name),
+            commands,
+        ));
+    }
+    commands.push(format!(
+        "{} upgrade {own} CHART --namespace {place} --reuse-values --wait {FORCE}",
+        tools.helm()
+    ));
+    Some(step(&format!("{what} Replace CHART with the chart's location. {FORCE_NOTE}"), commands))
 }
 
 /// What is left to do on sites that were adopted.
 pub fn afterwards(inventory: &Inventory, tools: &Tools) -> Vec<Step> {
     let flags = &tools.kubectl;
-    let (mut proofs, mut tokens) = (Vec::new(), Vec::new());
+    let (mut pulls, mut proofs, mut tokens) = (Vec::new(), Vec::new(), Vec::new());
     for cluster in inventory.clusters.iter().filter(|it| !it["spec"]["storage"].is_null()) {
         let place = namespace(cluster);
+        pulls.extend(image::trials(inventory, cluster, tools));
         let redundancy = condition(cluster, ConditionType::FullyReplicated.as_str());
         if redundancy.is_none_or(|it| it["reason"] == FullyReplicatedReason::NotVerified.as_str()) {
             proofs.push(format!("kubectl holdfast{flags} verify -n {place} {}", name(cluster)));
         }
         let secret = inventory.token_secrets.iter().find(|it| belongs_to(it, cluster));
-        let pod = inventory.pods.iter().find(|it| belongs_to(it, cluster));
+        let pod = inventory.members(cluster).next();
         // Garage takes a prefix of the ID, so an empty one must never be printed.
         let id = annotation(cluster, previous::ADMIN_TOKEN_ID).filter(|id| id.len() >= 16);
         if let (Some(secret), Some(pod), Some(id)) = (secret, pod, id) {
@@ -186,8 +198,13 @@ pub fn afterwards(inventory: &Inventory, tools: &Tools) -> Vec<Step> {
         }
     }
     let steps = [
+        step(
+            "Before a member restarts, test that its Node can pull the image. Each command must print a version.",
+            pulls,
+        ),
         step("Request a first proof. A hold needs one.", proofs),
         step("When you no longer plan to go back, revoke garage-operator's admin token.", tokens),
     ];
-    steps.into_iter().filter(|step| !step.commands.is_empty()).collect()
+    let removals = installations(inventory).into_iter().flat_map(|it| it.remove(tools));
+    steps.into_iter().filter(|step| !step.commands.is_empty()).chain(removals).collect()
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use regex_lite::Regex;
 
 /// Letters of the rules.
-const CODE: &str = r"(?:^|[^\w:./-])([BVCOPFHRNKGD]\d{1,2}[a-z]?)(?:$|[^\w:/-]|[:/-](?:$|\W))";
+const CODE: &str = r"(?:^|[^\w:./-])([BVCOPFHRNKGD]\d{1,3}[a-z]?)(?:$|[^\w:/-]|[:/-](?:$|\W))";
 /// What a person may read as a rule or a reference: everything but generated lists of packages and text of others.
 const READ: [&str; 10] = ["rs", "md", "sh", "yaml", "yml", "toml", "tpl", "go", "json", "txt"];
 
