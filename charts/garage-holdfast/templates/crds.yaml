@@ -1,17 +1,26 @@
+{{- /* Which release owns a CRD in the cluster: "this", "other", or "none" if it does not exist. */}}
+{{- define "holdfast.crdOwner" -}}
+{{- $release := (first .).Release -}}
+{{- $live := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" (last .) -}}
+{{- $owner := dig "metadata" "annotations" dict $live -}}
+{{- if not $live -}}none
+{{- else if and (eq (get $owner "meta.helm.sh/release-name") $release.Name) (eq (get $owner "meta.helm.sh/release-namespace") $release.Namespace) -}}this
+{{- else -}}other
+{{- end -}}
+{{- end -}}
 {{- if .Values.crds.install }}
 {{- $root := . }}
 {{- if not (.Files.Glob "files/crds/*.yaml") }}
 {{- fail "this copy of the chart has no files/crds, so it cannot install the CustomResourceDefinitions: copy the whole charts/garage-holdfast directory again, or set crds.install=false and apply the output of `garage-holdfast crds`" }}
 {{- end }}
+{{- $migrates := eq (include "holdfast.crdOwner" (list . "garageclusters.garage.rajsingh.info")) "other" }}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 {{- $crd := $root.Files.Get $path | fromYaml }}
 {{- $install := true }}
 {{- if has $crd.spec.names.kind (list "GarageBucket" "GarageKey" "GarageReferenceGrant") }}
-{{- /* Helm refuses to manage a CRD that another release or tool created. The operator works with that one too. */}}
-{{- $live := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" $crd.metadata.name }}
-{{- $owner := dig "metadata" "annotations" dict $live }}
-{{- $ours := and (eq (get $owner "meta.helm.sh/release-name") $root.Release.Name) (eq (get $owner "meta.helm.sh/release-namespace") $root.Release.Namespace) }}
-{{- $install = or $ours (and (not $live) (include "holdfast.buckets" $root)) }}
+{{- /* Helm refuses a CRD of another release or tool unless it has --take-ownership, which a migration needs anyway (N103). */}}
+{{- $owner := include "holdfast.crdOwner" (list $root $crd.metadata.name) }}
+{{- $install = or (eq $owner "this") (and (include "holdfast.buckets" $root) (or (eq $owner "none") $migrates)) }}
 {{- end }}
 {{- $_ := set $crd.metadata "labels" (include "holdfast.labels" $root | fromYaml) }}
 {{- $annotations := default dict $crd.metadata.annotations }}
