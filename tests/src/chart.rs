@@ -9,6 +9,10 @@ use serde_json::Value;
 use crate::bed::{assets, tools};
 use crate::error::{Doing as _, Error, Result};
 
+/// If this variable is set, a test passes without checking anything when Helm, Prometheus or mdBook is missing. Only `make check`
+/// sets it, so that it works before `make assets`.
+pub const SKIP_MISSING_TOOLS: &str = "HOLDFAST_SKIP_MISSING_TOOLS";
+
 /// Values that switch on everything that is off by default.
 pub const EVERYTHING: &[&str] = &[
     "networkPolicy.enabled=true",
@@ -18,8 +22,8 @@ pub const EVERYTHING: &[&str] = &[
     "metrics.dashboard.enabled=true",
 ];
 
-/// Runs `helm template` with values as `--set-json` takes them, and returns the objects. `None` where helm was not
-/// built and no bed is wanted either.
+/// Runs `helm template` with values as `--set-json` takes them, and returns the objects. `None` if Helm is missing and
+/// [`SKIP_MISSING_TOOLS`] is set.
 ///
 /// # Errors
 /// What helm says when it refuses, for example by the schema.
@@ -67,11 +71,11 @@ pub fn package(into: &Path) -> Result<Option<std::path::PathBuf>> {
     archive.map(Some).ok_or_else(|| Error::other("helm package made no archive".to_owned()))
 }
 
-/// A binary of `tests/assets.sh`; `None`, with a line that says so, where it is not there and no bed is wanted either.
+/// A program from `tests/assets.sh`. A missing one is an error, or `None` if [`SKIP_MISSING_TOOLS`] is set.
 pub fn built(binary: Result<std::path::PathBuf>) -> Result<Option<std::path::PathBuf>> {
     match binary {
         Ok(binary) => Ok(Some(binary)),
-        Err(error) if std::env::var_os("HOLDFAST_NO_BED").is_some() => {
+        Err(error) if std::env::var_os(SKIP_MISSING_TOOLS).is_some() => {
             eprintln!("skipped: {error}");
             Ok(None)
         }

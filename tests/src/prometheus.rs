@@ -48,7 +48,7 @@ pub struct Prometheus {
 
 impl Prometheus {
     /// Starts one with these targets and with `rules` (the `spec` of a PrometheusRule), and waits until it has
-    /// scraped each target twice. `None`, with a line that says so, where it is not built and no bed is wanted either.
+    /// scraped each target twice. `None` if Prometheus is missing and [`built`] allows that.
     ///
     /// # Errors
     /// It did not come so far in time: with its log, or with why a target could not be scraped.

@@ -9,7 +9,7 @@ use std::process::Command;
 use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, PoolsReason, RemovalReason};
 use holdfast_crds::status::{ServiceOperation, ServicePhase};
 use holdfast_tests::bed::{assets, tools::workspace};
-use holdfast_tests::chart::{EVERYTHING, built, of_kind, template};
+use holdfast_tests::chart::{EVERYTHING, SKIP_MISSING_TOOLS, built, of_kind, template};
 use serde_json::Value;
 
 fn cases() -> String {
@@ -43,6 +43,30 @@ fn every_alert_fires_when_it_should_and_not_when_it_should_not() {
     std::fs::write(folder.path().join("alerts.yaml"), cases()).unwrap();
     promtool(&tool, &["check", "rules", "--lint=all", "--lint-fatal", "rules.yaml"], folder.path());
     promtool(&tool, &["test", "rules", "alerts.yaml"], folder.path());
+}
+
+/// Runs the test above again, as `tests/run.sh` does, with a cache that lacks a tool.
+#[test]
+fn a_missing_helm_or_promtool_fails_a_test_unless_skipping_was_requested() {
+    let Some(helm) = built(assets::control_plane("helm", assets::KUBERNETES)).unwrap() else { return };
+    let (empty, only_helm) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    std::os::unix::fs::symlink(helm, only_helm.path().join("helm")).unwrap();
+    for (missing, programs) in [("helm", empty.path()), ("promtool", only_helm.path())] {
+        for may_skip in [false, true] {
+            let mut test = Command::new(std::env::current_exe().unwrap());
+            test.args([
+                "--exact",
+                "every_alert_fires_when_it_should_and_not_when_it_should_not",
+                "--nocapture",
+            ]);
+            test.env("HOLDFAST_NO_BED", "1").env_remove(SKIP_MISSING_TOOLS);
+            test.env("XDG_CACHE_HOME", empty.path()).env("HOLDFAST_PROGRAMS", programs);
+            let output = test.envs(may_skip.then_some((SKIP_MISSING_TOOLS, "1"))).output().unwrap();
+            let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+            assert_eq!(output.status.success(), may_skip, "without {missing}: {said}");
+            assert!(said.contains(&format!("/{missing}")), "{missing} is not named: {said}");
+        }
+    }
 }
 
 #[test]
