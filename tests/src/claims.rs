@@ -56,6 +56,18 @@ pub async fn add_volumes(bed: &Bed, node: &str, set: &str) -> Result<()> {
     bed.apply(&manifest(node, set)?).await.map(drop)
 }
 
+/// Whether a disruption budget refuses to evict the member with this GarageNode now. Nothing is evicted.
+pub async fn eviction_is_refused(bed: &Bed, site: &Site, member: &str) -> Result<bool> {
+    let path = format!("/api/v1/namespaces/{}/pods/{member}-0/eviction", site.namespace);
+    let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": format!("{member}-0")},
+        "deleteOptions": {"dryRun": ["All"]}});
+    match bed.kubectl_with(&["create", "--raw", &path, "-f", "-"], Some(&eviction.to_string())).await {
+        Ok(_) => Ok(false),
+        Err(error) if error.to_string().contains("disruption budget") => Ok(true),
+        Err(error) => Err(error),
+    }
+}
+
 /// The fields of `spec.storage` that ask for a default group on these volumes.
 pub(crate) fn default_group(replicas: usize) -> Value {
     let mut storage = json!({"replicas": replicas});

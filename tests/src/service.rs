@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::bed::Bed;
+use crate::claims;
 use crate::error::{Error, Result};
 use crate::site::{ASKED_EVERY, Site, condition};
 use crate::times::sleep;
@@ -33,8 +34,14 @@ impl Site {
         .await
     }
 
-    /// Puts new, empty, marked disks into a machine, for metadata and data.
+    /// Puts new, empty disks into a machine, for metadata and data. Those of a pool are marked. A member on claims keeps its
+    /// claims and its first PersistentVolumes.
     pub fn swap_disks(&self, bed: &Bed, node: &str) -> Result<()> {
+        if self.claim_nodes.iter().any(|one| one == node) {
+            return claims::disks(claims::FIRST)
+                .iter()
+                .try_for_each(|(path, _)| bed.disks.replace(node, path));
+        }
         let pool = self.pools.iter().find(|pool| pool.nodes.iter().any(|one| one == node));
         let pool = pool.ok_or_else(|| Error::other(format!("no pool of {} has {node}", self.name)))?;
         for path in [pool.metadata(), pool.data()] {

@@ -1,19 +1,26 @@
-//! A hold and a replacement on a real Garage site while calls fail, machines lose power and other clients interfere.
+//! A hold and a replacement on a real Garage site while calls fail, machines lose power and other clients interfere. At the end,
+//! all members lose their databases.
+//!
+//! The members are on claims. With `HOLDFAST_POOL=1`, which `make soak` sets, they are in a pool.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+use std::fs;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use holdfast_tests::bed::{self, Bed, assets};
+use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::Load;
 use holdfast_tests::proxy::Fault;
-use holdfast_tests::service::{HOLD, REPLACE};
+use holdfast_tests::service::{HOLD, REPLACE, VERIFY, answered};
 use holdfast_tests::site::{Member, Site, condition};
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, test};
-use serde_json::json;
+use nix::sys::signal::Signal;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -38,14 +45,49 @@ fn main() -> ExitCode {
             test!(a_replacement_survives_failing_calls_a_second_machine_and_a_deleted_pod),
             test!(a_layout_that_was_changed_while_a_member_was_dead_does_not_stop_its_replacement),
             test!(everything_is_there_after_all_of_that),
+            test!(a_proof_launches_no_blocks_repair_while_every_database_is_missing),
         ],
     )
 }
 
 fn site() -> Site {
-    let mut site = Site::new(assets::GARAGE);
+    let mut site = if is_pool() { Site::new(assets::GARAGE) } else { Site::on_claims(assets::GARAGE) };
     site.spec = json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": "10s"}});
     site
+}
+
+fn is_pool() -> bool {
+    std::env::var_os("HOLDFAST_POOL").is_some()
+}
+
+/// The metadata directory and the data directory on each Node.
+fn directories(site: &Site) -> [String; 2] {
+    match site.pools.first() {
+        Some(pool) => [pool.metadata(), pool.data()],
+        None => ["metadata", "data"].map(|volume| claims::path(FIRST, volume)),
+    }
+}
+
+/// The name that requests and conditions use for the member on a Node. The scheduler places members on claims.
+async fn name_on(bed: &Bed, site: &Site, node: &str) -> Result<String, Error> {
+    if let Some(pool) = site.pools.first() {
+        return Ok(format!("{}/{node}", pool.name));
+    }
+    let volume = format!("{node}-{FIRST}-data");
+    let claim = bed.kubectl(&["get", "pv", &volume, "-o", "jsonpath={.spec.claimRef.name}"]).await?;
+    let name = claim.trim().strip_prefix("data-").and_then(|pod| pod.strip_suffix("-0"));
+    name.map(str::to_owned).ok_or_else(|| Error::other(format!("{volume} has the claim {claim:?}")))
+}
+
+/// The recorded identity of a member, by the name from [`name_on`].
+async fn identity(bed: &Bed, site: &Site, name: &str) -> Result<String, Error> {
+    site.identity(bed, name.rsplit('/').next().unwrap()).await
+}
+
+/// The block files on each Node.
+fn blocks(bed: &Bed, site: &Site) -> Result<Vec<Vec<PathBuf>>, Error> {
+    let [_, data] = directories(site);
+    site.nodes().iter().map(|node| bed.disks.blocks(node, &data)).collect()
 }
 
 /// The members on every Node but one.
@@ -80,18 +122,27 @@ async fn unconfirmed(bed: &Bed, site: &Site, pod: &str) -> TestResult {
     Ok(())
 }
 
+/// Brings the site up, writes objects and proves them, unless an earlier test did.
+async fn start(bed: &Bed, site: &Site) -> Result<&'static Load, Error> {
+    if let Some(written) = WRITTEN.get() {
+        return Ok(written);
+    }
+    site.stand(bed).await?;
+    let load = Load::new(Arc::new(site.store(&site.members(bed).await?, "before").await?));
+    load.write(20, 40_000).await?;
+    let written = WRITTEN.get_or_init(|| load);
+    site.verify(bed, "before-the-hold", PROOF).await?;
+    Ok(written)
+}
+
 async fn a_machine_that_lost_its_power_in_a_hold_is_safe_only_when_its_end_is_certain(
     bed: Arc<Bed>,
 ) -> TestResult {
-    bed.stand().await?;
     let site = site();
-    site.bring_up(&bed).await?;
-    let load = Load::new(Arc::new(site.store(&site.members(&bed).await?, "before").await?));
-    load.write(20, 40_000).await?;
-    WRITTEN.get_or_init(|| load);
-    site.verify(&bed, "before-the-hold", PROOF).await?;
+    start(&bed, &site).await?;
 
     let held = site.member(&bed, "kn-3").await?;
+    let (name, other) = (name_on(&bed, &site, "kn-3").await?, name_on(&bed, &site, "kn-2").await?);
     let rest = others(&bed, &site, "kn-3").await?;
     bed.kubectl(&["cordon", "kn-3"]).await?;
     // What keeps the Pod's object keeps it longer than its process: nobody confirms an end meanwhile.
@@ -101,16 +152,15 @@ async fn a_machine_that_lost_its_power_in_a_hold_is_safe_only_when_its_end_is_ce
     bed.kubectl(&["-n", namespace, "patch", "pod", &held.pod, "--type=merge", "-p", &keep]).await?;
     let machine = bed.agent("kn-3")?;
     machine.overlook_end(namespace, &held.pod)?;
-    site.annotate(&bed, HOLD, Some("fast/kn-3")).await?;
-    said(&bed, &site, OUT_OF_SERVICE, "Terminating", &["kn-3"]).await?;
+    site.annotate(&bed, HOLD, Some(&name)).await?;
+    said(&bed, &site, OUT_OF_SERVICE, "Terminating", &[&name]).await?;
     machine.power_off().await;
 
     // Another machine cannot be held meanwhile, and this one's identity cannot be replaced.
-    let refused =
-        site.annotate(&bed, HOLD, Some("fast/kn-2")).await.expect_err("a hold was moved").to_string();
-    assert!(refused.contains("kn-3"), "{refused}");
-    let id = site.identity(&bed, "kn-3").await?;
-    let both = site.annotate(&bed, REPLACE, Some(&format!("fast/kn-3/{id}"))).await;
+    let refused = site.annotate(&bed, HOLD, Some(&other)).await.expect_err("a hold was moved").to_string();
+    assert!(refused.contains(&name), "{refused}");
+    let id = identity(&bed, &site, &name).await?;
+    let both = site.annotate(&bed, REPLACE, Some(&format!("{name}/{id}"))).await;
     both.expect_err("a replacement was accepted beside a hold");
 
     let deadline = Instant::now() + 3 * MINUTE;
@@ -136,7 +186,7 @@ async fn a_machine_that_lost_its_power_in_a_hold_is_safe_only_when_its_end_is_ce
     unconfirmed(&bed, &site, "disappeared").await?;
     // The administrator looked: the machine is off.
     bed.kubectl(&["taint", "node", "kn-3", &format!("{OFF}=nodeshutdown:NoExecute")]).await?;
-    said(&bed, &site, OUT_OF_SERVICE, "SafeToService", &["kn-3"]).await?;
+    said(&bed, &site, OUT_OF_SERVICE, "SafeToService", &[&name]).await?;
 
     // While Garage does not answer nobody knows, and what was said is taken back.
     let proxies = rest.iter().map(|member| bed.admin_proxy(member)).collect::<Result<Vec<_>, _>>()?;
@@ -150,10 +200,14 @@ async fn a_machine_that_lost_its_power_in_a_hold_is_safe_only_when_its_end_is_ce
     for proxy in &proxies {
         proxy.heal();
     }
-    said(&bed, &site, OUT_OF_SERVICE, "SafeToService", &["kn-3"]).await?;
+    said(&bed, &site, OUT_OF_SERVICE, "SafeToService", &[&name]).await?;
 
     site.swap_disks(&bed, "kn-3")?;
     bed.kubectl(&["taint", "node", "kn-3", &format!("{OFF}-")]).await?;
+    // A cordon keeps a member on claims from starting, but not a member of a pool.
+    if !is_pool() {
+        bed.kubectl(&["uncordon", "kn-3"]).await?;
+    }
     machine.power_on();
     assert_eq!(layout_version(&site, &rest[0]).await?, 1, "a hold makes no layout version");
     Ok(())
@@ -177,16 +231,17 @@ async fn a_replacement_survives_failing_calls_a_second_machine_and_a_deleted_pod
         }
         proxy.inject("ClusterLayoutSkipDeadNodes", None, Fault::Status(503));
     }
-    let old = site.identity(&bed, "kn-3").await?;
+    let name = name_on(&bed, &site, "kn-3").await?;
+    let old = identity(&bed, &site, &name).await?;
     site.annotate(&bed, HOLD, None).await?;
-    said(&bed, &site, OUT_OF_SERVICE, "DifferentIdentity", &[&format!("{REPLACE}=fast/kn-3/{old}")]).await?;
+    said(&bed, &site, OUT_OF_SERVICE, "DifferentIdentity", &[&format!("{REPLACE}={name}/{old}")]).await?;
     // The new process answers as well.
     let new = site.member(&bed, "kn-3").await?;
     proxies.push(bed.admin_proxy(&new)?);
     proxies[2].inject("ClusterLayoutSkipDeadNodes", None, Fault::Status(503));
 
-    site.annotate(&bed, REPLACE, Some(&format!("fast/kn-3/{old}"))).await?;
-    said(&bed, &site, REPLACED, "Settling", &["kn-3"]).await?;
+    site.annotate(&bed, REPLACE, Some(&format!("{name}/{old}"))).await?;
+    said(&bed, &site, REPLACED, "Settling", &[&name]).await?;
     for member in &rest {
         assert_eq!(layout_version(&site, member).await?, 2, "one version, however often it failed");
     }
@@ -194,18 +249,24 @@ async fn a_replacement_survives_failing_calls_a_second_machine_and_a_deleted_pod
     assert_eq!(asked.sum::<usize>(), 2, "one that failed, and one that was done and lost its answer");
     // From here until the pins are repaired nothing can be changed.
     site.annotate(&bed, REPLACE, None).await.expect_err("the request went in the middle of its work");
-    site.annotate(&bed, HOLD, Some("fast/kn-1")).await.expect_err("a hold in the middle of a replacement");
+    let first = name_on(&bed, &site, "kn-1").await?;
+    site.annotate(&bed, HOLD, Some(&first)).await.expect_err("a hold in the middle of a replacement");
 
     // A second machine fails. Nothing is skipped, and it is said what to do.
-    let second = site.identity(&bed, "kn-2").await?;
+    let second = identity(&bed, &site, &name_on(&bed, &site, "kn-2").await?).await?;
     let machine = bed.agent("kn-2")?;
     machine.power_off().await;
     said(&bed, &site, REPLACED, "SettlingBlocked", &[&second[..16], "must be up"]).await?;
     for proxy in &proxies {
         proxy.take_calls();
     }
-    // And somebody drains the third: its Pod must come back although its records are being moved.
-    bed.kubectl(&["drain", "kn-3", "--ignore-daemonsets", "--delete-emptydir-data"]).await?;
+    // The Pod of the third is deleted, and must come back although its records are being moved. A drain skips a member of a
+    // pool, and cannot evict a member on claims now.
+    if is_pool() {
+        bed.kubectl(&["drain", "kn-3", "--ignore-daemonsets", "--delete-emptydir-data"]).await?;
+    } else {
+        assert!(claims::eviction_is_refused(&bed, &site, &first).await?);
+    }
     bed.kubectl(&["-n", &site.namespace, "delete", "pod", &new.pod]).await?;
     let deadline = Instant::now() + STEP;
     while site.member(&bed, "kn-3").await.is_ok_and(|member| member.uid == new.uid)
@@ -230,7 +291,7 @@ async fn a_replacement_survives_failing_calls_a_second_machine_and_a_deleted_pod
     machine.power_on();
     said(&bed, &site, REPLACED, "Replaced", &[&old[..16]]).await?;
     bed.kubectl(&["uncordon", "kn-3"]).await?;
-    let is = site.identity(&bed, "kn-3").await?;
+    let is = identity(&bed, &site, &name).await?;
     let roles = site.role_ids(&rest[0]).await?;
     assert!(roles.contains(&is) && !roles.contains(&old) && roles.len() == 3, "{roles:?}");
     assert_eq!(layout_version(&site, &rest[0]).await?, 2);
@@ -249,7 +310,8 @@ async fn a_layout_that_was_changed_while_a_member_was_dead_does_not_stop_its_rep
 ) -> TestResult {
     let site = site();
     site.annotate(&bed, REPLACE, None).await?;
-    let old = site.identity(&bed, "kn-2").await?;
+    let name = name_on(&bed, &site, "kn-2").await?;
+    let old = identity(&bed, &site, &name).await?;
     let machine = bed.agent("kn-2")?;
     machine.power_off().await;
     let first = site.member(&bed, "kn-1").await?;
@@ -274,7 +336,7 @@ async fn a_layout_that_was_changed_while_a_member_was_dead_does_not_stop_its_rep
 
     site.swap_disks(&bed, "kn-2")?;
     machine.power_on();
-    site.annotate(&bed, REPLACE, Some(&format!("fast/kn-2/{old}"))).await?;
+    site.annotate(&bed, REPLACE, Some(&format!("{name}/{old}"))).await?;
     said(&bed, &site, REPLACED, "Replaced", &[&old[..16]]).await?;
     assert!(!draining().await?);
     Ok(())
@@ -295,8 +357,71 @@ async fn everything_is_there_after_all_of_that(bed: Arc<Bed>) -> TestResult {
     }
     // Every member has every block by itself. An object's content follows from its key, and Garage keeps equal blocks
     // once: the ten written last have those of the first ten.
-    let on = |node: &str| bed.disks.blocks(node, &site.pools[0].data()).map(|blocks| blocks.len());
-    let counts = [on("kn-1")?, on("kn-2")?, on("kn-3")?];
+    let counts: Vec<usize> = blocks(&bed, &site)?.iter().map(Vec::len).collect();
     assert!(counts.iter().all(|count| *count >= 20), "{counts:?} blocks of 20 contents");
+    Ok(())
+}
+
+/// Renames the database of every member, and kills Garage so that it opens the other one.
+async fn rename_databases(bed: &Bed, site: &Site, from: &str, to: &str) -> TestResult {
+    let [metadata, _] = directories(site);
+    let members = site.members(bed).await?;
+    assert_eq!(members.len(), 3, "{members:?}");
+    for member in &members {
+        let directory = bed.disks.path(&member.node, &metadata);
+        if directory.join(to).exists() {
+            fs::remove_dir_all(directory.join(to))?;
+        }
+        fs::rename(directory.join(from), directory.join(to))?;
+    }
+    for member in &members {
+        bed.signal(&site.namespace, member, Signal::SIGKILL)?;
+    }
+    Ok(())
+}
+
+/// Waits until the status records a state for the databases of all three members.
+async fn databases(
+    bed: &Bed,
+    site: &Site,
+    state: &str,
+    is_in_state: fn(&Value) -> bool,
+) -> Result<(), Error> {
+    site.wait(bed, &format!("three databases that {state}"), PROOF, |object| {
+        let records = &object["status"]["redundancy"]["databases"];
+        if (0..3).all(|n| is_in_state(&records[n])) { Ok(()) } else { Err(records.to_string()) }
+    })
+    .await
+}
+
+/// Garage creates an empty database where it finds none. A blocks repair would then delete every block file.
+async fn a_proof_launches_no_blocks_repair_while_every_database_is_missing(bed: Arc<Bed>) -> TestResult {
+    let (site, token) = (site(), "without-metadata");
+    let written = start(&bed, &site).await?;
+    // The operator updates a record only after a large change.
+    databases(&bed, &site, "know the blocks", |record| record["intact"]["blocks"].as_u64() > Some(10))
+        .await?;
+    let (files, repairs) = (blocks(&bed, &site)?, site.launches(&bed)?.blocks);
+    assert!(repairs > 0, "Garage's logs do not show the repairs of the earlier proofs");
+
+    rename_databases(&bed, &site, "db.lmdb", "db.aside").await?;
+    databases(&bed, &site, "may be lost", |record| record["suspectedLoss"].is_object()).await?;
+    site.annotate(&bed, VERIFY, Some(token)).await?;
+    site.wait(&bed, "the refusal of the proof", PROOF, |object| {
+        let said = condition(object, "FullyReplicated");
+        let is_asked = object["status"]["redundancy"]["verification"]["requestToken"] == token;
+        if is_asked && said["reason"] == "MetadataMayBeLost" { Ok(()) } else { Err(said.to_string()) }
+    })
+    .await?;
+    // Time for a proof that ignores the refusal to reach its first blocks repair.
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(site.launches(&bed)?.blocks, repairs, "a blocks repair ran on an empty database");
+    assert_eq!(blocks(&bed, &site)?, files);
+
+    rename_databases(&bed, &site, "db.aside", "db.lmdb").await?;
+    site.wait(&bed, "FullyReplicated=True", PROOF, |object| answered(object, token)).await?;
+    assert_eq!(blocks(&bed, &site)?, files);
+    written.store().set_endpoints(&site.members(&bed).await?.iter().map(Member::s3).collect::<Vec<_>>());
+    assert_eq!(written.verify().await?, 20);
     Ok(())
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_tests::bed::Bed;
+use holdfast_tests::claims;
 use holdfast_tests::load::Load;
 use holdfast_tests::site::{ASKED_EVERY, Site};
 use holdfast_tests::times::sleep;
@@ -133,15 +134,7 @@ impl Admin {
 
     /// Whether a disruption budget refuses to evict a member now. Nothing is evicted.
     pub async fn eviction_is_refused(&self, member: &str) -> Result<bool> {
-        let path = format!("/api/v1/namespaces/{}/pods/{member}-0/eviction", self.site.namespace);
-        let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": format!("{member}-0")},
-            "deleteOptions": {"dryRun": ["All"]}});
-        match self.bed.kubectl_with(&["create", "--raw", &path, "-f", "-"], Some(&eviction.to_string())).await
-        {
-            Ok(_) => Ok(false),
-            Err(error) if error.to_string().contains("disruption budget") => Ok(true),
-            Err(error) => Err(error.into()),
-        }
+        Ok(claims::eviction_is_refused(&self.bed, &self.site, member).await?)
     }
 
     pub async fn await_eviction_allowed(&self, member: &str) -> Result<()> {
