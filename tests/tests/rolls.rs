@@ -7,12 +7,15 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_tests::bed::{self, Bed, assets};
+use holdfast_tests::bed::{self, Bed, assets, wait};
+use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::{Load, Store, content};
 use holdfast_tests::site::{Member, Site, condition, garage_image};
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, test};
+use k8s_openapi::api::core::v1::Pod;
+use kube::Api;
 use serde_json::json;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -31,6 +34,7 @@ fn main() -> ExitCode {
         "rolls",
         &bed::Options::default(),
         vec![
+            test!(members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost),
             test!(a_new_release_comes_to_one_member_after_the_other_under_load_and_nothing_is_lost),
             test!(an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken_back),
             test!(a_machine_that_reboots_during_a_roll_is_waited_for),
@@ -79,7 +83,7 @@ struct Client {
 }
 
 impl Client {
-    async fn begin(bed: &Arc<Bed>, site: &Site) -> Result<Self, Error> {
+    async fn begin(bed: &Arc<Bed>, site: &Site, pause: Duration) -> Result<Self, Error> {
         let kept = Arc::new(site.store(&site.members(bed).await?, "rolled").await?);
         let stop = CancellationToken::new();
         let (store, stopped, bed, site) = (kept.clone(), stop.clone(), bed.clone(), site.clone());
@@ -100,7 +104,7 @@ impl Client {
                     }
                 }
                 written.push(key);
-                tokio::time::sleep(Duration::from_millis(100)).await;
+                tokio::time::sleep(pause).await;
             }
             (written, again, lost)
         });
@@ -114,7 +118,7 @@ impl Client {
         let (written, again, lost) = task.await?;
         println!("{} objects written, {again} at the second try", written.len());
         assert!(lost.is_empty(), "{} writes failed twice, the first: {:?}", lost.len(), lost[0]);
-        assert!(written.len() > 100, "only {} objects", written.len());
+        assert!(written.len() > 20, "only {} objects", written.len());
         let members = site.members(bed).await?;
         store.set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
         for key in &written {
@@ -151,6 +155,65 @@ async fn images(bed: &Bed, site: &Site) -> Result<Vec<String>, Error> {
     Ok(lines)
 }
 
+/// Watches the Pods until all three run an image, and fails if two members are ever down at once.
+async fn restarted_one_at_a_time(bed: &Bed, site: &Site, image: &str) -> Result<(), Error> {
+    let pods: Api<Pod> = Api::namespaced(bed.client.clone(), &site.namespace);
+    wait::until(pods, &format!("three members that run {image}"), ROLLED, |seen| {
+        let runs = |pod: &&Pod| {
+            let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+            pod.metadata.deletion_timestamp.is_none() && phase == Some("Running")
+        };
+        let running = seen.iter().filter(runs);
+        let images: Vec<&str> =
+            running.filter_map(|pod| pod.spec.as_ref()?.containers[0].image.as_deref()).collect();
+        assert!(images.len() >= 2, "two members are down at once, and the rest runs {images:?}");
+        if images == [image; 3] { Ok(()) } else { Err(format!("{images:?}")) }
+    })
+    .await
+}
+
+/// It has a site of its own, and is the only test of this suite that `make test` runs.
+async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost(
+    bed: Arc<Bed>,
+) -> TestResult {
+    let site = Site {
+        namespace: "on-claims".to_owned(),
+        claim_nodes: ["kn-11", "kn-12", "kn-13"].map(str::to_owned).to_vec(),
+        spec: json!({"network": {"rpcTimeout": "10s"}}),
+        ..Site::on_claims(assets::OLDEST_GARAGE)
+    };
+    assets::garage(assets::OLDEST_GARAGE)?;
+    bed.stand().await?;
+    site.prepare(&bed).await?;
+    bed.apply(&site.manifest()?).await?;
+    site.wait_up_within(&bed, CAUGHT_UP).await?;
+    rolled_out(&bed, &site).await?;
+    let client = Client::begin(&bed, &site, Duration::from_secs(1)).await?;
+
+    let new = garage_image(assets::GARAGE);
+    take_image(&bed, &site, &new).await?;
+    // The site has no `podDisruptionBudget`, so only the rollout can be the reason for a refusal.
+    let eviction_is_refused = async {
+        let deadline = Instant::now() + ROLLED;
+        site.wait_reason(&bed, "StorageRolloutReady", "RollingOut", CAUGHT_UP).await?;
+        while !claims::eviction_is_refused(&bed, &site, &site.garage_node(2)).await? {
+            assert!(Instant::now() < deadline, "no budget protects the members during the rollout");
+            sleep(Duration::from_secs(5)).await;
+        }
+        Ok(())
+    };
+    tokio::try_join!(restarted_one_at_a_time(&bed, &site, &new), eviction_is_refused)?;
+    rolled_out(&bed, &site).await?;
+    client.end(&bed, &site).await?;
+    for node in &site.claim_nodes {
+        let snapshots = bed.disks.path(node, &format!("{}/snapshots", claims::path(FIRST, "metadata")));
+        assert!(std::fs::read_dir(&snapshots)?.count() > 0, "no snapshot on {node}");
+    }
+    let delete = ["-n", &site.namespace, "delete", "garagecluster", &site.name, "--timeout=10m"];
+    bed.kubectl(&delete).await?;
+    Ok(())
+}
+
 async fn a_new_release_comes_to_one_member_after_the_other_under_load_and_nothing_is_lost(
     bed: Arc<Bed>,
 ) -> TestResult {
@@ -160,7 +223,7 @@ async fn a_new_release_comes_to_one_member_after_the_other_under_load_and_nothin
     site.stand(&bed).await?;
     let _comparisons = Comparisons::begin(&bed, &site);
     rolled_out(&bed, &site).await?;
-    let client = Client::begin(&bed, &site).await?;
+    let client = Client::begin(&bed, &site, Duration::from_millis(100)).await?;
     let new = garage_image(assets::GARAGE);
     take_image(&bed, &site, &new).await?;
     site.wait_reason(&bed, "StorageRolloutReady", "RollingOut", CAUGHT_UP).await?;
