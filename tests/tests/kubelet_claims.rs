@@ -1,7 +1,8 @@
-//! The runbook for members on claims, followed on real kubelets with local volumes and under client load.
+//! `examples/claims.yaml` and the runbook for members on claims, on real kubelets with local volumes and under client load.
 //!
 //! Each test continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`. The member
-//! on `kn-2` moves to `kn-4`. Then `kn-3` dies, and its member moves to new disks in `kn-2`.
+//! on `kn-2` moves to `kn-4`. Then `kn-3` dies, and its member moves to new disks in `kn-2`; `make test` skips this step. At the
+//! end, two Nodes are drained one after the other.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 #[path = "claims/steps.rs"]
@@ -20,7 +21,7 @@ use holdfast_tests::product::NAMESPACE;
 use holdfast_tests::site::Site;
 use holdfast_tests::suite::TestResult;
 use holdfast_tests::test;
-use serde_json::json;
+use serde_json::{Value, json};
 use steps::{Admin, Result, WITHIN, eventually};
 use tokio::sync::Mutex;
 
@@ -29,6 +30,7 @@ const PACE: Pace = Pace { object_size: 16 << 10, pause: Duration::from_millis(50
 const SECOND: &str = "second";
 /// The objects that are written first. They are larger than those of the load, and each is one block file.
 const FIRST_OBJECTS: usize = 40;
+const DRAIN: &str = "drain --ignore-daemonsets --delete-emptydir-data --timeout=15m";
 
 /// What the tests hand on to each other. A test that fails does not put it back.
 static STORY: Mutex<Option<Story>> = Mutex::const_new(None);
@@ -37,15 +39,20 @@ struct Story {
     admin: Admin,
     nodes: Kubelets,
     load: Load,
+    /// The GarageNode of the member that moves from `kn-2` to `kn-4`.
+    moved: String,
 }
 
 fn main() -> ExitCode {
     kubelets::run_story(
         "kubelet_claims",
         vec![
-            test!(a_default_group_comes_up_from_a_common_manifest),
-            test!(a_member_gets_new_claims_on_another_node_while_a_drain_waits),
+            test!(the_example_comes_up_and_serves_clients_through_its_service),
+            test!(a_hold_after_a_proof_stops_the_member_and_blocks_evictions),
+            test!(the_held_member_gets_new_claims_and_a_new_identity_on_another_node),
+            test!(the_new_volumes_are_refilled_and_no_request_has_failed),
             test!(the_member_of_a_dead_node_gets_new_claims_and_nothing_is_lost),
+            test!(a_second_drain_waits_until_the_member_that_was_drained_first_has_caught_up),
         ],
     )
 }
@@ -61,10 +68,8 @@ impl Story {
     }
 }
 
-async fn a_default_group_comes_up_from_a_common_manifest(bed: Arc<Bed>) -> TestResult {
-    let mut site = Site::on_claims(assets::GARAGE);
-    (site.namespace, site.name) = ("garage".to_owned(), "garage".to_owned());
-    "test-test-test-test-test-test-test".clone_into(&mut site.token);
+async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Bed>) -> TestResult {
+    let site = Site::on_claims(assets::GARAGE);
     let names = ["kn-1", "kn-2", "kn-3", "kn-4"].map(str::to_owned);
     let disks = [claims::disks(FIRST), claims::disks(SECOND)].concat();
     let nodes = Kubelets::start(bed.clone(), &names, &disks, assets::GARAGE).await?;
@@ -85,14 +90,20 @@ async fn a_default_group_comes_up_from_a_common_manifest(bed: Arc<Bed>) -> TestR
         bed.apply(&claims::manifest(node, FIRST)?).await?;
     }
     let admin = Admin { bed: bed.clone(), site: site.clone() };
-    admin.kubectl("create namespace garage").await?;
-    admin.kubectl("label namespace garage pod-security.kubernetes.io/enforce=baseline").await?;
-    let manifest = include_str!("../fixtures/claims/cluster.yaml");
-    eventually("the site is admitted", async || Ok(bed.apply(manifest).await?)).await?;
+    admin.kubectl("create namespace objects").await?;
+    admin.kubectl("label namespace objects pod-security.kubernetes.io/enforce=baseline").await?;
+    admin
+        .kubectl(&format!("create secret generic site-a-admin --from-literal=admin-token={}", site.token))
+        .await?;
+    let example = tools::workspace().join("examples/claims.yaml");
+    let apply = ["apply", "-f", example.to_str().unwrap()];
+    let (_, warnings) =
+        eventually("the site is admitted", async || Ok(bed.kubectl_said(&apply, None).await?)).await?;
+    assert_eq!(warnings, "");
     site.wait_up_within(&bed, WITHIN).await?;
 
     let store = site.store(&site.members(&bed).await?, "photos").await?;
-    let address = admin.kubectl("get service garage -o jsonpath={.spec.clusterIP}").await?.parse()?;
+    let address = admin.kubectl("get service site-a -o jsonpath={.spec.clusterIP}").await?.parse()?;
     let load = Load::new(Arc::new(store.through_service(SocketAddr::new(address, 3900))?));
 
     // A proof waits for two RPC timeouts, which are 300 s by default. All members get a shorter one at once.
@@ -113,28 +124,31 @@ async fn a_default_group_comes_up_from_a_common_manifest(bed: Arc<Bed>) -> TestR
 
     eventually("the Service has an endpoint", async || Ok(load.write(1, PACE.object_size).await?)).await?;
     load.write(FIRST_OBJECTS as u64, 64 << 10).await?;
-    *STORY.lock().await = Some(Story { admin, nodes, load });
+    let moved = admin.member_on("kn-2").await?;
+    *STORY.lock().await = Some(Story { admin, nodes, load, moved });
     Ok(())
 }
 
-async fn a_member_gets_new_claims_on_another_node_while_a_drain_waits(bed: Arc<Bed>) -> TestResult {
+async fn a_hold_after_a_proof_stops_the_member_and_blocks_evictions(_: Arc<Bed>) -> TestResult {
     let mut story = story().await?;
     story.load.run(PACE);
     let admin = &story.admin;
-    let (member, other) = (admin.member_on("kn-2").await?, admin.member_on("kn-3").await?);
+    let other = admin.member_on("kn-3").await?;
     admin.prove().await?;
     admin.await_eviction_allowed(&other).await?;
     admin.run("hold kn-2", 0).await?;
     admin.wait_for("hold").await?;
     let processes = story.nodes.shell("kn-2", "cat /proc/[0-9]*/comm 2>/dev/null; true").await?;
     assert!(!processes.lines().any(|name| name == "garage"), "{processes}");
+    assert!(admin.eviction_is_refused(&other).await?);
+    *STORY.lock().await = Some(story);
+    Ok(())
+}
 
-    let running = admin.site.claim_member(&bed, &other).await?.uid;
-    let drain = admin.kubectl("drain kn-3 --ignore-daemonsets --delete-emptydir-data --timeout=12s").await;
-    assert!(drain.as_ref().is_err_and(|error| error.to_string().contains("disruption budget")), "{drain:?}");
-    admin.kubectl("uncordon kn-3").await?;
-    assert_eq!(admin.site.claim_member(&bed, &other).await?.uid, running);
-
+async fn the_held_member_gets_new_claims_and_a_new_identity_on_another_node(bed: Arc<Bed>) -> TestResult {
+    let story = story().await?;
+    let (admin, member) = (&story.admin, &story.moved);
+    let other = admin.member_on("kn-3").await?;
     bed.apply(&claims::manifest("kn-4", FIRST)?).await?;
     assert_eq!(admin.volume_of(&format!("data-{member}-0")).await?, "kn-2-first-data");
     let policy = r#"{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}"#;
@@ -150,9 +164,15 @@ async fn a_member_gets_new_claims_on_another_node_while_a_drain_waits(bed: Arc<B
     admin.run("release", 0).await?;
     admin.hold_reason("DifferentIdentity").await?;
     assert!(admin.eviction_is_refused(&other).await?, "the member has no role yet");
-    admin.replace(&member).await?;
-    assert_eq!(admin.site.claim_member(&bed, &member).await?.node, "kn-4");
+    admin.replace(member).await?;
+    assert_eq!(admin.site.claim_member(&bed, member).await?.node, "kn-4");
+    *STORY.lock().await = Some(story);
+    Ok(())
+}
 
+async fn the_new_volumes_are_refilled_and_no_request_has_failed(_: Arc<Bed>) -> TestResult {
+    let mut story = story().await?;
+    let admin = &story.admin;
     let kept = ["kn-2-first-data", "kn-2-first-metadata"];
     admin.kept(&kept, "Needed").await?;
     admin.prove().await?;
@@ -194,5 +214,54 @@ async fn the_member_of_a_dead_node_gets_new_claims_and_nothing_is_lost(bed: Arc<
 
     let report = story.load.stop().await;
     assert!(report.written > 0 && report.wrong == 0, "{report:?}");
-    story.admin.read_back(&story.load).await
+    story.admin.read_back(&story.load).await?;
+    *STORY.lock().await = Some(story);
+    Ok(())
+}
+
+/// Waits until the API server has refused to evict a member since a mark in its audit log.
+async fn eviction_was_refused(bed: &Bed, mark: u64, member: &str) -> Result<()> {
+    let is_refusal = |event: &Value| {
+        let object = &event["objectRef"];
+        object["subresource"] == "eviction"
+            && object["name"] == format!("{member}-0")
+            && event["responseStatus"]["code"] == 429
+    };
+    eventually(&format!("an eviction of {member} is refused"), async || {
+        if bed.audited_since(mark)?.iter().any(is_refusal) { Ok(()) } else { Err("none was".into()) }
+    })
+    .await
+}
+
+/// It leaves `kn-4` drained.
+async fn a_second_drain_waits_until_the_member_that_was_drained_first_has_caught_up(
+    bed: Arc<Bed>,
+) -> TestResult {
+    let mut story = story().await?;
+    story.load.run(PACE);
+    let admin = &story.admin;
+    // Its Node depends on whether the test before this one ran.
+    let members = admin.site.members(&bed).await?;
+    let first = members.iter().find(|member| !["kn-1", "kn-4"].contains(&member.node.as_str())).unwrap();
+    admin.kubectl(&format!("{DRAIN} {}", first.node)).await?;
+
+    let (mark, drain) = (bed.audit_mark()?, format!("{DRAIN} kn-4"));
+    let mut second = Box::pin(admin.kubectl(&drain));
+    tokio::select! {
+        ended = &mut second => panic!("the second drain ended while a member was down: {ended:?}"),
+        refused = eviction_was_refused(&bed, mark, &story.moved) => refused?,
+    }
+    admin.kubectl(&format!("uncordon {}", first.node)).await?;
+    second.await?;
+    let returned = admin.site.member(&bed, &first.node).await?;
+    assert_ne!(returned.uid, first.uid);
+    let caught_up = admin.kubectl("get pods --selector=garage.rajsingh.info/caught-up -o name").await?;
+    assert!(caught_up.contains(&returned.pod), "the drain did not wait for {}: {caught_up}", returned.pod);
+
+    // Every read now needs the member that was drained first.
+    let report = story.load.stop().await;
+    assert_eq!(report.wrong, 0, "{report:?}");
+    story.admin.read_back(&story.load).await?;
+    *STORY.lock().await = Some(story);
+    Ok(())
 }

@@ -27,7 +27,11 @@ pub async fn the_examples_are_accepted_and_the_first_one_comes_up(bed: Arc<Bed>)
     // The suite `buckets` applies the examples of buckets.
     let files = std::fs::read_dir(workspace().join("examples"))?.flatten();
     let sites = files.filter(|file| !file.file_name().to_string_lossy().starts_with("bucket"));
-    assert_eq!(sites.count(), 3, "apply the new example here; the suite `claims` applies claims.yaml");
+    assert_eq!(
+        sites.count(),
+        3,
+        "apply the new example here; the suite `kubelet_claims` applies claims.yaml"
+    );
     bed.kubectl(&["create", "namespace", "examples"]).await?;
 
     let dedicated = apply(&bed, "dedicated-nodes.yaml", "site-b").await?;
