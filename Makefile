@@ -63,7 +63,7 @@ check: ## Check formatting and lints, and run every test that needs no cluster
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --features holdfast-alone/try --locked -- -D warnings
 	cargo build --locked --workspace --bins --tests
-	HOLDFAST_NO_BED=1 cargo test --workspace --locked
+	HOLDFAST_NO_BED=1 HOLDFAST_SKIP_MISSING_TOOLS=1 cargo test --workspace --locked
 
 .PHONY: image
 image: ## Build the container image as an OCI archive, without a container engine
@@ -104,23 +104,38 @@ bench: ## Measure admission, conversion, proofs, reconciles, refills and buckets
 	@HOLDFAST_BUCKETS=$(or $(BUCKETS),50$(COMMA)1000) HOLDFAST_PROGRAM=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench/garage-holdfast \
 	  cargo test --locked --workspace --test buckets -- --nocapture
 
-.PHONY: soak
-soak: ## Disrupt a site for MINUTES (default 60, from SEED), then run the long suites and SCHEDULES simulations: about 5 hours
+# A part that fails does not keep the later ones from running.
+SOAK_PARTS := disruptions suites proofs kubelets
+
+.PHONY: soak $(addprefix soak-,$(SOAK_PARTS))
+soak: ## Run disruptions for MINUTES (default 60, from SEED) and the long suites: about 6 hours (PART=disruptions, suites, proofs or kubelets runs one part)
+	@: $(if $(filter-out $(SOAK_PARTS),$(PART)),$(error PART must be one of: $(SOAK_PARTS)))
 	@tests/needs.sh soak
 	@tests/assets.sh
 	@cargo build --locked --workspace --bins --tests
-	@$${CARGO_TARGET_DIR:-target}/debug/holdfast-bed soak --minutes $(or $(MINUTES),60) --seed $(or $(SEED),1)
-	cargo test --locked --workspace --test bed --test soak --test proof --test federation --test rolls --test broken --test claims --test removal
+	@$(MAKE) --no-print-directory --keep-going --jobs=1 $(addprefix soak-,$(or $(PART),$(SOAK_PARTS)))
+
+soak-disruptions:
+	@"$(TARGET)/debug/holdfast-bed" soak --minutes $(or $(MINUTES),60) --seed $(or $(SEED),1)
+	@tests/simulation.sh $(or $(SCHEDULES),1000000)
+	HOLDFAST_MEMORY_SECONDS=$$(( $(or $(MINUTES),60) * 60 )) cargo test --locked --workspace --test memory
+
+# This includes every suite on the simulated kubelet of which tests/run.sh runs only a part.
+soak-suites:
+	HOLDFAST_POOL=1 cargo test --locked --workspace --no-fail-fast --test bed --test soak --test federation --test rolls --test broken \
+	  --test claims --test removal --test night --test service --test service_faults
 	cargo test --locked --workspace --test alone --test outside -- --include-ignored --skip a_queue_of_millions --skip three_sizes
 	cargo test --locked --workspace --test alone -- --ignored a_queue_of_millions
 	cargo test --locked --workspace --test alone -- --ignored three_sizes
+
+soak-proofs:
+	cargo test --locked --workspace --test proof
 	HOLDFAST_GARAGE=2.0.0 cargo test --locked --workspace --test proof
 	cargo test --locked --workspace --features holdfast-tests/simulation --test model
 	HOLDFAST_REAL_TIMES=1 cargo test --locked --workspace --test proof
-	@tests/simulation.sh $(or $(SCHEDULES),1000000)
-	HOLDFAST_MEMORY_SECONDS=$$(( $(or $(MINUTES),60) * 60 )) cargo test --locked --workspace --test memory
+
+soak-kubelets:
+	$(MAKE) suite NAME=kubelet_claims
+	HOLDFAST_KUBERNETES=1.34.3 $(MAKE) suite NAME=kubelet
 	@tests/assets.sh oldest
 	HOLDFAST_KUBERNETES=1.34.4 cargo test --locked --workspace --test site -- the_crds_are_accepted
-	HOLDFAST_KUBERNETES=1.34.3 $(MAKE) suite NAME=kubelet
-	$(MAKE) suite NAME=kubelet_claims
-	$(MAKE) suite NAME=kubelet_migrate

@@ -14,10 +14,19 @@ aside=
 trap '[ -z "$aside" ] || kill -- "-$aside" 2>/dev/null; rm -rf "$logs"' EXIT
 # The longest first, so that none runs alone at the end, and those apart that keep a processor busy: `traffic`, `clients`, `admission`.
 # `service:1/2` is the first half of that suite's tests.
-# `kubelet` takes one place like any other. Its Nodes are in one cgroup, which weighs as much as all other suites together: enough
-# not to starve, and their light load leaves most of that share unused.
-suites=(night kubelet site service:2/2 operate service_faults removal:1/4 traffic service:1/2 writes buckets clients refill flux admission alone agent)
+# Suites that are joined by `+` share one place and run one after the other. Those on real kubelets must: the Nodes of each are in
+# a cgroup that weighs as much as all other suites together, so two of them would starve the rest.
+suites=(kubelet_claims+kubelet+kubelet_migrate service_faults night site service:2/2 operate rolls:1/5 removal:1/4 traffic
+  service:1/2 writes buckets clients refill flux admission alone agent)
 runs cluster || suites=()
+# Long tests of these suites that are skipped here. `make soak` runs each of these suites in full.
+declare -A soak_only=(
+  [kubelet_claims]=the_member_of_a_dead_node_gets_new_claims_and_nothing_is_lost
+  [night]=a_machine_is_gone_and_the_next_one_has_another_name
+  [service]=a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost
+)
+# A missing Helm, Prometheus or mdBook must fail the tests that need it.
+unset HOLDFAST_SKIP_MISSING_TOOLS
 # The tests without a bed count as one.
 at_once=6
 # Every program and every test of one but `model`, which `make soak` builds with the model of Garage in it.
@@ -56,8 +65,9 @@ quietly() { # quietly NAME COMMAND...: its output is shown when it has ended
 }
 declare -A programs=()
 suite() { # suite NAME[:PART] LOG: not by cargo, which would wait for what it builds meanwhile
-  local part=${1#*:}
-  (cd tests && HOLDFAST_PART="$part" "${programs[${1%%:*}]}") >"$2" 2>&1
+  local name=${1%%:*} part=${1#*:} test skipped=()
+  for test in ${soak_only[$name]:-}; do skipped+=(--skip "$test"); done
+  (cd tests && HOLDFAST_PART="$part" "${programs[$name]}" "${skipped[@]}") >"$2" 2>&1
 }
 timed_suite() { # timed_suite NAME[:PART]
   local name=$1 begun=$SECONDS ended=0
@@ -127,7 +137,7 @@ elif step 'the product' cargo build --locked --workspace "${all[@]}"; then
       wait -n -p ended "${!running[@]}"
       unset "running[$ended]"
     fi
-    timed_suite "$name" &
+    for one in ${name//+/ }; do timed_suite "$one"; done &
     running[$!]=$name
   done
   wait

@@ -10,6 +10,10 @@ permissions:
 
 jobs:
   soak:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [disruptions, suites, proofs, kubelets]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     env:
@@ -18,9 +22,9 @@ jobs:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup
       # Each run disrupts the site in another order. The log shows the seed.
-      - run: make soak MINUTES=30 SEED=${{ github.run_number }}
+      - run: make soak PART=${{ matrix.part }} MINUTES=30 SEED=${{ github.run_number }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: soak-logs
+          name: soak-logs-${{ matrix.part }}
           path: target/debug/bed-logs
