@@ -53,6 +53,7 @@ fn main() -> ExitCode {
             test!(the_new_volumes_are_refilled_and_no_request_has_failed),
             test!(the_member_of_a_dead_node_gets_new_claims_and_nothing_is_lost),
             test!(a_second_drain_waits_until_the_member_that_was_drained_first_has_caught_up),
+            test!(a_member_whose_node_was_drained_is_held_without_a_reboot),
         ],
     )
 }
@@ -264,4 +265,26 @@ async fn a_second_drain_waits_until_the_member_that_was_drained_first_has_caught
     story.admin.read_back(&story.load).await?;
     *STORY.lock().await = Some(story);
     Ok(())
+}
+
+/// No process of the member is left that could hang on its disk, so its machine needs no reboot.
+async fn a_member_whose_node_was_drained_is_held_without_a_reboot(bed: Arc<Bed>) -> TestResult {
+    let story = story().await?;
+    let (admin, member) = (&story.admin, &story.moved);
+    let identity = admin.site.identity(&bed, member).await?;
+    eventually("the member's new Pod waits for the drained Node", async || {
+        let phase = admin.kubectl(&format!("get pod {member}-0 -o jsonpath={{.status.phase}}")).await?;
+        if phase == "Pending" { Ok(()) } else { Err(phase.into()) }
+    })
+    .await?;
+
+    admin.run(&format!("hold {member} --unverified --yes"), 0).await?;
+    admin.hold_reason("Stopped").await?;
+
+    admin.kubectl("uncordon kn-4").await?;
+    admin.run("release", 0).await?;
+    admin.wait_for("release").await?;
+    admin.site.wait_up_within(&bed, WITHIN).await?;
+    assert_eq!(admin.site.identity(&bed, member).await?, identity);
+    admin.read_back(&story.load).await
 }
