@@ -7,7 +7,7 @@ use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::names::annotation::cluster::{
     STATIC_CREDENTIALS_REVISION, STATIC_CREDENTIALS_SECRET, STATIC_CREDENTIALS_SOURCES,
 };
-use holdfast_crds::names::{label, previous};
+use holdfast_crds::names::{DELETE_CLAIMS_FINALIZER, label, previous};
 use holdfast_crds::requests::RequestKind;
 use holdfast_crds::status::NodeLocalService;
 use holdfast_crds::v1beta2::GarageCluster;
@@ -124,6 +124,7 @@ fn remaining(inventory: &Inventory, tools: &Tools) -> Vec<Step> {
         tools,
     ));
     steps.extend(clean_up(inventory, tools));
+    steps.extend(remove_finalizers(inventory, tools));
     steps.extend(complete_records(inventory, tools));
     let converter =
         inventory.cluster_crd().map(|crd| &crd["spec"]["conversion"]["webhook"]["clientConfig"]["service"]);
@@ -190,6 +191,24 @@ fn without_own_conditions(object: &Value) -> Value {
         }
     }
     operations.into()
+}
+
+fn remove_finalizers(inventory: &Inventory, tools: &Tools) -> Option<Step> {
+    let remove = |cluster: &Value| {
+        let index = items(&cluster["metadata"]["finalizers"]).position(|it| it == DELETE_CLAIMS_FINALIZER)?;
+        let path = format!("/metadata/finalizers/{index}");
+        let patch = json!([{"op": "test", "path": path, "value": DELETE_CLAIMS_FINALIZER}, {"op": "remove", "path": path}]);
+        let kubectl = tools.kubectl_in(namespace(cluster));
+        Some(format!(
+            "{kubectl} patch garagecluster {} --type=json --patch {}",
+            word(name(cluster)),
+            word(&patch.to_string())
+        ))
+    };
+    let commands: Vec<String> = inventory.clusters.iter().filter_map(remove).collect();
+    (!commands.is_empty()).then(|| {
+        step("Remove the finalizer of garage-holdfast, or a deletion of the site never ends.", commands)
+    })
 }
 
 /// Earlier releases wrote two records of the credentials in a form that garage-operator refuses (N82).

@@ -566,6 +566,19 @@ fn the_way_back_removes_conditions_and_requests_between_the_two_operators() {
 }
 
 #[test]
+fn the_way_back_removes_only_the_finalizer_of_this_operator() {
+    assert!(!said_back(|_| ()).1.contains("finalizers"));
+    let (_, text) = said_back(|it| {
+        it.clusters[0]["metadata"]["finalizers"] =
+            json!(["example.org/other", "garage.rajsingh.info/delete-claims"]);
+    });
+    assert_in_order(
+        &text,
+        &["helm uninstall", r#"{"op":"remove","path":"/metadata/finalizers/1"}"#, "helm upgrade"],
+    );
+}
+
+#[test]
 fn the_way_back_waits_for_every_operation() {
     type Change = fn(&mut Value);
     let cases: [(&str, Change); 2] = [
