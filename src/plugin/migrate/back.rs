@@ -196,8 +196,8 @@ fn without_own_conditions(object: &Value) -> Value {
 fn remove_finalizers(inventory: &Inventory, tools: &Tools) -> Option<Step> {
     let remove = |cluster: &Value| {
         let index = items(&cluster["metadata"]["finalizers"]).position(|it| it == DELETE_CLAIMS_FINALIZER)?;
-        let path = format!("/metadata/finalizers/{index}");
-        let patch = json!([{"op": "test", "path": path, "value": DELETE_CLAIMS_FINALIZER}, {"op": "remove", "path": path}]);
+        let entry = format!("/metadata/finalizers/{index}");
+        let patch = json!([{"op": "test", "path": entry, "value": DELETE_CLAIMS_FINALIZER}, {"op": "remove", "path": entry}]);
         let kubectl = tools.kubectl_in(namespace(cluster));
         Some(format!(
             "{kubectl} patch garagecluster {} --type=json --patch {}",

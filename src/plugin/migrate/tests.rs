@@ -437,7 +437,7 @@ fn an_init_image_that_a_storage_node_may_not_get_is_named() {
     assert_in_order(&text, &["kubectl -n garage run", "of-the-site", "kn-1"]);
 
     let (_, text) = with(|it| {
-        it.ours[0]["spec"]["template"]["spec"]["imagePullSecrets"] = json!([{"name": "of-the-chart"}])
+        it.ours[0]["spec"]["template"]["spec"]["imagePullSecrets"] = json!([{"name": "of-the-chart"}]);
     });
     assert_in_order(section(&text, "Warnings"), &["of-the-chart", "spec.imagePullSecrets"]);
 
@@ -450,7 +450,7 @@ fn an_init_image_that_a_storage_node_may_not_get_is_named() {
     assert_in_order(section(&text, "Waiting for you"), &["kn-1", IMAGE, "delete"]);
 
     let (_, text) = with(|it| {
-        it.machines.push(json!({"metadata": {"name": "kn-1"}, "status": {"images": [{"names": [IMAGE]}]}}))
+        it.machines.push(json!({"metadata": {"name": "kn-1"}, "status": {"images": [{"names": [IMAGE]}]}}));
     });
     assert!(!text.contains(IMAGE), "{text}");
 }
@@ -584,7 +584,7 @@ fn the_way_back_waits_for_every_operation() {
     let cases: [(&str, Change); 2] = [
         ("hold", |it| {
             it["metadata"]["annotations"]["garage.rajsingh.info/node-local-out-of-service"] =
-                json!("garage-storage-0")
+                json!("garage-storage-0");
         }),
         ("rollout", |it| it["status"]["memberRollout"]["since"] = json!("2026-02-01T00:00:00Z")),
     ];

@@ -2191,29 +2191,10 @@ spec:
                 format: int32
                 type: integer
               groupMembers:
-                description: |-
-                  The members of the default group that have another name or other claims than the group generates. A deleted GarageNode is
-                  created again from its entry.
+                description: The `slot`, `garageNode` and `existingClaims` of each member of the default group that differs from the spec.
                 items:
-                  description: A member of the default group that differs from what the group generates.
-                  properties:
-                    existingClaims:
-                      additionalProperties:
-                        type: string
-                      description: The `existingClaim` of each volume that has one, by the volume's name.
-                      type: object
-                    garageNode:
-                      description: The name of the member's GarageNode.
-                      type: string
-                    slot:
-                      description: The name that the group generates for this position.
-                      type: string
-                  required:
-                  - garageNode
-                  - slot
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
-                maxItems: 50
                 type: array
               health:
                 description: The cluster's health, as reported by Garage.
@@ -7570,29 +7551,10 @@ spec:
                 format: int32
                 type: integer
               groupMembers:
-                description: |-
-                  The members of the default group that have another name or other claims than the group generates. A deleted GarageNode is
-                  created again from its entry.
+                description: The `slot`, `garageNode` and `existingClaims` of each member of the default group that differs from the spec.
                 items:
-                  description: A member of the default group that differs from what the group generates.
-                  properties:
-                    existingClaims:
-                      additionalProperties:
-                        type: string
-                      description: The `existingClaim` of each volume that has one, by the volume's name.
-                      type: object
-                    garageNode:
-                      description: The name of the member's GarageNode.
-                      type: string
-                    slot:
-                      description: The name that the group generates for this position.
-                      type: string
-                  required:
-                  - garageNode
-                  - slot
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
-                maxItems: 50
                 type: array
               health:
                 description: The cluster's health, as reported by Garage.

@@ -228,7 +228,7 @@ fn the_end_of_an_earlier_process_says_nothing_about_one_that_ran_while_the_site_
     let mut world = World::on(Backend::Claims);
     let suspend = |world: &mut World, suspended: bool| {
         world.kube.edit(Kind::GarageCluster, "site-a", |it| {
-            it["spec"]["maintenance"] = json!({ "suspended": suspended })
+            it["spec"]["maintenance"] = json!({ "suspended": suspended });
         });
     };
     world.hands_off = true;

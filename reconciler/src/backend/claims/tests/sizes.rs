@@ -77,7 +77,7 @@ fn a_capacity_that_an_earlier_release_raised_is_not_lowered_by_the_upgrade() {
 fn a_volume_that_is_larger_than_its_claim_counts_with_its_own_size() {
     let mut world = asked_for("5Gi");
     world.edit(Kind::PersistentVolumeClaim, CLAIM, |claim| {
-        claim["status"]["capacity"]["storage"] = json!("1Ti")
+        claim["status"]["capacity"]["storage"] = json!("1Ti");
     });
     for name in names(&world, Kind::GarageNode).into_iter().map(str::to_owned).collect::<Vec<_>>() {
         world.edit(Kind::GarageNode, &name, |node| node["spec"]["storage"]["data"]["size"] = json!("8Gi"));
