@@ -82,7 +82,7 @@ fn without_own_image(pair: &Pair, node: &str, pod: &Pod) -> Option<Problem> {
             format!(
                 "Node {} cannot pull the image {} ({reason}), which Pod {} of {} runs before Garage. Load \
                  the image on the Node or add its pull secret to spec.imagePullSecrets, then delete the \
-                 Pod. The chart value pools.postponeLifecycle=false removes the need for this image",
+                 Pod. With the chart value pools.postponeLifecycle=false, a new Pod does not need this image: delete the Pod after that too",
                 node,
                 ours.image,
                 pod.name_any(),

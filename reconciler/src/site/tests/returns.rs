@@ -121,9 +121,14 @@ fn a_node_that_cannot_get_the_image_is_named_with_the_ways_out() {
     });
     let said = world.plan().condition.unwrap();
     assert_eq!(said.reason, PoolsReason::WaitingForMembers);
-    for word in
-        ["Node kn-3", IMAGE, "ImagePullBackOff", "spec.imagePullSecrets", "pools.postponeLifecycle=false"]
-    {
+    for word in [
+        "Node kn-3",
+        IMAGE,
+        "ImagePullBackOff",
+        "spec.imagePullSecrets",
+        "pools.postponeLifecycle=false",
+        "delete the Pod after that too",
+    ] {
         assert!(said.message.contains(word), "{word}: {}", said.message);
     }
 }
