@@ -10,10 +10,12 @@ mod previous;
 mod steps;
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_crds::requests::RequestKind;
 use holdfast_tests::bed::kubelets::{self, Kubelets};
 use holdfast_tests::bed::{self, Bed, assets, tools};
 use holdfast_tests::claims::{self, FIRST};
@@ -48,6 +50,8 @@ fn main() -> ExitCode {
         vec![
             test!(a_site_is_migrated_under_load_by_the_printed_steps),
             test!(a_migrated_member_is_refilled_and_the_others_keep_their_pods),
+            test!(the_way_back_leaves_no_condition_of_this_operator),
+            test!(a_second_migration_reviews_the_buckets_again),
             test!(a_migrated_site_is_deleted_and_keeps_its_claims),
         ],
     )
@@ -66,6 +70,56 @@ async fn migrate(bed: &Bed, args: &[&str], code: i32) -> Result<String> {
 /// The commands in a report.
 fn commands(report: &str) -> impl Iterator<Item = &str> {
     report.lines().filter_map(|line| line.strip_prefix("     "))
+}
+
+/// Runs the printed steps, except for the confirmation. `chart` and its arguments take the place of `CHART`.
+async fn follow(bed: &Bed, report: &str, chart: &[&str]) -> Result<()> {
+    println!("{report}");
+    for command in commands(report).filter(|command| !command.ends_with("--verify")) {
+        if let Some(arguments) = command.strip_prefix("helm ") {
+            let mut words: Vec<&str> = arguments.split(' ').collect();
+            if let Some(at) = words.iter().position(|word| *word == "CHART") {
+                words.splice(at..=at, chart.iter().copied());
+            }
+            words.extend(["--timeout", "10m"]);
+            bed.helm(&words).await?;
+        } else {
+            bed.shell(command).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Runs the steps that install this operator.
+async fn switch(bed: &Bed, report: &str) -> Result<()> {
+    let values = bed.root.join("values.json");
+    let own = json!({
+        "replicas": 1,
+        "nodeSelector": {"kubernetes.io/hostname": "kn-1"},
+        "extraEnv": [{"name": bed::SHORT_TIMES, "value": "true"}],
+    });
+    std::fs::write(&values, own.to_string())?;
+    follow(bed, report, &[text(&tools::chart()), "--values", text(&values)]).await
+}
+
+fn text(path: &Path) -> &str {
+    path.to_str().unwrap()
+}
+
+/// Whether the API server keeps `deletionPolicy` and `bucketScope`.
+async fn has_own_fields(bed: &Bed) -> Result<[bool; 2]> {
+    let stored = async |kind: &str, spec: Value| {
+        let object = json!({"apiVersion": "garage.rajsingh.info/v1beta1", "kind": kind,
+            "metadata": {"name": "probe", "namespace": "garage"}, "spec": spec});
+        let create = ["create", "--dry-run=server", "--validate=false", "-o", "jsonpath={.spec}", "-f", "-"];
+        bed.kubectl_with(&create, Some(&object.to_string())).await
+    };
+    let bucket = json!({"clusterRef": {"name": "garage"}, "deletionPolicy": "Retain"});
+    let grant = json!({"from": [{"kind": "GarageKey", "namespace": "apps"}], "to": [{"kind": "GarageCluster", "bucketScope": "Cluster"}]});
+    Ok([
+        stored("GarageBucket", bucket).await?.contains("Retain"),
+        stored("GarageReferenceGrant", grant).await?.contains("bucketScope"),
+    ])
 }
 
 /// A line for each Pod, Secret, ConfigMap and StatefulSet, which differs after a restart or a change.
@@ -113,37 +167,36 @@ async fn a_site_is_migrated_under_load_by_the_printed_steps(bed: Arc<Bed>) -> Te
     admin.kubectl(&drain.replace("DRAIN", "null")).await?;
     migrate(&bed, &["--verify"], 3).await?;
 
+    assert_eq!(has_own_fields(&bed).await?, [false; 2]);
+    // No image can be pulled here, so this Node could not restart its member.
+    let images = "ctr --namespace k8s.io images";
+    nodes.shell("kn-3", &format!("{images} remove $({images} list --quiet | grep garage-holdfast)")).await?;
+
     let report = migrate(&bed, &[], 0).await?;
-    println!("{report}");
     assert!(report.contains("members 3, claims 6, layout version 1, buckets 1, keys 1"), "{report}");
-    assert!(report.contains("helm uninstall garage-operator"), "{report}");
-    let (chart, values) = (tools::chart().display().to_string(), bed.root.join("values.json"));
-    let own = json!({
-        "replicas": 1,
-        "nodeSelector": {"kubernetes.io/hostname": "kn-1"},
-        "extraEnv": [{"name": bed::SHORT_TIMES, "value": "true"}],
-    });
-    std::fs::write(&values, own.to_string())?;
-    for command in commands(&report).filter(|command| !command.ends_with("--verify")) {
-        let mut words: Vec<&str> = command.split(' ').collect();
-        if let Some(at) = words.iter().position(|word| *word == "CHART") {
-            words.splice(at..=at, [chart.as_str(), "--values", values.to_str().unwrap(), "--timeout", "10m"]);
-        }
-        if words[0] == "helm" {
-            bed.helm(&words[1..]).await?
+    assert!(!report.contains("helm uninstall"), "{report}");
+    switch(&bed, &report).await?;
+    assert_eq!(eventually("the webhooks answer", async || has_own_fields(&bed).await).await?, [true; 2]);
+    let report = eventually("the migration is complete, with a warning", async || {
+        let report = migrate(&bed, &["--verify"], 0).await?;
+        if report.contains("the image of the init container: kn-3.") {
+            Ok(report)
         } else {
-            bed.shell(command).await?
-        };
-    }
-    let report =
-        eventually("the migration is complete", async || migrate(&bed, &["--verify"], 0).await).await?;
-    println!("{report}");
+            Err(report.into())
+        }
+    })
+    .await?;
     assert!(report.contains("3 of 3 Pods are older"), "{report}");
 
-    // The first proof and the token's revocation.
-    for command in commands(&report) {
-        bed.shell(command).await?;
-    }
+    // The test of the image, on a Node that has it; the first proof; the token's revocation; the removal of garage-operator.
+    follow(&bed, &report.replace(r#""nodeName":"kn-3""#, r#""nodeName":"kn-2""#), &[]).await?;
+    let left =
+        "get deployments,serviceaccounts,clusterroles -A -o name -l app.kubernetes.io/name=garage-operator";
+    assert_eq!(admin.kubectl(left).await?, "");
+    // Whoever tidies up later finds no release whose removal would delete the CRDs.
+    let uninstall =
+        bed.helm(&["uninstall", "garage-operator", "--namespace", "garage-operator-system"]).await;
+    assert!(uninstall.as_ref().is_err_and(|error| error.to_string().contains("not found")), "{uninstall:?}");
     admin.wait_for("redundancy").await?;
     let member = site.member(&bed, "kn-1").await?;
     assert_eq!(site.ask(&member, "ListAdminTokens").await?.as_array().map(Vec::len), Some(1));
@@ -189,6 +242,68 @@ async fn a_migrated_member_is_refilled_and_the_others_keep_their_pods(bed: Arc<B
     println!("{report:?}");
     assert!(report.failures.is_empty(), "{report:?}");
     story.admin.read_back(&story.load).await?;
+    *STORY.lock().await = Some(story);
+    Ok(())
+}
+
+async fn the_way_back_leaves_no_condition_of_this_operator(bed: Arc<Bed>) -> TestResult {
+    const REVISION: &str = "garage.rajsingh.info/static-credentials-revision";
+    let story = story().await?;
+    let admin = &story.admin;
+    // The copy of the tokens, as an earlier release created it.
+    let copy = "secret/garage-credentials-6ba21b2169815c93";
+    admin.kubectl(&format!("annotate {copy} {REVISION}-")).await?;
+    let conditions =
+        "get garageclusters,garagebuckets,garagekeys -o jsonpath={.items[*].status.conditions[*].type}";
+    let before = admin.kubectl(conditions).await?;
+    assert!(
+        ["DisruptionAllowed", "FullyReplicated", "Adopted"].iter().all(|kind| before.contains(kind)),
+        "{before}"
+    );
+
+    migrate(&bed, &["--back", "--verify"], 3).await?;
+    let report = migrate(&bed, &["--back"], 0).await?;
+    follow(&bed, &report, &[text(&previous::chart(&bed, true)?)]).await?;
+    migrate(&bed, &["--back", "--verify"], 0).await?;
+
+    assert_eq!(admin.kubectl(conditions).await?, "");
+    let annotations = async |object: &str| -> Result<Value> {
+        Ok(serde_json::from_str(
+            &admin.kubectl(&format!("get {object} -o jsonpath={{.metadata.annotations}}")).await?,
+        )?)
+    };
+    let cluster = annotations("garagecluster/garage").await?;
+    assert_eq!(annotations(copy).await?[REVISION], cluster[REVISION]);
+    assert!(RequestKind::all().all(|kind| cluster[kind.key()].is_null()), "{cluster}");
+    *STORY.lock().await = Some(story);
+    Ok(())
+}
+
+async fn a_second_migration_reviews_the_buckets_again(bed: Arc<Bed>) -> TestResult {
+    let story = story().await?;
+    let (admin, site) = (&story.admin, &story.admin.site);
+    let member = site.member(&bed, "kn-1").await?;
+    let id = admin.kubectl("get garagebucket plain -o jsonpath={.status.bucketId}").await?;
+    let quotas = json!({"maxSize": null, "maxObjects": 100_000});
+    site.tell(&member, &format!("UpdateBucket?id={id}"), json!({"quotas": quotas})).await?;
+
+    // The API server drops the unknown fields from storage only when garage-operator writes the status.
+    let status = json!({"status": {"buildInfo": {"version": "cargo:2.5.0"}}});
+    admin
+        .kubectl(&format!("patch garagecluster garage --subresource=status --type=merge -p {status}"))
+        .await?;
+
+    let report = migrate(&bed, &[], 0).await?;
+    assert!(report.contains("helm uninstall garage-operator"), "{report}");
+    switch(&bed, &report).await?;
+    eventually("the site is adopted, and the bucket waits for a review", async || {
+        let report = migrate(&bed, &[], 0).await?;
+        let is_waiting = report.contains("Waiting for you\n  - GarageBucket garage/plain");
+        if is_waiting && report.contains("garage/garage: adopted") { Ok(()) } else { Err(report.into()) }
+    })
+    .await?;
+    assert_eq!(site.ask(&member, &format!("GetBucketInfo?id={id}")).await?["quotas"], quotas);
+    site.wait_reason(&bed, "FullyReplicated", "NotVerified", steps::WITHIN).await?;
     *STORY.lock().await = Some(story);
     Ok(())
 }

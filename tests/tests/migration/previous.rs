@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::PathBuf;
 
 use holdfast_crds::names::config_hash;
 use holdfast_tests::bed::{Bed, tools};
@@ -18,6 +19,17 @@ const BUCKET: &str = include_str!("../../fixtures/migration/bucket.yaml");
 /// The start of the hash of the fixture's garage.toml.
 const CONFIG_HASH: &str = "f88252cf72130734";
 const TOKEN_ID: &str = "58af76b13160ce857c597efb";
+/// The fields of a cluster's status that garage-operator does not have.
+const OWN_STATUS: [&str; 8] = [
+    "disruption",
+    "memberRemoval",
+    "memberRollout",
+    "nodeLocalService",
+    "redundancy",
+    "runningConfig",
+    "runsClaimMembers",
+    "spentRequests",
+];
 
 fn documents(text: &str) -> Result<Vec<Value>> {
     Ok(serde_norway::Deserializer::from_str(text)
@@ -25,8 +37,27 @@ fn documents(text: &str) -> Result<Vec<Value>> {
         .collect::<std::result::Result<_, _>>()?)
 }
 
-/// Installs a Helm release that owns the CRDs and a Deployment, as garage-operator's does.
-pub async fn install(bed: &Bed) -> Result<()> {
+/// Removes what garage-operator's CRDs lack, and makes the API server drop it.
+fn strip(crd: &mut Value) {
+    let lacking: &[(&str, &[&str])] = match crd["spec"]["names"]["kind"].as_str() {
+        Some("GarageBucket") => &[("spec", &["deletionPolicy"])],
+        Some("GarageReferenceGrant") => &[("spec/properties/to/items", &["bucketScope"])],
+        Some("GarageCluster") => &[("status", &OWN_STATUS)],
+        _ => &[],
+    };
+    let versions = crd["spec"]["versions"].as_array_mut().unwrap();
+    let stored = versions.iter_mut().find(|version| version["storage"] == true).unwrap();
+    for (parent, fields) in lacking {
+        let schema = stored.pointer_mut(&format!("/schema/openAPIV3Schema/properties/{parent}")).unwrap();
+        schema.as_object_mut().unwrap().remove("x-kubernetes-preserve-unknown-fields");
+        for field in *fields {
+            schema["properties"].as_object_mut().unwrap().remove(*field).unwrap();
+        }
+    }
+}
+
+/// Writes a chart that has the CRDs and a Deployment, as garage-operator's does. `keeps_crds` is its value `crds.keep`.
+pub fn chart(bed: &Bed, keeps_crds: bool) -> Result<PathBuf> {
     let chart = bed.root.join("garage-operator");
     let templates = chart.join("templates");
     fs::create_dir_all(&templates)?;
@@ -38,10 +69,19 @@ pub async fn install(bed: &Bed) -> Result<()> {
     )?;
     for file in fs::read_dir(tools::chart().join("files/crds"))? {
         let mut crd: Value = serde_norway::from_str(&fs::read_to_string(file?.path())?)?;
-        crd["metadata"]["annotations"] = json!({"helm.sh/resource-policy": "keep"});
+        strip(&mut crd);
+        if keeps_crds {
+            crd["metadata"]["annotations"] = json!({"helm.sh/resource-policy": "keep"});
+        }
         let name = format!("{}.crd", crd["spec"]["names"]["plural"].as_str().unwrap());
         fs::write(chart.join(name), serde_norway::to_string(&crd)?)?;
     }
+    Ok(chart)
+}
+
+/// Installs a release whose removal would delete the CRDs.
+pub async fn install(bed: &Bed) -> Result<()> {
+    let chart = chart(bed, false)?;
     let place = ["--namespace", "garage-operator-system", "--create-namespace", "--wait", "--timeout", "10m"];
     bed.helm(&[&["install", "garage-operator", chart.to_str().unwrap()], &place[..]].concat()).await?;
     Ok(())
