@@ -531,7 +531,7 @@ async fn every_permission_is_used_and_nothing_else_is_needed(bed: Arc<Bed>) -> T
         patch("service", service, json!({"spec": {"selector": {"bed/astray": "yes"}}})).await?;
     }
     for change in [
-        json!({"storage": {"podDisruptionBudget": {"enabled": true, "minAvailable": 1}}}),
+        json!({"storage": {"podDisruptionBudget": {"enabled": true, "minAvailable": 3}}}),
         json!({"storage": {"podDisruptionBudget": {"enabled": false}}}),
         json!({"storage": {"podDisruptionBudget": {"enabled": true}}}),
         // The Pods are deleted below.
