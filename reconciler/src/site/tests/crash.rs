@@ -78,8 +78,10 @@ fn same(a: &World, b: &World) {
             if let Some(conditions) = value["status"]["conditions"].as_array_mut() {
                 conditions.sort_by_key(|condition| condition["type"].as_str().map(str::to_owned));
             }
-            if !value["status"]["observedPodUid"].is_null() {
-                value["status"]["observedPodUid"] = "".into();
+            for field in ["observedPodUid", "startedPodUid"] {
+                if !value["status"][field].is_null() {
+                    value["status"][field] = "".into();
+                }
             }
         }
         objects
