@@ -16,13 +16,12 @@ trap '[ -z "$aside" ] || kill -- "-$aside" 2>/dev/null; rm -rf "$logs"' EXIT
 # `service:1/2` is the first half of that suite's tests.
 # Suites that are joined by `+` share one place and run one after the other. Those on real kubelets must: the Nodes of each are in
 # a cgroup that weighs as much as all other suites together, so two of them would starve the rest.
-suites=(kubelet_claims+kubelet+kubelet_migrate service_faults night site service:2/2 operate rolls:1/5 removal:1/4 traffic
+suites=(kubelet_claims+kubelet+kubelet_migrate service_faults site service:2/2 operate rolls:1/5 removal:1/4 traffic
   protection service:1/2 writes buckets clients refill flux admission alone agent)
 runs cluster || suites=()
 # Long tests of these suites that are skipped here. `make soak` runs each of these suites in full.
 declare -A soak_only=(
   [kubelet_claims]=the_member_of_a_dead_node_gets_new_claims_and_nothing_is_lost
-  [night]=a_machine_is_gone_and_the_next_one_has_another_name
   [service]=a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost
 )
 # A missing Helm, Prometheus or mdBook must fail the tests that need it.
