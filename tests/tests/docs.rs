@@ -4,6 +4,8 @@
 
 #[path = "docs/argo.rs"]
 mod argo;
+#[path = "docs/procedures.rs"]
+mod procedures;
 #[path = "docs/reasons.rs"]
 mod reasons;
 #[path = "docs/rules.rs"]
