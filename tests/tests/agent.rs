@@ -718,7 +718,8 @@ async fn a_pulled_cable_is_silent_and_two_pods_can_be_kept_apart(bed: Arc<Bed>) 
     bed.network.set_pod_link(&pods["c"].0, false)?;
     assert!(!reaches("c", "b") && reaches("a", "b"));
     bed.network.set_pod_link(&pods["c"].0, true)?;
-    assert!(reaches("c", "b"));
+    // The kernel remembers for a moment that the neighbour did not answer.
+    eventually("the cable to carry again", || reaches("c", "b")).await;
 
     // A Node's cable: its Pods reach each other, and the agent falls silent.
     bed.network.set_node_link("kn-2", false)?;
@@ -729,7 +730,7 @@ async fn a_pulled_cable_is_silent_and_two_pods_can_be_kept_apart(bed: Arc<Bed>) 
     assert!(test.site.agents[1].pid_of("cables", "c").is_some());
     bed.network.set_node_link("kn-2", true)?;
     test.until_gone("c").await;
-    assert!(reaches("a", "b"));
+    eventually("the Node's cable to carry again", || reaches("a", "b")).await;
     Ok(())
 }
 

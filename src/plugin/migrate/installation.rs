@@ -100,8 +100,9 @@ impl<'a> Installation<'a> {
             return vec![step(&format!("Wait until the Pods of {product} are gone."), vec![wait])];
         }
         if let Some((place, release)) = self.uninstallable() {
+            // Not `--wait`: Helm 4 sometimes fails at once, or never returns, while an object is terminating.
             let uninstall = format!(
-                "{} uninstall {} --namespace {} --cascade foreground --wait",
+                "{} uninstall {} --namespace {} --cascade foreground",
                 tools.helm(),
                 word(release),
                 word(place)

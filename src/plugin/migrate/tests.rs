@@ -9,7 +9,7 @@ use super::{Target, Tools, Verdict, back, report};
 
 const SITE: &str = include_str!("../../../tests/fixtures/migration/site.yaml");
 const MEMBER: &str = include_str!("../../../tests/fixtures/migration/member.yaml");
-const UNINSTALL: &str = "helm uninstall old --namespace operators --cascade foreground --wait";
+const UNINSTALL: &str = "helm uninstall old --namespace operators --cascade foreground\n";
 const SCALE: &str = "kubectl -n operators scale deployment old --replicas=0";
 const DELETE_WEBHOOK: &str = "kubectl delete validatingwebhookconfiguration old-validating";
 
