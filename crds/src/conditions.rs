@@ -184,6 +184,8 @@ reasons! {
         StorageRolloutReady,
         /// A member was removed; True: its disk is free.
         MemberRemoved,
+        /// A Pod still accepts an admin or metrics token that was changed (True = bad).
+        OldTokenAccepted,
     }
 }
 
@@ -560,6 +562,18 @@ reasons! {
         OnDelete,
         /// False: the spec asks for what cannot be rolled; what runs stays.
         Refused,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::OldTokenAccepted`].
+    OldTokenReason {
+        /// True: a rollout restarts the members that have the old token.
+        RollingOut,
+        /// True: the old token works until an administrator acts.
+        ManualActionNeeded,
+        /// Unknown: an old token was in use, and the current tokens cannot be read.
+        NotObserved,
     }
 }
 

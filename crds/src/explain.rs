@@ -133,6 +133,9 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::StorageRolloutReady => {
             "Every member runs the image and the configuration in the spec. The operator rolls out a change to one member at a time."
         }
+        ConditionType::OldTokenAccepted => {
+            "The admin token or the metrics token was changed, and the members in the message still accept the old one. The condition is present only until the last of them has restarted."
+        }
     }
 }
 
@@ -618,6 +621,17 @@ table! {
             "The spec contains a change that would harm running members, such as another disk, an older Garage or another database engine. The operator does not roll it out, and the running members are unchanged."
             "Follow the message.";
     }
+    OldTokenAccepted {
+        RollingOut True Waiting
+            "The old token still works on the members in the message. The operator restarts them one at a time."
+            "Wait. StorageRolloutReady shows the progress, and what the rollout waits for.";
+        ManualActionNeeded True Act
+            "The old token still works on the members in the message, and the operator does not restart them automatically."
+            "Take the step that the message names.";
+        NotObserved Unknown Waiting
+            "An old token was in use and may still work. The operator cannot read the current tokens."
+            "Check the Secrets that spec.admin names. NodeLocalPoolsReady shows what is missing.";
+    }
 }
 
 #[cfg(test)]
@@ -630,8 +644,8 @@ mod tests {
     };
     use crate::conditions::{
         AnotherControllerReason, DisruptionReason, FullyReplicatedReason, IdentityReplacedReason,
-        MonitoringReason, NodeReadyReason, OutOfServiceReason, PoolsReason, QuorumReason, ReadyReason,
-        RemovalReason, RolloutReason, StatusPrunedReason, UnsupportedReason,
+        MonitoringReason, NodeReadyReason, OldTokenReason, OutOfServiceReason, PoolsReason, QuorumReason,
+        ReadyReason, RemovalReason, RolloutReason, StatusPrunedReason, UnsupportedReason,
     };
 
     fn all() -> Vec<(ConditionType, &'static str)> {
@@ -661,6 +675,7 @@ mod tests {
             DisruptionAllowed: DisruptionReason;
             StorageRolloutReady: RolloutReason;
             MemberRemoved: RemovalReason;
+            OldTokenAccepted: OldTokenReason;
         }
         all
     }

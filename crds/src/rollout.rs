@@ -12,13 +12,14 @@ use crate::status::Time;
 pub struct MemberRollout {
     /// Spec changes up to this `metadata.generation` are not rolled out automatically.
     pub settled_generation: i64,
-    /// The newest `metadata.generation` that the rollout has seen. If `status.observedGeneration` is newer, another release or
-    /// operator managed the cluster in between.
+    /// The newest `metadata.generation` seen. A newer `status.observedGeneration` is from another release or operator.
     pub observed_generation: i64,
-    /// A digest of the generations of the hand-written GarageNodes. Changes to them up to this state are not rolled out
-    /// automatically.
+    /// A digest of the hand-written GarageNodes' generations. A change starts a rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settled_nodes: Option<String>,
+    /// A keyed digest of the tokens, or `Changed` during their rollout.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settled_tokens: Option<String>,
     /// When the rollout started or last finished a member. Unset if there is no rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,

@@ -19,7 +19,7 @@
 //!          what is proven, and which repair comes next            proof        `FullyReplicated`
 //!          whose disk may be touched                              maintenance  one operation at a time
 //!          whether one more node may go down                      disruption   `DisruptionAllowed`
-//!          which Pod restarts after a spec change                 rollout      one member at a time
+//!          which Pod restarts after a change of spec or token     rollout      one member at a time
 //!            |
 //! write    one status write, before any action                    status       conditions and their messages
 //!            |

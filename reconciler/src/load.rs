@@ -22,6 +22,8 @@ use crate::observe::kubernetes::{Stores, container_port, ready_condition, starte
 use crate::observe::{Endpoint, KubernetesView};
 use crate::operate::secrets_to_read;
 use crate::site::running::{self, Source};
+pub(crate) use crate::site::tokens::ADMIN_TOKEN;
+use crate::site::tokens::{METRICS_TOKEN, token_key};
 use crate::site::{Incarnation, Memory, Settings, identity, pods, restart};
 
 /// How long one read of a Secret may take.
@@ -262,25 +264,6 @@ fn refusal(note: &str) -> String {
     why.strip_prefix("is forbidden: ").unwrap_or(why).to_owned()
 }
 
-/// Environment variable and volume of the admin token, and of the metrics token.
-pub(crate) const ADMIN_TOKEN: (&str, &str) = ("GARAGE_ADMIN_TOKEN", "admin-token");
-const METRICS_TOKEN: (&str, &str) = ("GARAGE_METRICS_TOKEN", "metrics-token");
-
-/// The Secret and key that hold the token which a running Pod takes: what its environment names, on older
-/// Pods its volume.
-fn token_key(pod: &Pod, (variable, volume): (&str, &str)) -> Option<(String, String)> {
-    let spec = pod.spec.as_ref()?;
-    let container = spec.containers.iter().find(|container| container.name == "garage")?;
-    let from_env = container.env.iter().flatten().find(|env| env.name == variable).and_then(|env| {
-        let key = env.value_from.as_ref()?.secret_key_ref.as_ref()?;
-        Some((key.name.clone(), key.key.clone()))
-    });
-    from_env.or_else(|| {
-        let source = spec.volumes.iter().flatten().find(|v| v.name == volume)?.secret.as_ref()?;
-        Some((source.secret_name.clone()?, source.items.as_ref()?.first()?.key.clone()))
-    })
-}
-
 /// The admin token that this Pod takes.
 pub fn admin_token(view: &KubernetesView, pod: &Pod) -> Option<crate::garage::Secret> {
     token(&view.secrets, pod, ADMIN_TOKEN)
@@ -310,7 +293,7 @@ pub fn admin_address(pod: &Pod) -> Option<SocketAddr> {
 }
 
 /// Where this pass asks Garage: every running Pod whose token is known, each with its own. After a token was changed the
-/// Pods go on with the old one until somebody restarts them.
+/// Pods go on with the old one until they restart.
 ///
 /// The process that has run for longest comes first: one that has just started calls its peers down for up to half a
 /// minute. Where all have, nothing that was proven before stands anyway. Those on Nodes that are not

@@ -26,7 +26,7 @@ use crate::site::secrets::{self, Ready};
 use crate::site::{
     Input, PoolStep, Settings, adoption, clients, connect, eviction, image, last_run, layout,
     lifecycle_guard, node_status, objects, pods, removed, restart, rolling, running, spec, speed, status,
-    upgrade, workers,
+    tokens, upgrade, workers,
 };
 
 /// The names of the Secrets that a reconcile must read for this cluster, given those that it has. None if the operator runs no
@@ -119,7 +119,12 @@ pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
     if !input.settings.manage || cluster.is_deleted() || cluster.is_handle() || !has_members {
         return PoolStep::default();
     }
-    let mut step = plan(input, &cluster, now);
+    let site = spec::read(&cluster, input.settings);
+    let tokens = site.as_ref().ok().and_then(|site| tokens::read(site, kubernetes, cluster.is_suspended()));
+    let mut step = plan(input, &cluster, site, now);
+    if let Some(rolling) = &mut step.rolling {
+        rolling.tokens = tokens;
+    }
     step.running = running::observe(kubernetes);
     // N74: protection does not depend on whether the site is operated.
     if step.status.is_none() {
@@ -151,7 +156,12 @@ pub(crate) fn on_deletion(view: &KubernetesView, settings: &Settings) -> Vec<Act
     actions
 }
 
-fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> PoolStep {
+fn plan(
+    input: &Input<'_>,
+    cluster: &spec::ClusterView<'_>,
+    site: Result<Site, (PoolsReason, String)>,
+    now: Timestamp,
+) -> PoolStep {
     let kubernetes = &input.observation.kubernetes;
     if cluster.is_suspended() {
         return refused(
@@ -160,7 +170,7 @@ fn plan(input: &Input<'_>, cluster: &spec::ClusterView<'_>, now: Timestamp) -> P
              to continue",
         );
     }
-    let site = match spec::read(cluster, input.settings) {
+    let site = match site {
         Ok(site) => site,
         Err((reason, message)) => return refused(reason, &message),
     };

@@ -319,8 +319,18 @@ impl Site {
 
     /// The site's running Pods with an address, by Node.
     pub async fn members(&self, bed: &Bed) -> Result<Vec<Member>> {
+        self.members_with(bed, "").await
+    }
+
+    /// The members to which the client Service sends requests.
+    pub async fn serving_members(&self, bed: &Bed) -> Result<Vec<Member>> {
+        self.members_with(bed, ",garage.rajsingh.info/api-serving").await
+    }
+
+    async fn members_with(&self, bed: &Bed, more_labels: &str) -> Result<Vec<Member>> {
         let pods: Api<Pod> = Api::namespaced(bed.client.clone(), &self.namespace);
-        let ours = ListParams::default().labels(&format!("garage.rajsingh.info/cluster={}", self.name));
+        let ours =
+            ListParams::default().labels(&format!("garage.rajsingh.info/cluster={}{more_labels}", self.name));
         let pods = pods.list(&ours).await.doing(|| format!("listing the Pods of {}", self.name))?;
         let mut members: Vec<Member> = pods
             .into_iter()

@@ -28,6 +28,9 @@ const CAUGHT_UP: Duration = Duration::from_secs(600);
 const ROLLED: Duration = Duration::from_secs(1100);
 /// As a machine takes to start anew.
 const REBOOT: Duration = Duration::from_secs(40);
+/// The operator reads the Secrets of an idle site once a minute. The rest is for a loaded machine.
+const NOTICED: Duration = Duration::from_secs(150);
+const OLD_TOKEN: &str = "OldTokenAccepted";
 
 fn main() -> ExitCode {
     suite::run(
@@ -75,11 +78,11 @@ impl Drop for Comparisons {
     }
 }
 
-/// A client that tries each write once more, a second later, through whoever runs by then.
+/// A client that tries each write once more, a second later. Like the client Service, it uses the members that serve.
 struct Client {
     store: Arc<Store>,
     stop: CancellationToken,
-    task: JoinHandle<(Vec<String>, u32, Vec<String>)>,
+    task: JoinHandle<(Vec<String>, Vec<String>, Vec<String>)>,
 }
 
 impl Client {
@@ -88,15 +91,15 @@ impl Client {
         let stop = CancellationToken::new();
         let (store, stopped, bed, site) = (kept.clone(), stop.clone(), bed.clone(), site.clone());
         let task = tokio::spawn(async move {
-            let (mut written, mut again, mut lost) = (Vec::new(), 0, Vec::new());
+            let (mut written, mut again, mut lost) = (Vec::new(), Vec::new(), Vec::new());
             while !stopped.is_cancelled() {
                 let key = format!("object-{:06}-20000", written.len() + lost.len());
-                let found = site.members(&bed).await.unwrap_or_default();
+                let found = site.serving_members(&bed).await.unwrap_or_default();
                 if !found.is_empty() {
                     store.set_endpoints(&found.iter().map(Member::s3).collect::<Vec<_>>());
                 }
-                if store.put(&key, content(&key, 20_000)).await.is_err() {
-                    again += 1;
+                if let Err(error) = store.put(&key, content(&key, 20_000)).await {
+                    again.push(error.to_string());
                     tokio::time::sleep(Duration::from_secs(1)).await;
                     if let Err(error) = store.put(&key, content(&key, 20_000)).await {
                         lost.push(error.to_string());
@@ -111,12 +114,16 @@ impl Client {
         Ok(Self { store: kept, stop, task })
     }
 
-    /// Every write was taken at the first or the second try, and all can be read.
-    async fn end(self, bed: &Bed, site: &Site) -> TestResult {
+    /// Every write was taken at the first or the second try, and all can be read. Returns the errors of first tries.
+    async fn end(
+        self,
+        bed: &Bed,
+        site: &Site,
+    ) -> Result<Vec<String>, Box<dyn std::error::Error + Send + Sync>> {
         let Self { store, stop, task } = self;
         stop.cancel();
         let (written, again, lost) = task.await?;
-        println!("{} objects written, {again} at the second try", written.len());
+        println!("{} objects written, {} at the second try", written.len(), again.len());
         assert!(lost.is_empty(), "{} writes failed twice, the first: {:?}", lost.len(), lost[0]);
         assert!(written.len() > 20, "only {} objects", written.len());
         let members = site.members(bed).await?;
@@ -124,7 +131,7 @@ impl Client {
         for key in &written {
             assert_eq!(store.get(key).await?, content(key, 20_000), "{key}");
         }
-        Ok(())
+        Ok(again)
     }
 }
 
@@ -172,7 +179,43 @@ async fn restarted_one_at_a_time(bed: &Bed, site: &Site, image: &str) -> Result<
     .await
 }
 
-/// It has a site of its own, and is the only test of this suite that `make test` runs.
+/// Changes the admin token in its Secret, and waits until that alone has restarted the first member.
+async fn change_token(bed: &Bed, site: &Site, token: &str) -> Result<(), Error> {
+    let patch = json!({"stringData": {"admin-token": token}}).to_string();
+    bed.kubectl(&["-n", &site.namespace, "patch", "secret", &site.secret(), "-p", &patch]).await?;
+    for (first, within) in [(0, NOTICED), (1, CAUGHT_UP)] {
+        let members: Vec<String> = (first..3).map(|ordinal| site.garage_node(ordinal)).collect();
+        let expected = format!("the old admin token still works on {}. ", members.join(", "));
+        site.wait(bed, &expected, within, |object| {
+            let said = condition(object, OLD_TOKEN).to_string();
+            if said.contains(&expected) && said.contains("RollingOut") { Ok(()) } else { Err(said) }
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+/// Every member refuses the token of `site` and accepts `token`. The status and the Events say so, and contain neither.
+async fn only_the_new_token_works(bed: &Bed, site: &Site, token: &str) -> TestResult {
+    let (members, changed) = (site.members(bed).await?, Site { token: token.to_owned(), ..site.clone() });
+    assert_eq!(members.len(), 3);
+    for member in &members {
+        changed.ask(member, "GetClusterLayout").await?;
+        let refusal = site.ask(member, "GetClusterLayout").await.expect_err("the old token works");
+        assert!(refusal.to_string().contains("403"), "{refusal}");
+    }
+    let object = site.get(&bed.client).await?.data;
+    assert!(condition(&object, OLD_TOKEN).is_null(), "{}", condition(&object, OLD_TOKEN));
+    let all = bed.kubectl(&["-n", &site.namespace, "get", "garageclusters,events", "-o", "yaml"]).await?;
+    for reason in [OLD_TOKEN, "TokensCurrent"] {
+        assert!(all.contains(&format!("reason: {reason}")), "no Event {reason}");
+    }
+    assert!(!all.contains(token) && !all.contains(&site.token), "a token is shown");
+    Ok(())
+}
+
+/// A new admin token starts the rollout, and a new Garage version joins it after the first member. The test has a site of its own,
+/// and is the only one of this suite that `make test` runs.
 async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost(
     bed: Arc<Bed>,
 ) -> TestResult {
@@ -190,7 +233,8 @@ async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_
     rolled_out(&bed, &site).await?;
     let client = Client::begin(&bed, &site, Duration::from_secs(1)).await?;
 
-    let new = garage_image(assets::GARAGE);
+    let (new, token) = (garage_image(assets::GARAGE), "a-rotated-admin-token");
+    change_token(&bed, &site, token).await?;
     take_image(&bed, &site, &new).await?;
     // The site has no `podDisruptionBudget`, so only the rollout can be the reason for a refusal.
     let eviction_is_refused = async {
@@ -204,7 +248,8 @@ async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_
     };
     tokio::try_join!(restarted_one_at_a_time(&bed, &site, &new), eviction_is_refused)?;
     rolled_out(&bed, &site).await?;
-    client.end(&bed, &site).await?;
+    assert_eq!(client.end(&bed, &site).await?, [""; 0], "requests failed");
+    only_the_new_token_works(&bed, &site, token).await?;
     for node in &site.claim_nodes {
         let snapshots = bed.disks.path(node, &format!("{}/snapshots", claims::path(FIRST, "metadata")));
         assert!(std::fs::read_dir(&snapshots)?.count() > 0, "no snapshot on {node}");

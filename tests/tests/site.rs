@@ -435,6 +435,7 @@ async fn a_changed_admin_token_is_named_and_nothing_is_lost(bed: Arc<Bed>) -> Te
         .wait(&bed, "the older configuration named", TWO_PASSES, |object| {
             let ready = condition(object, "NodeLocalPoolsReady");
             let named = ready["message"].to_string().contains("run an older configuration");
+            let named = named && condition(object, "OldTokenAccepted")["reason"] == "RollingOut";
             if ready["status"] == "True" && named { Ok(object.clone()) } else { Err(ready.to_string()) }
         })
         .await;

@@ -1,4 +1,4 @@
-//! Applies a spec change to the members one at a time. Pure. Its rules are N32 to N39 in
+//! Applies a change of the spec or of a token to the members one at a time. Pure. Its rules are N32 to N39 and N110 in
 //! `docs/src/rules/pools.md`.
 //!
 //! The workloads of both backends use `OnDelete`, so deleting a Pod updates it. The operator deletes one Pod at a time, when the site
@@ -7,17 +7,19 @@
 mod snapshots;
 #[cfg(test)]
 mod tests;
+mod tokens;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use holdfast_crds::conditions::{self, RolloutReason as Reason};
+use holdfast_crds::conditions::{self, OldTokenReason, RolloutReason as Reason};
 use holdfast_crds::ids::{NodeId, Pair};
 use holdfast_crds::rollout::{MemberRollout, RenewalPhase as Phase, RenewedMember};
 use holdfast_crds::status::Time;
 
 use crate::act::{Action, Kind, Target};
 pub use snapshots::{Copied, Pending, Space, Upgrade};
+pub use tokens::{OldToken, Tokens};
 
 /// So many seconds after a Pod was to be deleted no request of that time is under way any more.
 const DELETED_WITHIN: i64 = 30;
@@ -76,6 +78,8 @@ pub struct Pools {
     pub upgrade: Upgrade,
     /// A digest that changes when a hand-written GarageNode is edited; `None` if there is none.
     pub written_nodes: Option<String>,
+    /// The admin and metrics tokens; `None` while their Secrets cannot be read.
+    pub tokens: Option<Tokens>,
 }
 
 /// The Pod that `status.memberRollout` names.
@@ -139,6 +143,8 @@ pub struct Step {
     pub record: MemberRollout,
     /// `StorageRolloutReady`.
     pub condition: Condition,
+    /// `OldTokenAccepted`; `None` if no Pod has an old token.
+    pub old_token: Option<conditions::Condition<OldTokenReason>>,
     /// The Pod that is to be deleted, after the record was written and if it stood.
     pub delete: Option<PodName>,
     /// The node whose metadata is to be copied, with its [`Pending::run`].
@@ -170,12 +176,15 @@ pub fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> Step {
         // What differed before anybody looked here is not rolled by itself.
         record.settled_generation = facts.generation;
         record.settled_nodes = None;
+        record.settled_tokens = None;
     }
+    tokens::observe(facts.pools, &mut record);
     record.settled_nodes = record.settled_nodes.take().or_else(|| facts.pools.written_nodes.clone());
     record.observed_generation = facts.generation;
     let mut step = Step {
         record,
         condition: Condition::no(Reason::Initializing, String::new()),
+        old_token: None,
         delete: None,
         copy: None,
         wake_after: None,
@@ -185,6 +194,7 @@ pub fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> Step {
         Ok(message) => Condition::yes(Reason::Converged, message),
         Err((reason, message)) => Condition::no(reason, message),
     };
+    step.old_token = tokens::condition(facts, &step);
     let rolls = step.record.member.is_some()
         || step.condition.reason == Reason::RollingOut
         || step.condition.reason == Reason::Waiting && is_edited(facts, &step.record);
@@ -192,10 +202,12 @@ pub fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> Step {
     step
 }
 
-/// Whether the cluster or a hand-written GarageNode was edited since the last rollout.
+/// Whether the cluster, a hand-written GarageNode or a token was edited since the last rollout.
 fn is_edited(facts: &Facts<'_>, record: &MemberRollout) -> bool {
     let nodes = &facts.pools.written_nodes;
-    facts.generation > record.settled_generation || nodes.is_some() && *nodes != record.settled_nodes
+    facts.generation > record.settled_generation
+        || nodes.is_some() && *nodes != record.settled_nodes
+        || tokens::is_pending(facts.pools, record)
 }
 
 fn judge(facts: &Facts<'_>, step: &mut Step) -> Result<String, (Reason, String)> {

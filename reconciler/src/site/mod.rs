@@ -36,6 +36,7 @@ pub mod speed;
 pub(crate) mod start;
 pub mod status;
 pub(crate) mod template;
+pub(crate) mod tokens;
 pub(crate) mod unsupported;
 pub(crate) mod upgrade;
 pub(crate) mod workers;

@@ -51,6 +51,8 @@ pub(crate) fn read(
         by_hand: site.by_hand,
         upgrade: upgrade::read(site, members, observation),
         written_nodes: written_nodes(site),
+        // `operate::step` reads them, also for a site that is not operated.
+        tokens: None,
     }
 }
 

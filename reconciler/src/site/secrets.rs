@@ -228,6 +228,33 @@ pub fn plan(
     Plan::Ready(Ready { mounted: Mounted { files }, token_key, consul_token }, actions)
 }
 
+/// The admin and metrics tokens in the source Secrets.
+pub(super) struct CurrentTokens<'a> {
+    pub(super) admin: Option<&'a [u8]>,
+    pub(super) metrics: Option<&'a [u8]>,
+    /// Changes only with the values of these two. It is keyed by the RPC secret, so it cannot be used to guess a token.
+    pub(super) digest: String,
+    /// The revision of the copy that contains them.
+    pub(super) revision: String,
+}
+
+/// `None` if [`plan`] would not copy them.
+pub(super) fn current_tokens<'a>(
+    site: &'a Site,
+    secrets: &'a BTreeMap<String, Arc<Secret>>,
+) -> Option<CurrentTokens<'a>> {
+    let (_, rpc) = rpc_secret(site, secrets)?;
+    let values = credential_values(site, secrets).ok()?;
+    let tokens = ["admin-token", "metrics-token"].map(|key| {
+        let found = values.iter().find(|value| value.key == key)?;
+        Some(StaticCredential { key, source: "", value: found.bytes })
+    });
+    let present: Vec<_> = tokens.into_iter().flatten().collect();
+    let digest = names::h16(&names::static_credentials_revision(&rpc, &present));
+    let [admin, metrics] = tokens.map(|token| token.map(|token| token.value));
+    Some(CurrentTokens { admin, metrics, digest, revision: revision(&site.id, &rpc, &values) })
+}
+
 /// Where each credential comes from, as the JSON object that garage-operator needs to take a site back. A list as earlier releases
 /// wrote it stays while it is true.
 fn sources(id: &ClusterId, values: &[Credential<'_>], stored: Option<&String>) -> String {
@@ -289,7 +316,7 @@ fn credential_values<'a>(
     Ok(values)
 }
 
-fn value<'a>(secrets: &'a BTreeMap<String, Arc<Secret>>, key: &SecretKey) -> Option<&'a [u8]> {
+pub(super) fn value<'a>(secrets: &'a BTreeMap<String, Arc<Secret>>, key: &SecretKey) -> Option<&'a [u8]> {
     Some(secrets.get(&key.name)?.data.as_ref()?.get(&key.key)?.0.as_slice())
 }
 

@@ -2446,9 +2446,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   observedGeneration:
-                    description: |-
-                      The newest `metadata.generation` that the rollout has seen. If `status.observedGeneration` is newer, another release or
-                      operator managed the cluster in between.
+                    description: The newest `metadata.generation` seen. A newer `status.observedGeneration` is from another release or operator.
                     format: int64
                     type: integer
                   preparedImage:
@@ -2459,9 +2457,10 @@ spec:
                     format: int64
                     type: integer
                   settledNodes:
-                    description: |-
-                      A digest of the generations of the hand-written GarageNodes. Changes to them up to this state are not rolled out
-                      automatically.
+                    description: A digest of the hand-written GarageNodes' generations. A change starts a rollout.
+                    type: string
+                  settledTokens:
+                    description: A keyed digest of the tokens, or `Changed` during their rollout.
                     type: string
                   since:
                     description: When the rollout started or last finished a member. Unset if there is no rollout.
@@ -7806,9 +7805,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   observedGeneration:
-                    description: |-
-                      The newest `metadata.generation` that the rollout has seen. If `status.observedGeneration` is newer, another release or
-                      operator managed the cluster in between.
+                    description: The newest `metadata.generation` seen. A newer `status.observedGeneration` is from another release or operator.
                     format: int64
                     type: integer
                   preparedImage:
@@ -7819,9 +7816,10 @@ spec:
                     format: int64
                     type: integer
                   settledNodes:
-                    description: |-
-                      A digest of the generations of the hand-written GarageNodes. Changes to them up to this state are not rolled out
-                      automatically.
+                    description: A digest of the hand-written GarageNodes' generations. A change starts a rollout.
+                    type: string
+                  settledTokens:
+                    description: A keyed digest of the tokens, or `Changed` during their rollout.
                     type: string
                   since:
                     description: When the rollout started or last finished a member. Unset if there is no rollout.

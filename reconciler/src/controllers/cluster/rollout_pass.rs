@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use holdfast_crds::conditions::{Condition, ConditionType, DisruptionReason, RolloutReason};
+use holdfast_crds::conditions::{Condition, ConditionType, DisruptionReason, OldTokenReason, RolloutReason};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::requests::Disruptive;
 use holdfast_crds::rollout::{MemberRollout, RenewalPhase};
@@ -168,7 +168,16 @@ pub(super) fn judge(observation: &Observation, input: &Input<'_>, now: Timestamp
     };
     let previous = status.and_then(|status| status.member_rollout.as_ref());
     let existing = group::has_existing_claims(&observation.kubernetes);
-    Some(rollout::step(&facts, previous.map(|record| after_upgrade(record, cluster, existing)).as_ref()))
+    let mut step =
+        rollout::step(&facts, previous.map(|record| after_upgrade(record, cluster, existing)).as_ref());
+    // An unreadable Secret is no sign of an old token, unless one was in use.
+    step.old_token = step.old_token.filter(|it| it.is_true() || old_token_reason(cluster).is_some());
+    Some(step)
+}
+
+/// The stored reason of `OldTokenAccepted`.
+fn old_token_reason(cluster: &GarageCluster) -> Option<&str> {
+    Some(cluster.status.as_ref()?.condition(ConditionType::OldTokenAccepted.as_str())?.reason.as_str())
 }
 
 /// A change that an earlier release refused to roll out is treated as settled, because an upgrade of the operator must not restart
@@ -191,6 +200,7 @@ fn after_upgrade(
 /// Puts it into the pass's one status write. Where the pools are another operator's, so is the condition, and what this product
 /// left of it goes.
 pub(super) fn add_to_status(live: &Live, step: Option<&Step>, parts: &mut Parts) -> Result<(), Error> {
+    parts.set_or_remove(ConditionType::OldTokenAccepted, step.and_then(|step| step.old_token.clone()));
     let Some(step) = step else {
         if !live.raw["status"]["memberRollout"].is_null() {
             parts.records.insert("memberRollout", None);
@@ -223,6 +233,9 @@ pub(super) async fn act(
     places: &Places,
 ) -> Result<bool, Error> {
     publish(shared, live, step, places).await?;
+    if let Some(event) = token_event(&live.cluster, step.old_token.as_ref()) {
+        send(shared, event).await?;
+    }
     if let Some((run, node)) = &step.copy
         && let endpoints = load::endpoints(&observation.kubernetes, memory)
         && let Some(endpoint) = endpoints.iter().find(|endpoint| endpoint.node == Some(*node))
@@ -270,6 +283,28 @@ async fn publish(shared: &Shared, live: &Live, step: &Step, places: &Places) -> 
         reason: reason.as_str().to_owned(),
         note: places.name(message),
     };
+    send(shared, event).await
+}
+
+/// An Event when `OldTokenAccepted` appears, changes its reason or is removed.
+fn token_event(cluster: &GarageCluster, condition: Option<&Condition<OldTokenReason>>) -> Option<Event> {
+    if old_token_reason(cluster) == condition.map(|it| it.reason.as_str()) {
+        return None;
+    }
+    let (reason, note) = match condition {
+        Some(condition) => (ConditionType::OldTokenAccepted.as_str(), condition.message.as_str()),
+        None => ("TokensCurrent", "no member accepts an old admin or metrics token any more"),
+    };
+    Some(Event {
+        regarding: target(cluster),
+        uid: cluster.metadata.uid.clone().unwrap_or_default(),
+        warning: condition.is_some_and(|it| it.reason != OldTokenReason::RollingOut),
+        reason: reason.to_owned(),
+        note: note.to_owned(),
+    })
+}
+
+async fn send(shared: &Shared, event: Event) -> Result<(), Error> {
     let outcome = shared.context.write(&crate::act::Action::Event(event)).await?;
     if !outcome.executed() {
         tracing::debug!(?outcome, "event");
@@ -302,5 +337,29 @@ mod upgrade_tests {
         assert_eq!(settled("RollingOut", Value::Null, false), 4);
         assert_eq!(settled("Refused", running.clone(), false), 4);
         assert_eq!(settled("Refused", running, true), 5);
+    }
+
+    #[test]
+    fn an_old_token_gets_one_event_for_each_reason_and_one_when_it_is_gone() {
+        use OldTokenReason::{ManualActionNeeded, RollingOut};
+        let event = |stored: Option<OldTokenReason>, next: Option<OldTokenReason>| {
+            let conditions = stored.map(|reason| {
+                json!({"type": "OldTokenAccepted", "status": "True", "reason": reason.as_str(), "message": "",
+                    "lastTransitionTime": "2026-01-01T00:00:00Z"})
+            });
+            let cluster = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "metadata": {},
+                "spec": {}, "status": {"conditions": conditions.as_slice()}});
+            let next = next.map(|reason| Condition::yes(reason, String::new()));
+            token_event(&serde_json::from_value(cluster).unwrap(), next.as_ref())
+                .map(|it| (it.reason, it.warning))
+        };
+        assert_eq!(event(None, None), None);
+        assert_eq!(event(Some(RollingOut), Some(RollingOut)), None);
+        assert_eq!(event(None, Some(ManualActionNeeded)), Some(("OldTokenAccepted".to_owned(), true)));
+        assert_eq!(
+            event(Some(ManualActionNeeded), Some(RollingOut)),
+            Some(("OldTokenAccepted".to_owned(), false))
+        );
+        assert_eq!(event(Some(RollingOut), None), Some(("TokensCurrent".to_owned(), false)));
     }
 }

@@ -9,6 +9,7 @@ mod live_template;
 mod reasons;
 mod returns;
 mod speed;
+mod tokens;
 mod upgrade;
 mod vectors;
 mod versions;

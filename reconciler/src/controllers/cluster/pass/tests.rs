@@ -392,6 +392,7 @@ async fn a_secret_that_may_not_be_read_leaves_nothing_true() {
     }
     let pools = condition(&server, "NodeLocalPoolsReady");
     assert_eq!((&pools["status"], &pools["reason"]), (&json!("Unknown"), &json!("NotObserved")), "{pools}");
+    assert_eq!(condition(&server, "OldTokenAccepted"), Value::Null, "no old token was in use");
 }
 
 #[tokio::test]

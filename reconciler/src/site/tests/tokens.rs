@@ -1,0 +1,261 @@
+//! A changed admin or metrics token, from the source Secret to the last restart.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use base64::Engine as _;
+use holdfast_crds::conditions::OldTokenReason as Reason;
+use holdfast_crds::rollout::{MemberRollout, RenewalPhase};
+use holdfast_crds::status::Time;
+use rstest::rstest;
+use serde_json::{Value, json};
+
+use super::world::{NAME, World, now};
+use crate::act::Kind;
+use crate::rollout::{self, Facts, First, NamedPod, Pools, Step};
+
+const NODES: [&str; 3] = ["kn-1", "kn-2", "kn-3"];
+const SOURCE: &str = "site-a-admin";
+const ADMIN: &str = "admin-token";
+const METRICS: &str = "metrics-token";
+const ORIGINAL: &str = "example-admin-token";
+
+/// A site and its rollout. Only `record` survives a reconcile, so each one is like the first after a restart.
+struct Site {
+    world: World,
+    record: Option<MemberRollout>,
+    generation: i64,
+    first: Option<First>,
+}
+
+impl Site {
+    fn new(on_claims: bool) -> Self {
+        let world = if on_claims { World::on_claims(&NODES) } else { World::new(&NODES) };
+        let mut site = Self { world, record: None, generation: 1, first: None };
+        site.set(METRICS, "example-metrics-token");
+        site.edit(&json!({"admin": {"metricsTokenSecretRef": {"name": SOURCE, "key": METRICS}}}));
+        assert_eq!(site.restarts(), 0);
+        site
+    }
+
+    fn set(&mut self, key: &str, token: &str) {
+        let encoded = base64::engine::general_purpose::STANDARD.encode(token);
+        self.world.edit(Kind::Secret, SOURCE, |secret| secret["data"][key] = encoded.into());
+    }
+
+    fn edit(&mut self, patch: &Value) {
+        self.world.edit(Kind::GarageCluster, NAME, |cluster| json_patch::merge(&mut cluster["spec"], patch));
+        self.generation += 1;
+    }
+
+    /// An earlier release has seen the change, and has updated the workloads.
+    fn changed_under_an_earlier_release(&mut self) {
+        self.set(ADMIN, "second");
+        self.world.settle();
+        self.record.as_mut().unwrap().settled_tokens = None;
+    }
+
+    fn decide(&self, pools: &Pools) -> Step {
+        let named = self.record.as_ref().and_then(|record| record.member.as_ref());
+        let is_leaving = named.is_some_and(|named| named.phase == RenewalPhase::Leaving);
+        let facts = Facts {
+            now: Time::new(now()),
+            generation: self.generation,
+            observed_generation: self.record.as_ref().map(|record| record.observed_generation),
+            pools,
+            allowed: Ok(()),
+            no_spare: None,
+            leaves: 0,
+            named: if is_leaving { NamedPod::Cached { is_there: None } } else { NamedPod::Gone },
+            first: self.first.clone(),
+            shared_with: &BTreeSet::new(),
+            copies: &BTreeMap::new(),
+        };
+        rollout::step(&facts, self.record.as_ref())
+    }
+
+    fn reconcile(&mut self) -> Step {
+        let step = self.decide(&self.world.plan().rolling.unwrap());
+        self.record = Some(step.record.clone());
+        if let Some(pod) = &step.delete {
+            self.world.remove(Kind::Pod, &pod.name);
+        }
+        self.world.settle();
+        step
+    }
+
+    fn restart_one(&mut self) {
+        assert!((0..6).any(|_| self.reconcile().delete.is_some()), "no member restarts");
+    }
+
+    /// Reconciles for longer than a rollout takes, and counts the restarts.
+    fn restarts(&mut self) -> usize {
+        (0..12).filter(|_| self.reconcile().delete.is_some()).count()
+    }
+
+    fn reported(&mut self) -> Option<(Reason, String)> {
+        self.reconcile().old_token.map(|condition| (condition.reason, condition.message))
+    }
+}
+
+#[rstest]
+fn a_changed_token_is_rolled_out_and_reported_until_the_last_member_has_it(
+    #[values(false, true)] on_claims: bool,
+    #[values((ADMIN, "admin", "metrics"), (METRICS, "metrics", "admin"))] token: (&str, &str, &str),
+) {
+    let (key, changed, unchanged) = token;
+    let members = if on_claims {
+        [0, 1, 2].map(|n| format!("site-a-storage-{n}"))
+    } else {
+        NODES.map(|n| format!("fast/{n}"))
+    };
+    let mut site = Site::new(on_claims);
+    assert_eq!(site.reported(), None);
+    let before = site.record.clone().unwrap();
+    site.set(key, "second");
+    for done in 0..3 {
+        let (reason, message) = site.reported().expect("the old token is not reported");
+        let expected = format!("the old {changed} token still works on {}. ", members[done..].join(", "));
+        assert!(message.starts_with(&expected) && !message.contains(unchanged), "{message}");
+        assert_eq!(reason, Reason::RollingOut);
+        site.restart_one();
+    }
+    assert_eq!((site.restarts(), site.reported()), (0, None));
+    let after = site.record.unwrap();
+    assert_ne!(after.settled_tokens, before.settled_tokens);
+    assert_eq!(MemberRollout { settled_tokens: before.settled_tokens.clone(), ..after }, before);
+}
+
+#[rstest]
+fn a_token_that_was_changed_before_an_upgrade_or_a_migration_waits_for_the_command_in_the_message(
+    #[values(false, true)] is_migrated: bool,
+    #[values(None, Some("RollingUpdate"))] strategy: Option<&str>,
+) {
+    let mut site = Site::new(true);
+    site.edit(&json!({"updateStrategy": {"type": strategy}}));
+    site.reconcile();
+    site.changed_under_an_earlier_release();
+    site.record = site.record.filter(|_| !is_migrated);
+    assert_eq!(site.restarts(), 0);
+    let (reason, message) = site.reported().expect("the old token is not reported");
+    assert_eq!(reason, Reason::ManualActionNeeded, "{message}");
+
+    let patch: Value = serde_json::from_str(message.split('\'').nth(1).unwrap()).unwrap();
+    assert_ne!(patch["spec"]["updateStrategy"]["type"], json!(strategy), "the spec would not change");
+    site.edit(&patch["spec"]);
+    assert_eq!((site.restarts(), site.reported()), (3, None));
+}
+
+#[test]
+fn a_further_change_after_an_upgrade_is_rolled_out() {
+    let mut site = Site::new(true);
+    site.changed_under_an_earlier_release();
+    assert_eq!(site.restarts(), 0);
+    site.set(ADMIN, "third");
+    assert_eq!((site.restarts(), site.reported()), (3, None));
+}
+
+#[rstest]
+#[case::back(ORIGINAL, 1)]
+#[case::again("third", 3)]
+fn a_token_that_changes_during_its_rollout_reaches_every_member(
+    #[case] token: &str,
+    #[case] restarts: usize,
+) {
+    let mut site = Site::new(true);
+    site.set(ADMIN, "second");
+    site.restart_one();
+    site.set(ADMIN, token);
+    assert_eq!((site.restarts(), site.reported()), (restarts, None));
+}
+
+#[test]
+fn a_token_that_is_changed_back_in_time_restarts_no_member_that_is_outdated_for_another_reason() {
+    let mut site = Site::new(true);
+    site.world.edit(Kind::GarageCluster, NAME, |it| it["spec"]["logging"] = json!({"level": "debug"}));
+    site.set(ADMIN, "second");
+    assert_eq!(site.reported().map(|(reason, _)| reason), Some(Reason::RollingOut));
+    site.set(ADMIN, ORIGINAL);
+    assert_eq!((site.restarts(), site.reported()), (0, None));
+}
+
+#[rstest]
+fn a_missing_or_invalid_token_restarts_no_member(
+    #[values(None, Some(""), Some("with.dot"))] token: Option<&str>,
+) {
+    let mut site = Site::new(true);
+    let source = site.world.get(Kind::Secret, SOURCE).unwrap().clone();
+    let damage = |site: &mut Site| match token {
+        Some(token) => site.set(ADMIN, token),
+        None => site.world.remove(Kind::Secret, SOURCE),
+    };
+    damage(&mut site);
+    assert_eq!(site.restarts(), 0);
+    site.world.put(Kind::Secret, source.clone());
+    site.set(ADMIN, &format!("{ORIGINAL}\n"));
+    assert_eq!((site.restarts(), site.reported()), (0, None));
+
+    // It also pauses a rollout.
+    site.set(ADMIN, "second");
+    site.restart_one();
+    damage(&mut site);
+    assert_eq!(site.restarts(), 0);
+    assert_eq!(site.reported().map(|(reason, _)| reason), Some(Reason::NotObserved));
+    site.world.put(Kind::Secret, source);
+    site.set(ADMIN, "second");
+    assert_eq!((site.restarts(), site.reported()), (2, None));
+}
+
+#[rstest]
+#[case::suspended(&json!({"maintenance": {"suspended": true}}), "unset spec.maintenance.suspended")]
+#[case::on_delete(&json!({"updateStrategy": {"type": "OnDelete"}}), "Delete their Pods")]
+fn an_old_token_is_reported_where_the_operator_restarts_no_member(
+    #[case] patch: &Value,
+    #[case] action: &str,
+) {
+    let mut site = Site::new(true);
+    site.edit(patch);
+    site.set(ADMIN, "second");
+    assert_eq!(site.restarts(), 0);
+    let (reason, message) = site.reported().expect("the old token is not reported");
+    assert!(reason == Reason::ManualActionNeeded && message.contains(action), "{message}");
+    site.edit(&json!({"maintenance": null, "updateStrategy": null}));
+    assert_eq!((site.restarts(), site.reported()), (3, None));
+}
+
+#[test]
+fn a_changed_token_waits_for_a_held_member() {
+    let (mut site, held) = (Site::new(true), "site-a-storage-1");
+    site.world.held = holdfast_crds::ids::Pair::on_claims(held);
+    site.world.edit(Kind::StatefulSet, held, |set| set["spec"]["replicas"] = json!(0));
+    site.first = Some(First { what: "it is held".to_owned(), is_under_way: true, waits_for: None });
+    site.set(ADMIN, "second");
+    assert_eq!(site.restarts(), 0);
+    let (_, message) = site.reported().expect("the old token is not reported");
+    assert!(message.contains("on site-a-storage-0, site-a-storage-2. "), "{message}");
+    (site.world.held, site.first) = (None, None);
+    assert_eq!((site.restarts(), site.reported()), (2, None));
+}
+
+#[test]
+fn a_gateway_with_an_old_token_is_reported_even_if_its_copy_was_deleted() {
+    let mut site = Site::new(true);
+    let mut gateway = site.world.of(Kind::Pod)[0].clone();
+    let mut copies =
+        site.world.of(Kind::Secret).into_iter().map(|it| it["metadata"]["name"].as_str().unwrap());
+    let copy = copies.find(|name| name.starts_with("site-a-credentials-")).unwrap().to_owned();
+    site.set(ADMIN, "second");
+    assert_eq!(site.restarts(), 3);
+    gateway["metadata"] =
+        json!({"name": "gateway-0", "namespace": gateway["metadata"]["namespace"], "uid": "gateway"});
+    gateway["status"] = json!({"phase": "Running"});
+    let mut observation = site.world.observe();
+    observation
+        .kubernetes
+        .pods
+        .push(serde_json::from_value::<k8s_openapi::api::core::v1::Pod>(gateway).unwrap().into());
+    observation.kubernetes.secrets.remove(&copy);
+    let step = site.decide(&site.world.plan_on(&observation).rolling.unwrap());
+    let condition = step.old_token.expect("the old token is not reported");
+    assert_eq!((condition.reason, step.record.member), (Reason::ManualActionNeeded, None));
+    assert!(condition.message.contains("No rollout restarts Pod gateway-0"), "{}", condition.message);
+}
