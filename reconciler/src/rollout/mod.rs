@@ -333,6 +333,7 @@ fn returned(facts: &Facts<'_>, members: &[Member], step: &mut Step) -> Result<St
         Some(away) => {
             Err((Reason::Waiting, format!("{} is not running; see NodeLocalPoolsReady", away.pair)))
         }
+        None if members.len() == 1 => Ok("the member runs the current configuration".to_owned()),
         None => Ok(format!("all {} members run the current configuration", members.len())),
     }
 }

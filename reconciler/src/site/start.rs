@@ -149,6 +149,16 @@ pub(crate) fn not_running(pair: &Pair, node: &str, pod: &Pod) -> NotRunning {
         let last = container.last_state.as_ref().and_then(|last| last.terminated.as_ref());
         state.and_then(|state| state.terminated.as_ref()).or(last)
     });
+    if ended.is_some_and(|ended| made && ended.reason.as_deref() == Some("OOMKilled")) {
+        return NotRunning::Known(Problem::new(
+            PoolsReason::WaitingForMembers,
+            format!(
+                "Garage in Pod {} of {pair} on Node {node} ran out of memory (OOMKilled): raise its memory limit. During a \
+                 refill, a lower refillSpeed needs less",
+                pod.name_any(),
+            ),
+        ));
+    }
     if let Some(ended) = ended.filter(|ended| made && ended.exit_code != 0) {
         let steps = match pair.garage_node() {
             Some(_) => "'A data claim was replaced manually' in the runbook for claims",

@@ -338,6 +338,20 @@ fn a_garage_on_claims_that_exits_is_sent_to_the_runbook_for_claims() {
 }
 
 #[test]
+fn a_garage_that_ran_out_of_memory_is_not_taken_for_a_new_disk() {
+    let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3"]);
+    world.settle();
+    world.edit(Kind::Pod, "site-a-storage-2-0", |p| {
+        p["status"]["containerStatuses"] = json!([{
+            "name": "garage", "image": "i", "imageID": "", "ready": false, "restartCount": 3,
+            "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+            "lastState": {"terminated": {"exitCode": 137, "reason": "OOMKilled"}},
+        }]);
+    });
+    shows(&world, PoolsReason::WaitingForMembers, &["OOMKilled", "memory limit"]);
+}
+
+#[test]
 fn a_garage_that_ends_again_and_again_is_named_with_its_exit_code_and_where_its_log_is() {
     let mut world = site();
     world.edit(Kind::Pod, "site-a-storage-fast-kn-3", |p| {

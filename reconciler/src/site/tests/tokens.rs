@@ -259,3 +259,11 @@ fn a_gateway_with_an_old_token_is_reported_even_if_its_copy_was_deleted() {
     assert_eq!((condition.reason, step.record.member), (Reason::ManualActionNeeded, None));
     assert!(condition.message.contains("No rollout restarts Pod gateway-0"), "{}", condition.message);
 }
+
+#[test]
+fn a_single_member_is_not_counted_in_the_plural() {
+    let site = Site::new(true);
+    let mut pools = site.world.plan().rolling.unwrap();
+    pools.members.as_mut().unwrap().truncate(1);
+    assert_eq!(site.decide(&pools).condition.message, "the member runs the current configuration");
+}
