@@ -174,6 +174,8 @@ reasons! {
         LifecycleConfigured,
         /// False means that a GarageKey asks for buckets that its namespace may not reach.
         PermissionsConfigured,
+        /// False means that the credentials of a GarageKey need attention, although they work.
+        CredentialsCurrent,
         /// Whether an object in another namespace uses this GarageReferenceGrant.
         InUse,
         /// Whether the operator can manage buckets and keys through a GarageCluster that has only `spec.connectTo`.
@@ -206,6 +208,10 @@ reasons! {
         ImportKeyRejected,
         /// False: Another operator left this object, and its spec has changes that are not applied yet.
         AdoptionPending,
+        /// False: Another object still manages the bucket or key that this one takes over.
+        WaitingForHandover,
+        /// False: This bucket or key is being deleted.
+        DeletionPending,
         /// False: the message shows the error.
         ReconcileFailed,
     }
@@ -244,6 +250,18 @@ reasons! {
     PermissionsReason {
         /// False: No grant allows a bucket that the key names.
         BucketScopeDenied,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::CredentialsCurrent`].
+    CredentialsReason {
+        /// False: An entry of a Secret that may be confidential was shown as the access key ID.
+        ImportDisclosed,
+        /// False: The imported Secret has other credentials than the key.
+        ImportSourceChanged,
+        /// False: A rotation has replaced the key, and the previous credentials still work.
+        PreviousKeyValid,
     }
 }
 

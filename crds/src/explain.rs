@@ -119,6 +119,9 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::PermissionsConfigured => {
             "False means that a GarageKey asks for buckets that its namespace may not reach. The condition is not set otherwise."
         }
+        ConditionType::CredentialsCurrent => {
+            "False means that the credentials of a GarageKey need attention, although they work. The condition is not set otherwise."
+        }
         ConditionType::InUse => "Whether an object in another namespace uses this GarageReferenceGrant.",
         ConditionType::ManagementHandleReady => {
             "Whether the operator can manage buckets and keys through a GarageCluster that has only `spec.connectTo`."
@@ -462,6 +465,12 @@ table! {
         AdoptionPending False Act
             "Another operator left this object, and its spec has changes that are not applied yet."
             "See the Adopted condition.";
+        WaitingForHandover False Waiting
+            "Another object still manages the bucket or key that this one takes over. Applications keep their access."
+            "Delete the previous object. If it is in another namespace, add the grant that the message names first.";
+        DeletionPending False Waiting
+            "This bucket or key is being deleted. The operator first waits briefly for an object that takes over from it."
+            "Nothing.";
         NodeReady True Good
             "This GarageNode has a role, and Garage reports it as up."
             "Nothing.";
@@ -482,8 +491,8 @@ table! {
     }
     DeletionBlocked {
         BucketNotEmpty True Act
-            "The bucket still contains data. It stays available through S3."
-            "Empty the bucket, or set spec.deletionPolicy: Retain to keep it in Garage.";
+            "The bucket contains objects or unfinished uploads. It stays available through S3."
+            "Set spec.deletionPolicy: Retain to release the object and keep the bucket. A GarageBucket with the same alias takes it up again.";
     }
     LifecycleConfigured {
         Applied True Good
@@ -497,6 +506,17 @@ table! {
         BucketScopeDenied False Act
             "No grant allows a bucket that the key names. The key has no permissions on that bucket."
             "Remove the entry, or extend the GarageReferenceGrant as the message says.";
+    }
+    CredentialsCurrent {
+        ImportDisclosed False Act
+            "An entry of a Secret that may be confidential was shown as the access key ID. The status now shows a hash."
+            "If the entry is confidential, change its value and delete the GarageKey. Otherwise, label the Secret as the message says.";
+        ImportSourceChanged False Act
+            "The imported Secret has other credentials than the key, and those do not work yet."
+            "Raise spec.rotation.revision to switch to them, or restore the Secret.";
+        PreviousKeyValid False Waiting
+            "A rotation has replaced the key, and the previous credentials still work."
+            "Restart the applications before the time in the message.";
     }
     InUse {
         ActiveReferences True Good
@@ -639,8 +659,8 @@ mod tests {
     #![allow(clippy::panic)]
     use super::*;
     use crate::conditions::{
-        AccessReason, AdoptionReason, DeletionReason, HandleReason, InUseReason, LifecycleReason,
-        PermissionsReason,
+        AccessReason, AdoptionReason, CredentialsReason, DeletionReason, HandleReason, InUseReason,
+        LifecycleReason, PermissionsReason,
     };
     use crate::conditions::{
         AnotherControllerReason, DisruptionReason, FullyReplicatedReason, IdentityReplacedReason,
@@ -669,6 +689,7 @@ mod tests {
             DeletionBlocked: DeletionReason;
             LifecycleConfigured: LifecycleReason;
             PermissionsConfigured: PermissionsReason;
+            CredentialsCurrent: CredentialsReason;
             InUse: InUseReason;
             ManagementHandleReady: HandleReason;
             QuorumAtRisk: QuorumReason;

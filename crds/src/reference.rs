@@ -104,6 +104,11 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
         "JSON",
         "Generated Secret. Set by the operator: the labels and annotations that came from `secretTemplate`.",
     ),
+    (
+        buckets::RECORD_OF,
+        "`NAMESPACE/NAME`",
+        "Secret with the record of a bucket or key. Set by the operator: the object that it describes.",
+    ),
 ];
 
 /// The chart's `files/validated-annotations.yaml`: the annotations whose changes the API server sends to the webhook.

@@ -52,7 +52,7 @@ rules:
     resources: [nodes]
     verbs: [get, list, watch, patch]
   {{- if include "holdfast.buckets" . }}
-  # A GarageReferenceGrant can select namespaces by label.
+  # A GarageReferenceGrant can select namespaces by label, and nothing is deleted in Garage with the namespace of its cluster.
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [list, watch]
@@ -160,7 +160,7 @@ rules:
   - apiGroups: [garage.rajsingh.info]
     resources: [garagekeys/finalizers]
     verbs: [update]
-  # The Secrets of keys. The operator lists and watches only the metadata of those that it generated.
+  # The Secrets of keys, and the records of buckets and keys. The operator lists and watches only those that it generated.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [list, watch, create, update, delete]

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{ClusterReference, Name, Permissions, Reference, set};
+use super::{ClusterReference, Move, Name, Permissions, Reference, Resolution, set};
 use crate::schema;
 use crate::status::Time;
 use crate::units::Quantity;
@@ -60,13 +60,27 @@ impl GarageBucket {
         set(self.status.as_ref()?.bucket_id.as_ref())
     }
 
+    /// The global alias that the managed bucket has, according to the status.
+    pub fn current_alias(&self) -> Option<&str> {
+        let status = self.status.as_ref().filter(|_| self.id().is_some())?;
+        set(status.managed_global_alias.as_ref()).or(set(status.global_alias.as_ref()))
+    }
+
+    /// Whether this new object asks for the bucket that `owner` manages: by its alias, and by no other ID.
+    pub fn asks_for(&self, owner: &Self) -> bool {
+        self.id().is_none()
+            && self.cluster() == owner.cluster()
+            && owner.current_alias() == Some(self.alias())
+            && self.pinned_id().is_none_or(|id| owner.id() == Some(id))
+    }
+
     /// `spec.bucketId`.
     pub fn pinned_id(&self) -> Option<&str> {
         set(self.spec.bucket_id.as_ref())
     }
 }
 
-/// What deleting the object does to the bucket.
+/// What deleting the object does in Garage.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[allow(missing_docs)]
 pub enum BucketDeletionPolicy {
@@ -195,7 +209,7 @@ pub struct GarageBucketStatus {
     pub website_config: Option<WebsiteConfig>,
     /// The URL of the website.
     pub website_url: Option<String>,
-    /// Every key that has permissions on the bucket.
+    /// The keys that have permissions on the bucket, at most 200.
     pub keys: Vec<BucketKeyStatus>,
     /// Every local alias of the bucket.
     pub local_aliases: Vec<LocalAliasStatus>,
@@ -209,6 +223,10 @@ pub struct GarageBucketStatus {
     pub managed_key_grants: Vec<String>,
     /// The local aliases that the operator added. It removes no others.
     pub managed_local_aliases: Vec<LocalAliasStatus>,
+    /// The key that each `keyRef` stands for. It keeps its access while the entry cannot be resolved.
+    pub resolutions: Vec<Resolution>,
+    /// The GarageBucket in another namespace that handed the bucket over.
+    pub moved_from: Option<Move>,
     /// The last generation that was applied completely.
     pub observed_generation: Option<i64>,
     /// The conditions.

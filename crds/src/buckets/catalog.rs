@@ -7,9 +7,10 @@ use kube::Resource;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::names::{BUCKET_FINALIZER, KEY_FINALIZER};
 use super::{
     BucketScope, BucketTarget, FromKind, GarageBucket, GarageKey, GarageReferenceGrant, GrantUser, Name,
-    ToKind, namespace_of,
+    ToKind, namespace_of, set,
 };
 
 /// The objects that access decisions read.
@@ -37,6 +38,10 @@ pub trait Referrer: Resource + Sized {
     fn garage_id(&self) -> Option<&str>;
     /// Every object that its spec names.
     fn references(&self) -> Vec<(ToKind, Name)>;
+    /// That ID, and any other that it manages.
+    fn garage_ids(&self) -> Vec<&str> {
+        self.garage_id().into_iter().collect()
+    }
 }
 
 impl Referrer for GarageBucket {
@@ -69,6 +74,10 @@ impl Referrer for GarageKey {
         self.id()
     }
 
+    fn garage_ids(&self) -> Vec<&str> {
+        self.ids().collect()
+    }
+
     fn references(&self) -> Vec<(ToKind, Name)> {
         let buckets = self.spec.bucket_permissions.iter().filter_map(|entry| entry.bucket_ref.as_ref());
         let buckets = buckets.map(|bucket| (ToKind::GarageBucket, bucket.resolve(self)));
@@ -76,14 +85,19 @@ impl Referrer for GarageKey {
     }
 }
 
-/// Parses a stored object. If its spec is malformed, the result keeps only `spec.clusterRef` and is marked `false`, so
-/// that the object still owns what its status records.
+/// Parses a stored object. If its spec is malformed, the result keeps only `clusterRef` and `deletionPolicy` and is marked
+/// `false`, so that the object still owns what its status records.
 pub fn parse_stored<K: DeserializeOwned>(stored: &Value) -> Option<(K, bool)> {
     if let Ok(object) = K::deserialize(stored) {
         return Some((object, true));
     }
     let text = |field: &str| stored["spec"]["clusterRef"][field].as_str().unwrap_or_default();
-    let spec = json!({"clusterRef": {"name": text("name"), "namespace": text("namespace")}, "from": []});
+    let policy = &stored["spec"]["deletionPolicy"];
+    let spec = json!({
+        "clusterRef": {"name": text("name"), "namespace": text("namespace")},
+        "deletionPolicy": if policy.is_null() || policy == "Delete" { "Delete" } else { "Retain" },
+        "from": [],
+    });
     let ids = json!({"bucketId": stored["status"]["bucketId"].as_str(), "accessKeyId": stored["status"]["accessKeyId"].as_str()});
     [&stored["status"], &ids].into_iter().find_map(|status| {
         let reduced = json!({"metadata": stored["metadata"], "spec": spec, "status": status});
@@ -92,14 +106,50 @@ pub fn parse_stored<K: DeserializeOwned>(stored: &Value) -> Option<(K, bool)> {
 }
 
 impl Catalog {
-    fn granted<R: Referrer>(&self, from: &R, kind: ToKind, to: &Name) -> Option<BucketScope> {
-        let namespace = namespace_of(from);
+    fn grants_in<'a>(&'a self, namespace: &'a str) -> impl Iterator<Item = &'a GarageReferenceGrant> {
+        let all = self.grants.range(Name::new(namespace, "")..);
+        all.take_while(move |(name, _)| name.namespace == namespace).map(|(_, grant)| &**grant)
+    }
+
+    /// The scope with which objects of a kind and a namespace may name an object, if they may.
+    pub fn granted_to(
+        &self,
+        (from, namespace): (FromKind, &str),
+        kind: ToKind,
+        to: &Name,
+    ) -> Option<BucketScope> {
         if namespace == to.namespace {
             return Some(BucketScope::Cluster);
         }
-        let from = (R::KIND, namespace, self.namespaces.get(namespace));
-        let grants = self.grants.iter().filter(|(name, _)| name.namespace == to.namespace);
-        grants.filter_map(|(_, grant)| grant.spec.allows(from, (kind, &to.name))).max()
+        let from = (from, namespace, self.namespaces.get(namespace));
+        self.grants_in(&to.namespace).filter_map(|grant| grant.spec.allows(from, (kind, &to.name))).max()
+    }
+
+    fn granted<R: Referrer>(&self, from: &R, kind: ToKind, to: &Name) -> Option<BucketScope> {
+        self.granted_to((R::KIND, namespace_of(from)), kind, to)
+    }
+
+    /// Whether `successor` may take over the bucket or key of the object `owner`, which has the same kind (B14).
+    pub fn may_take_over<R: Referrer>(&self, successor: &R, owner: &Name) -> bool {
+        let kind = if R::KIND == FromKind::GarageKey { ToKind::GarageKey } else { ToKind::GarageBucket };
+        // Without labels, so that the consent names one namespace.
+        let from = (R::KIND, namespace_of(successor), None);
+        namespace_of(successor) == owner.namespace
+            || self.grants_in(&owner.namespace).any(|grant| {
+                let mut entries = grant.spec.entries(from, (kind, &owner.name));
+                entries.any(|entry| entry.hand_over == Some(true) && set(entry.name.as_ref()).is_some())
+            })
+    }
+
+    /// Whether a GarageBucket may manage the existing bucket with this ID.
+    pub fn may_pin(&self, bucket: &GarageBucket, id: &str) -> bool {
+        let (cluster, namespace) = (bucket.cluster(), namespace_of(bucket));
+        let from = (FromKind::GarageBucket, namespace, self.namespaces.get(namespace));
+        self.scope(bucket) == Some(BucketScope::Cluster)
+            || self.grants_in(&cluster.namespace).any(|grant| {
+                let mut entries = grant.spec.entries(from, (ToKind::GarageCluster, &cluster.name));
+                entries.any(|entry| entry.bucket_ids.iter().any(|one| one == id))
+            })
     }
 
     /// Whether `from` may name an object.
@@ -114,12 +164,12 @@ impl Catalog {
 
     /// The GarageBucket that manages a bucket.
     pub fn bucket_with_id(&self, cluster: &Name, id: &str) -> Option<&GarageBucket> {
-        owner(&self.buckets, cluster, id)
+        oldest_owner(self.buckets.values().map(|one| &**one), cluster, id)
     }
 
     /// The GarageKey that manages a key.
     pub fn key_with_id(&self, cluster: &Name, id: &str) -> Option<&GarageKey> {
-        owner(&self.keys, cluster, id)
+        oldest_owner(self.keys.values().map(|one| &**one), cluster, id)
     }
 
     /// Whether a key may have permissions on the bucket that `owner` manages, or on an unmanaged one.
@@ -171,9 +221,21 @@ impl Catalog {
     }
 }
 
-/// If several objects record the same ID, the oldest owns it.
-fn owner<'a, R: Referrer>(all: &'a BTreeMap<Name, Arc<R>>, cluster: &Name, id: &str) -> Option<&'a R> {
-    let claims =
-        all.values().filter(|object| object.garage_id() == Some(id) && object.cluster_name() == *cluster);
-    claims.min_by_key(|object| object.meta().creation_timestamp.clone()).map(|object| &**object)
+/// Whether a deleted object only waits for the finalizers of others. It no longer manages anything.
+pub fn is_released(object: &impl Resource) -> bool {
+    let mut finalizers = object.meta().finalizers.iter().flatten();
+    object.meta().deletion_timestamp.is_some()
+        && !finalizers.any(|one| one == BUCKET_FINALIZER || one == KEY_FINALIZER)
+}
+
+/// The one among `objects` that manages an ID. If several record it, the oldest does (B5).
+pub fn oldest_owner<'a, R: Referrer>(
+    objects: impl Iterator<Item = &'a R>,
+    cluster: &Name,
+    id: &str,
+) -> Option<&'a R> {
+    let claims = objects.filter(|object| {
+        object.garage_ids().contains(&id) && object.cluster_name() == *cluster && !is_released(*object)
+    });
+    claims.min_by_key(|object| object.meta().creation_timestamp.clone())
 }

@@ -57,6 +57,11 @@ pub struct GrantTo {
     pub name: Option<String>,
     /// For a GarageCluster. `Referenced`, the default, allows only buckets whose GarageBucket the referrer may name. `Cluster` allows every bucket.
     pub bucket_scope: Option<BucketScope>,
+    /// For a GarageCluster. The existing buckets that a GarageBucket may manage with `spec.bucketId`.
+    #[serde(default)]
+    pub bucket_ids: Vec<String>,
+    /// For one named GarageBucket or GarageKey. When it is deleted, an object of the same kind may take over its bucket or key.
+    pub hand_over: Option<bool>,
 }
 
 /// A kind that is referred to.
@@ -79,29 +84,40 @@ pub enum BucketScope {
 }
 
 impl GarageReferenceGrantSpec {
-    /// The scope with which this grant allows a reference, if it does. Without `labels` no selector matches.
-    pub(super) fn allows(
-        &self,
-        (from, namespace, labels): (FromKind, &str, Option<&BTreeMap<String, String>>),
-        (to, name): (ToKind, &str),
-    ) -> Option<BucketScope> {
+    /// Whether `from` includes these objects. Without `labels` no selector matches.
+    fn selects(&self, (from, namespace, labels): Origin<'_>) -> bool {
         let selects = |entry: &GrantFrom| match (set(entry.namespace.as_ref()), &entry.namespace_selector) {
             (Some(named), None) => named == namespace,
             (None, Some(selector)) => Selector::try_from(selector.clone())
                 .is_ok_and(|selector| labels.is_some_and(|labels| selector.matches(labels))),
             _ => false,
         };
-        if !self.from.iter().any(|entry| entry.kind == from && selects(entry)) {
-            return None;
-        }
+        self.from.iter().any(|entry| entry.kind == from && selects(entry))
+    }
+
+    /// The entries of `to` that cover an object.
+    pub(super) fn entries(
+        &self,
+        from: Origin<'_>,
+        (to, name): (ToKind, &str),
+    ) -> impl Iterator<Item = &GrantTo> {
+        let is_selected = self.selects(from);
+        self.to.iter().filter(move |entry| {
+            is_selected && entry.kind == to && set(entry.name.as_ref()).is_none_or(|one| one == name)
+        })
+    }
+
+    /// The scope with which this grant allows a reference, if it does.
+    pub(super) fn allows(&self, from: Origin<'_>, to: (ToKind, &str)) -> Option<BucketScope> {
         if self.to.is_empty() {
-            return (to != ToKind::GarageKey).then_some(BucketScope::Referenced);
+            return (self.selects(from) && to.0 != ToKind::GarageKey).then_some(BucketScope::Referenced);
         }
-        let names =
-            |entry: &&GrantTo| entry.kind == to && set(entry.name.as_ref()).is_none_or(|one| one == name);
-        self.to.iter().filter(names).map(|entry| entry.bucket_scope.unwrap_or_default()).max()
+        self.entries(from, to).map(|entry| entry.bucket_scope.unwrap_or_default()).max()
     }
 }
+
+/// The kind of a referring object, its namespace, and the labels of that namespace.
+pub(super) type Origin<'a> = (FromKind, &'a str, Option<&'a BTreeMap<String, String>>);
 
 /// The observed state of a grant.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

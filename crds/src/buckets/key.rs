@@ -8,9 +8,10 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterReference, Name, Permissions, Reference, set};
+use super::{BucketDeletionPolicy, ClusterReference, Move, Name, Permissions, Reference, Resolution, set};
 use crate::schema;
 use crate::status::Time;
+use crate::units::DurationText;
 
 /// The desired state of an access key.
 #[derive(CustomResource, Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -39,6 +40,24 @@ pub struct GarageKeySpec {
     pub import_key: Option<ImportKey>,
     /// The name and the contents of the generated Secret.
     pub secret_template: Option<SecretTemplate>,
+    /// What deleting the object does. `Delete` deletes the key for good. `Retain` leaves the key in Garage, and its Secret.
+    #[serde(default)]
+    pub deletion_policy: BucketDeletionPolicy,
+    /// The GarageKey whose credentials this one takes over when that one is deleted. Another namespace must consent with `handOver` in a GarageReferenceGrant.
+    pub renamed_from: Option<Reference>,
+    /// Replaces the credentials, with an overlap during which both work.
+    pub rotation: Option<Rotation>,
+}
+
+/// The rotation of a key's credentials.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Rotation {
+    /// Raise this number to get new credentials. An imported key reads its source again.
+    #[schemars(range(min = 1))]
+    pub revision: i64,
+    /// How long the previous credentials keep working after the Secret has changed. Defaults to `24h`.
+    #[schemars(with = "Option<String>")]
+    pub overlap: Option<DurationText>,
 }
 
 impl GarageKey {
@@ -55,6 +74,12 @@ impl GarageKey {
     /// The access key ID of the key that this object manages.
     pub fn id(&self) -> Option<&str> {
         set(self.status.as_ref()?.access_key_id.as_ref())
+    }
+
+    /// That ID, and those of the previous keys that still work.
+    pub fn ids(&self) -> impl Iterator<Item = &str> {
+        let previous = self.status.iter().flat_map(|status| &status.previous_keys);
+        self.id().into_iter().chain(previous.map(|key| key.access_key_id.as_str()))
     }
 
     /// The name of the generated Secret.
@@ -115,7 +140,7 @@ pub struct KeyPermissions {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ImportKey {
-    /// A Secret in this namespace. It is read once.
+    /// A Secret in this namespace. A change takes effect only with `rotation`.
     pub secret_ref: Option<Reference>,
     /// The Secret's entry with the access key ID. Defaults to `access-key-id`.
     pub access_key_id_key: Option<String>,
@@ -126,6 +151,16 @@ pub struct ImportKey {
     /// The secret key, if `secretRef` is unset. Everyone who can read the GarageKey can read it.
     #[schemars(with = "Option<String>")]
     pub secret_access_key: Option<SecretKey>,
+}
+
+impl ImportKey {
+    /// The entries of the Secret with the access key ID and with the secret key.
+    pub fn entries(&self) -> [&str; 2] {
+        [
+            set(self.access_key_id_key.as_ref()).unwrap_or("access-key-id"),
+            set(self.secret_access_key_key.as_ref()).unwrap_or("secret-access-key"),
+        ]
+    }
 }
 
 /// A secret access key. It has no `Display`, and `Debug` hides it.
@@ -273,17 +308,39 @@ pub struct GarageKeyStatus {
     pub permissions: Option<KeyPermissions>,
     /// The generated Secret.
     pub secret_ref: Option<Reference>,
-    /// Every bucket that the key has permissions on.
+    /// The buckets that the key has permissions on, at most 200.
     pub buckets: Vec<KeyBucketStatus>,
+    /// The number of those buckets, if the list is incomplete.
+    pub bucket_count: Option<i64>,
     /// The IDs of the buckets on which the operator manages this key's permissions.
     pub managed_bucket_grants: Vec<String>,
     /// Whether the operator manages this key's permissions on all buckets, because of `allBuckets`.
     pub cluster_wide: bool,
+    /// The bucket that each entry of `bucketPermissions` stands for. The key keeps its access while the entry cannot be resolved.
+    pub resolutions: Vec<Resolution>,
+    /// The GarageKey in another namespace that handed the key over.
+    pub moved_from: Option<Move>,
+    /// Whether the operator has checked that the access key ID discloses no confidential entry of a Secret.
+    pub import_checked: Option<bool>,
+    /// The `rotation.revision` of the current key.
+    pub revision: Option<i64>,
+    /// The keys that a rotation has replaced and that still work.
+    pub previous_keys: Vec<PreviousKey>,
     /// The last generation that was applied completely.
     pub observed_generation: Option<i64>,
     /// The conditions.
     #[schemars(schema_with = "schema::conditions")]
     pub conditions: Vec<Condition>,
+}
+
+/// A key that a rotation has replaced.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct PreviousKey {
+    /// Its access key ID.
+    pub access_key_id: String,
+    /// When the Secret got the next credentials. Unset while it still has these.
+    pub replaced_at: Option<Time>,
 }
 
 /// A bucket that the key has permissions on.

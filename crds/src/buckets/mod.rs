@@ -19,11 +19,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use bucket::*;
-pub use catalog::{Catalog, Referrer, parse_stored};
+pub use catalog::{Catalog, Referrer, is_released, oldest_owner, parse_stored};
 pub use grant::*;
 pub use key::*;
-pub use references::Needs;
+pub use references::{Needs, consent_step};
 pub use validate::{Object, Problem, Rule, check_bucket, check_grant, check_key, check_key_material};
+
+use crate::status::Time;
 
 /// The namespace and name of an object.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -75,6 +77,29 @@ impl Reference {
     pub fn resolve(&self, from: &impl Resource) -> Name {
         Name::new(set(self.namespace.as_ref()).unwrap_or(namespace_of(from)), &self.name)
     }
+}
+
+/// The bucket or key that an entry of the spec stands for.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Resolution {
+    /// What the entry names.
+    pub entry: String,
+    /// The ID in Garage, if it stands for one.
+    pub id: Option<String>,
+    /// The GarageBucket that last managed the bucket.
+    pub object: Option<Reference>,
+}
+
+/// A move from another namespace.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Move {
+    /// The namespace of the previous object.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+    /// When this object took over.
+    pub time: Time,
 }
 
 /// A reference to a GarageCluster.

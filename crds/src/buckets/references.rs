@@ -17,7 +17,7 @@ pub struct Needs {
     pub grants: BTreeSet<String>,
     /// All GarageBuckets, and all grants.
     pub buckets: bool,
-    /// All GarageKeys.
+    /// All GarageKeys, and all grants.
     pub keys: bool,
 }
 
@@ -63,7 +63,12 @@ impl Object {
                 let targets = targets.map(|target| {
                     catalog.check_target(key, &target, catalog.bucket_for(&key.cluster(), &target))
                 });
-                let import = inline_id(key).map(|id| catalog.check_key_owner(key, id));
+                let import = inline_id(key).map(|id| match catalog.key_with_id(&key.cluster(), id) {
+                    Some(owner) if key.id().is_none() && catalog.may_take_over(&**key, &Name::of(owner)) => {
+                        Ok(())
+                    }
+                    _ => catalog.check_key_owner(key, id),
+                });
                 targets
                     .chain([catalog.check_all_buckets(key)])
                     .chain(import)
@@ -87,6 +92,52 @@ fn needs_cluster_scope(from: &impl Referrer, field: &'static str, what: &str) ->
         cluster.namespace
     );
     Problem::new(Rule::B4, field, &message)
+}
+
+/// The step by which the namespace of `owner` consents to a handover.
+pub fn consent_step<R: Referrer>(successor: &R, owner: &Name) -> String {
+    format!(
+        "create a GarageReferenceGrant in namespace {} with from: [{{kind: {kind:?}, namespace: {}}}] and to: [{{kind: {kind:?}, \
+         name: {}, handOver: true}}]",
+        owner.namespace,
+        namespace_of(successor),
+        owner.name,
+        kind = R::KIND,
+    )
+}
+
+impl GarageBucket {
+    /// B5, given the object that manages the bucket which this one names.
+    pub fn check_owner(&self, owner: Option<&Self>) -> Result<(), Problem> {
+        let Some(owner) = owner.filter(|owner| Name::of(*owner) != Name::of(self)) else { return Ok(()) };
+        let name = Name::of(owner);
+        let step = match owner.current_alias() {
+            _ if self.asks_for(owner) => format!("to move it here, first {}", consent_step(self, &name)),
+            Some(alias) if self.id().is_none() => {
+                format!("to rename that object, set spec.globalAlias to {alias}")
+            }
+            _ => "delete that object with deletionPolicy: Retain first".to_owned(),
+        };
+        Err(Problem::new(
+            Rule::B5,
+            "bucketId",
+            &format!("names a bucket that GarageBucket {name} manages; {step}"),
+        ))
+    }
+}
+
+impl GarageKey {
+    /// B5, given the object that manages the key which this one names.
+    pub fn check_owner(&self, owner: Option<&Self>) -> Result<(), Problem> {
+        let Some(name) = owner.map(Name::of).filter(|name| *name != Name::of(self)) else { return Ok(()) };
+        let step = if self.id().is_none() && name.namespace != namespace_of(self) {
+            format!(", or, to move the key here, first {}", consent_step(self, &name))
+        } else {
+            String::new()
+        };
+        let message = format!("names the key that GarageKey {name} manages; use other credentials{step}");
+        Err(Problem::new(Rule::B5, "importKey", &message))
+    }
 }
 
 impl Catalog {
@@ -115,39 +166,36 @@ impl Catalog {
     pub fn check_bucket_access(&self, bucket: &GarageBucket) -> Result<(), Problem> {
         self.check_grant(bucket, ToKind::GarageCluster, &bucket.cluster())?;
         self.check_pinned_id(bucket)?;
-        bucket.pinned_id().or(bucket.id()).map_or(Ok(()), |id| self.check_bucket_owner(bucket, id))
+        let Some(id) = bucket.pinned_id().or(bucket.id()) else { return Ok(()) };
+        match self.bucket_with_id(&bucket.cluster(), id) {
+            Some(owner) if bucket.asks_for(owner) && self.may_take_over(bucket, &Name::of(owner)) => Ok(()),
+            owner => bucket.check_owner(owner),
+        }
     }
 
     /// B4 for `spec.bucketId`.
     pub fn check_pinned_id(&self, bucket: &GarageBucket) -> Result<(), Problem> {
-        if bucket.pinned_id().is_some() && self.scope(bucket) != Some(BucketScope::Cluster) {
-            return Err(needs_cluster_scope(bucket, "bucketId", "could name a bucket of another namespace"));
+        if bucket.pinned_id().is_none_or(|id| self.may_pin(bucket, id)) {
+            return Ok(());
         }
-        Ok(())
+        let cluster = bucket.cluster();
+        let message = format!(
+            "could name a bucket of another namespace; to allow this one bucket, add its ID to bucketIds on the GarageCluster \
+             entry of the GarageReferenceGrant in namespace {}, or set bucketScope: Cluster there to allow every bucket of \
+             GarageCluster {cluster}",
+            cluster.namespace
+        );
+        Err(Problem::new(Rule::B4, "bucketId", &message))
     }
 
     /// B5 for a bucket.
     pub fn check_bucket_owner(&self, bucket: &GarageBucket, id: &str) -> Result<(), Problem> {
-        match self.bucket_with_id(&bucket.cluster(), id).map(Name::of) {
-            Some(owner) if owner != Name::of(bucket) => {
-                let message = format!(
-                    "names a bucket that GarageBucket {owner} manages; delete that object with deletionPolicy: Retain first"
-                );
-                Err(Problem::new(Rule::B5, "bucketId", &message))
-            }
-            _ => Ok(()),
-        }
+        bucket.check_owner(self.bucket_with_id(&bucket.cluster(), id))
     }
 
     /// B5 for a key.
     pub fn check_key_owner(&self, key: &GarageKey, id: &str) -> Result<(), Problem> {
-        match self.key_with_id(&key.cluster(), id).map(Name::of) {
-            Some(owner) if owner != Name::of(key) => {
-                let message = format!("names the key that GarageKey {owner} manages; use other credentials");
-                Err(Problem::new(Rule::B5, "importKey", &message))
-            }
-            _ => Ok(()),
-        }
+        key.check_owner(self.key_with_id(&key.cluster(), id))
     }
 
     /// B4 for `allBuckets`.

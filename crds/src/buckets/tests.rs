@@ -103,6 +103,21 @@ fn malformed_buckets_keys_and_grants_are_refused() {
         template(json!({"type": "kubernetes.io/service-account-token"})),
         template(json!({"credentialsFileProfile": "a]\n[b"})),
         grant(json!({"from": [{"kind": "GarageKey"}]})),
+        key(
+            "garage",
+            json!({"importKey": {"secretRef": {"name": "a"}, "accessKeyIdKey": "secret-access-key"}}),
+        ),
+        key("garage", json!({"renamedFrom": {"name": "app"}})),
+        key("garage", json!({"rotation": {"revision": 1, "overlap": "1d"}})),
+        grant(
+            json!({"from": [{"kind": "GarageKey", "namespace": "a"}], "to": [{"kind": "GarageKey", "handOver": true}]}),
+        ),
+        grant(
+            json!({"from": [{"kind": "GarageKey", "namespaceSelector": {}}], "to": [{"kind": "GarageKey", "name": "a", "handOver": true}]}),
+        ),
+        grant(
+            json!({"from": [{"kind": "GarageKey", "namespace": "a"}], "to": [{"kind": "GarageCluster", "bucketIds": ["1f61"]}]}),
+        ),
     ] {
         assert_eq!(rules(&object, None, None), ["B1"], "{object:?}");
         assert!(!format!("{:?}", object.problems(None, None)).contains("hunter2"));
@@ -202,4 +217,59 @@ fn lint_validates_buckets_and_warns_about_what_is_not_supported() {
         ["schema"]
     );
     assert_eq!(lint("GarageAdminToken", "{}"), ["unsupported"]);
+}
+
+#[test]
+fn the_refusal_of_a_default_alias_says_where_it_comes_from() {
+    let problems = object("GarageBucket", "garage", "d1", json!({}), Value::Null).problems(None, None);
+    assert!(problems[0].message.contains("defaults to the object's name"), "{problems:?}");
+}
+
+#[test]
+fn a_renamed_object_is_admitted_beside_its_predecessor() {
+    let import = json!({"importKey": {"accessKeyId": "GK1234567", "secretAccessKey": "0123456789abcdef"}});
+    let with = |consent: Value| {
+        let from = json!([{"kind": "GarageKey", "namespace": "apps"}, {"kind": "GarageBucket", "namespace": "apps"}]);
+        let mut to = vec![json!({"kind": "GarageCluster", "bucketIds": [ID]})];
+        to.extend(consent.as_array().unwrap().iter().cloned());
+        catalog(vec![
+            grant(json!({"from": from, "to": to})),
+            object(
+                "GarageBucket",
+                "garage",
+                "old",
+                json!({}),
+                json!({"bucketId": ID, "managedGlobalAlias": "data"}),
+            ),
+            object("GarageKey", "garage", "old", json!({}), json!({"accessKeyId": "GK1234567"})),
+        ])
+    };
+    let consent = json!([{"kind": "GarageBucket", "name": "old", "handOver": true}, {"kind": "GarageKey", "name": "old", "handOver": true}]);
+    for (namespace, without_consent) in [("garage", &[][..]), ("apps", &["B5"])] {
+        for object in [bucket(namespace, json!({"bucketId": ID})), key(namespace, import.clone())] {
+            assert_eq!(rules(&object, None, Some(&with(json!([])))), without_consent, "{object:?}");
+            assert_eq!(rules(&object, None, Some(&with(consent.clone()))), [""; 0], "{object:?}");
+        }
+    }
+    assert_eq!(
+        rules(
+            &bucket("garage", json!({"bucketId": ID, "globalAlias": "other"})),
+            None,
+            Some(&with(json!([])))
+        ),
+        ["B5"]
+    );
+    let pinned = object("GarageBucket", "apps", "data", json!({"bucketId": ID}), json!({"bucketId": ID}));
+    let listed = grant(
+        json!({"from": [{"kind": "GarageBucket", "namespace": "apps"}], "to": [{"kind": "GarageCluster", "bucketIds": [ID]}]}),
+    );
+    assert_eq!(
+        rules(&bucket("apps", json!({})), Some(&pinned), Some(&catalog(vec![listed]))),
+        ["B4"],
+        "a listed ID stays in the spec"
+    );
+    assert_eq!(
+        rules(&bucket("apps", json!({"bucketId": "0".repeat(64)})), None, Some(&with(consent))),
+        ["B4"]
+    );
 }

@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use super::names::{Credentials, RESERVATION_PREFIX, import_snapshot};
 use super::{
-    Catalog, FromKind, GarageBucket, GarageKey, GarageReferenceGrant, ImportKey, LifecycleRule, Name,
-    SecretTemplate, ToKind, namespace_of, set,
+    BucketScope, Catalog, FromKind, GarageBucket, GarageKey, GarageReferenceGrant, GrantFrom, ImportKey,
+    LifecycleRule, Name, SecretTemplate, ToKind, namespace_of, set,
 };
 use crate::ids::{Quoted, is_dns_label, is_dns_subdomain};
 use crate::names::PREFIX;
@@ -139,7 +139,7 @@ impl Object {
             .and_then(|labels| labels.get(super::names::COSI_MANAGED))
             .is_some_and(|value| value == "true")
         {
-            all.push(("clusterRef", "COSI is not supported, so the operator ignores objects with the label garage.rajsingh.info/cosi-managed"));
+            all.push(("clusterRef", "COSI is not supported, so the operator does not start to manage an object with the label garage.rajsingh.info/cosi-managed"));
         }
         all
     }
@@ -160,10 +160,12 @@ fn drop_nulls(value: &mut Value) {
 fn check_unpinning(old: &Object, new: &Object, catalog: &Catalog) -> Result<(), Problem> {
     match (old, new) {
         (Object::Bucket(old), Object::Bucket(new)) if old.id().is_some() && new.pinned_id().is_none() => {
-            catalog.check_pinned_id(old).map_err(|problem| Problem {
-                message: format!("spec.bucketId cannot be removed, because {}", problem.message),
-                ..problem
-            })
+            if old.pinned_id().is_none() || catalog.scope(&**old) == Some(BucketScope::Cluster) {
+                return Ok(());
+            }
+            let what = "cannot be removed without bucketScope: Cluster in the GarageReferenceGrant, because this namespace would then \
+                        keep the bucket whatever the grant says; keep the field";
+            Err(Problem::new(Rule::B4, "bucketId", what))
         }
         _ => Ok(()),
     }
@@ -292,9 +294,23 @@ impl Problems {
                         "names Secret {source}; only a Secret in the key's own namespace can be imported"
                     ),
                 );
+                let [id, secret] = import.entries();
+                self.require(
+                    id != secret,
+                    "importKey",
+                    format_args!(
+                        "reads the access key ID and the secret key from one entry, {}; name two entries",
+                        Quoted(id)
+                    ),
+                );
                 self.require(source.name != key.secret_name(), "importKey", format_args!("names Secret {source}, which is also the generated Secret; set another spec.secretTemplate.name"));
             }
             (None, Some(id), Some(secret)) => {
+                self.require(
+                    key.spec.rotation.is_none(),
+                    "rotation",
+                    "cannot replace inline credentials; create a second GarageKey, and delete this one when it is unused",
+                );
                 if let Err(what) =
                     check_key_material(&Credentials { id: id.to_owned(), secret: secret.clone() })
                 {
@@ -373,7 +389,13 @@ const NO_FLAG: &str = "needs at least one of read, write and owner";
 pub fn check_bucket(bucket: &GarageBucket) -> Vec<Problem> {
     let (mut all, spec) = (Problems::default(), &bucket.spec);
     all.cluster(&bucket.cluster(), spec.cluster_ref.kube_config_secret_ref.is_some());
+    let before = all.0.len();
     all.alias("globalAlias", bucket.alias());
+    if set(spec.global_alias.as_ref()).is_none() {
+        for problem in &mut all.0[before..] {
+            problem.message.push_str("; it defaults to the object's name, so set it or rename the object");
+        }
+    }
     if let Some(id) = bucket.pinned_id() {
         all.bucket_id("bucketId", id);
     }
@@ -462,6 +484,25 @@ pub fn check_key(key: &GarageKey) -> Vec<Problem> {
     if let Some(import) = &spec.import_key {
         all.import(key, import);
     }
+    if let Some(previous) = &spec.renamed_from {
+        all.name("renamedFrom", &previous.resolve(key));
+        all.require(
+            previous.resolve(key) != Name::of(key),
+            "renamedFrom",
+            "names this GarageKey; name the previous one",
+        );
+    }
+    if let Some(rotation) = &spec.rotation {
+        all.require(rotation.revision >= 1, "rotation", "needs a revision of at least 1");
+        if let Some(overlap) = rotation.overlap.as_ref().filter(|overlap| overlap.duration().is_err()) {
+            let overlap = Quoted(overlap.as_str());
+            all.require(
+                false,
+                "rotation",
+                format_args!("needs an overlap such as 30m or 24h, not {overlap}"),
+            );
+        }
+    }
     if let Some(template) = &spec.secret_template {
         all.template(key, template);
     }
@@ -500,6 +541,37 @@ pub fn check_grant(grant: &GarageReferenceGrant) -> Vec<Problem> {
             "to",
             "can have bucketScope only on a GarageCluster entry",
         );
+        all.require(
+            entry.bucket_ids.is_empty() || entry.kind == ToKind::GarageCluster,
+            "to",
+            "can have bucketIds only on a GarageCluster entry",
+        );
+        for id in &entry.bucket_ids {
+            all.bucket_id("to", id);
+        }
+        if entry.hand_over == Some(true) {
+            all.require(
+                entry.kind != ToKind::GarageCluster && set(entry.name.as_ref()).is_some(),
+                "to",
+                "can have handOver only for one GarageBucket or GarageKey; set the entry's kind and name",
+            );
+            let is_successor = |from: &GrantFrom| {
+                set(from.namespace.as_ref()).is_some()
+                    && matches!(
+                        (from.kind, entry.kind),
+                        (FromKind::GarageBucket, ToKind::GarageBucket)
+                            | (FromKind::GarageKey, ToKind::GarageKey)
+                    )
+            };
+            all.require(
+                entry.kind == ToKind::GarageCluster || grant.spec.from.iter().any(is_successor),
+                "from",
+                format_args!(
+                    "needs an entry with kind: {:?} and a namespace for handOver; a selector does not count",
+                    entry.kind
+                ),
+            );
+        }
     }
     all.0
 }

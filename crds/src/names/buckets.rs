@@ -17,6 +17,8 @@ pub const REPLACEMENT_NONCE: &str = "garage.rajsingh.info/key-replacement-nonce"
 pub const RESOLVED_IMPORT: &str = "garage.rajsingh.info/resolved-import-access-key-id";
 /// Annotation of a generated Secret: the labels and annotations that came from the template.
 pub const TEMPLATE_KEYS: &str = "garage.rajsingh.info/secret-template-keys";
+/// Annotation of a record: the namespace and name of its object.
+pub const RECORD_OF: &str = "garage.rajsingh.info/record-of";
 
 /// Label: the object belongs to a COSI driver.
 pub const COSI_MANAGED: &str = "garage.rajsingh.info/cosi-managed";
@@ -26,3 +28,7 @@ pub const KEY: &str = "garage.rajsingh.info/key";
 pub const SECRET_OWNER: &str = "garage.rajsingh.info/generated-key-secret-owner";
 /// Label of the copy of imported credentials.
 pub const IMPORT_SNAPSHOT: &str = "garage.rajsingh.info/key-import-snapshot";
+/// Label of a Secret: `true` allows a GarageKey to import, and so to show, any of its entries as an access key ID.
+pub const IMPORTABLE: &str = "garage.rajsingh.info/importable";
+/// Label of the operator's record of a bucket or key: the kind of its object.
+pub const RECORD: &str = "garage.rajsingh.info/record";

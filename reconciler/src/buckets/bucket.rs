@@ -1,19 +1,23 @@
 //! Which bucket a GarageBucket means, what must change in it, and its status.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast_crds::buckets::names::{CLEANUP_OLDER_THAN, CLEANUP_UPLOADS, reservation_alias};
 use holdfast_crds::buckets::{
-    BucketDeletionPolicy, BucketKeyStatus, Catalog, GarageBucket, GarageBucketStatus, LifecycleRule,
-    LifecycleRuleStatus, LocalAliasStatus, Name, Permissions, QuotaUsage, ToKind, WebsiteConfig, set,
+    BucketDeletionPolicy, BucketKeyStatus, GarageBucket, GarageBucketStatus, GarageKey, LifecycleRule,
+    LifecycleRuleStatus, LocalAliasStatus, Name, QuotaUsage, WebsiteConfig, set,
 };
 use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::units::DurationText;
+use jiff::Timestamp;
 use kube::ResourceExt as _;
 
-use super::permissions::{Other, Pair, revoke_first};
-use super::{Change, Failure, Listing, condition, union, with_alias};
+use super::directory::{Directory, Link};
+use super::entries::{self, Entry};
+use super::handover::{bucket_predecessor, consent};
+use super::permissions::{Declared, Pair, revoke_first};
+use super::{Change, Failure, Listing, SHOWN, condition, rotation, union, with_alias};
 use crate::garage::buckets::{BucketInfo, Call, Quotas};
 
 pub(crate) fn reservation(bucket: &GarageBucket) -> String {
@@ -36,19 +40,67 @@ pub(crate) fn reserved<'a>(bucket: &GarageBucket, listing: &'a Listing) -> Optio
 }
 
 /// Creates the bucket under an alias that only this object can have (B8).
-pub(crate) fn creation(bucket: &GarageBucket, listing: &Listing) -> Result<Call, Failure> {
-    check_alias(bucket.alias(), listing).map(|()| Call::CreateBucket { alias: reservation(bucket) })
+pub(crate) fn creation(
+    bucket: &GarageBucket,
+    listing: &Listing,
+    directory: &Directory,
+) -> Result<Call, Failure> {
+    check_alias(bucket, bucket.alias(), listing, directory)
+        .map(|()| Call::CreateBucket { alias: reservation(bucket) })
 }
 
-/// A bucket is never adopted by its name.
-pub(crate) fn check_alias(alias: &str, listing: &Listing) -> Result<(), Failure> {
-    match with_alias(listing, alias) {
-        Some(_) => Err(Failure::new(format!(
-            "another bucket has the alias {alias}; set another spec.globalAlias, or manage that bucket with a new \
-             GarageBucket whose spec.bucketId is the ID that `garage bucket info {alias}` shows"
-        ))),
-        None => Ok(()),
+/// A bucket is never adopted by its name alone.
+pub(crate) fn check_alias(
+    bucket: &GarageBucket,
+    alias: &str,
+    listing: &Listing,
+    directory: &Directory,
+) -> Result<(), Failure> {
+    let Some(id) = with_alias(listing, alias) else { return Ok(()) };
+    let cluster = bucket.cluster();
+    let previous = directory.last_owner::<GarageBucket>(&cluster, id).map(Name::of);
+    let is_managed = directory.owner::<GarageBucket>(&cluster, id).is_some();
+    let pin = format!("set spec.bucketId to {id}, and copy the bucket's quotas and website into the spec");
+    let listed = format!(
+        "have its ID added to bucketIds on the GarageCluster entry of the GarageReferenceGrant in namespace {}, then {pin}",
+        cluster.namespace
+    );
+    let other_way = match previous {
+        Some(previous) if bucket.id().is_some() && directory.may_take_over(bucket, &previous) => format!(
+            ". This object already has a bucket; to continue that of GarageBucket {previous} instead, delete this object and apply \
+             it again"
+        ),
+        _ if bucket.id().is_some() => String::new(),
+        _ if !is_managed && directory.may_pin(bucket, id) => format!(". To manage that bucket, {pin}"),
+        Some(previous) if !directory.may_take_over(bucket, &previous) => {
+            let or = if is_managed { String::new() } else { format!("; or {listed}") };
+            format!(
+                ". To move the bucket of GarageBucket {previous} here, {}{or}",
+                consent(bucket, &previous, directory)
+            )
+        }
+        _ if is_managed => String::new(),
+        _ => format!(". To manage that bucket, {listed}"),
+    };
+    Err(Failure::new(format!(
+        "another bucket has the alias {alias}; set another spec.globalAlias{other_way}"
+    )))
+}
+
+/// Whether a GarageBucket may use its cluster and manage the bucket that it names, and need not wait for it.
+pub(crate) fn check_access(bucket: &GarageBucket, directory: &Directory) -> Result<(), Failure> {
+    directory.check_grant(bucket, holdfast_crds::buckets::ToKind::GarageCluster, &bucket.cluster())?;
+    directory.check_pinned_id(bucket)?;
+    if let Some(previous) = bucket_predecessor(bucket, directory) {
+        return Err(Failure::handover(format!(
+            "another bucket has the alias {}: that of GarageBucket {}. This object takes it over, with its content, when that one \
+             is deleted. For a separate bucket, set another spec.globalAlias",
+            bucket.alias(),
+            Name::of(previous)
+        )));
     }
+    let owner = bucket.pinned_id().or(bucket.id()).and_then(|id| directory.owner(&bucket.cluster(), id));
+    Ok(bucket.check_owner(owner)?)
 }
 
 /// What an existing bucket needs.
@@ -69,64 +121,68 @@ impl Plan {
     /// What keeps an inherited object from being adopted.
     pub(crate) fn differences(&self) -> Vec<String> {
         let skipped = self.failure.as_ref().map(|failure| failure.message.as_str());
-        super::differences(&self.changes, skipped, self.unreadable.as_ref())
+        let alias = self.after.managed_global_alias.as_deref();
+        super::differences(&self.changes, |_| alias, skipped, self.unreadable.as_ref())
     }
 }
 
-pub(crate) fn plan(bucket: &GarageBucket, info: &BucketInfo, catalog: &Catalog) -> Plan {
-    let stored = bucket.status.clone().unwrap_or_default();
+pub(crate) fn plan(bucket: &GarageBucket, info: &BucketInfo, directory: &Directory, now: Timestamp) -> Plan {
+    let (stored, cluster) = (bucket.status.clone().unwrap_or_default(), bucket.cluster());
     let is_settled =
         stored.observed_generation == bucket.metadata.generation && bucket.id() == Some(&info.id);
     let (mut before, mut after) = (stored.clone(), stored.clone());
-    let (mut changes, mut failure, mut unreadable) = (Vec::new(), None, None);
+    let (mut changes, mut unreadable) = (Vec::new(), None);
     let id = || info.id.clone();
 
-    let mut key_id = |name: &Name| {
-        let found = key_id(bucket, name, catalog);
-        found.map_err(|why| failure = failure.take().or(Some(why))).ok()
-    };
-    let entries = bucket.spec.key_permissions.iter();
-    let declared: BTreeMap<String, Permissions> = entries
-        .filter_map(|entry| Some((key_id(&entry.key_ref.resolve(bucket))?, entry.permissions)))
-        .collect();
-    let namespace = Name::of(bucket).namespace;
-    let local = bucket.spec.local_aliases.iter().filter_map(|entry| {
-        let key_id = key_id(&Name::new(&namespace, &entry.key_ref))?;
-        Some(LocalAliasStatus { key_id, alias: entry.alias.clone(), key_name: Some(entry.key_ref.clone()) })
+    let entries = entries::of_bucket(bucket, directory);
+    let failure = entries::first_denied(&entries)
+        .map(Failure::from)
+        .or_else(|| entries::first_unresolved(&entries, "of key", |_| true));
+    after.resolutions = entries::resolutions(&entries, &stored.resolutions, |_| true);
+    before.resolutions.clone_from(&after.resolutions);
+    let local = entries.iter().filter_map(|entry| {
+        let key_id = entry.resolved()?.to_owned();
+        let key_name = directory.owner::<GarageKey>(&cluster, &key_id).map(kube::ResourceExt::name_any);
+        Some(LocalAliasStatus { key_id, alias: entry.local_alias.clone()?, key_name })
     });
     after.managed_local_aliases = union(&local.collect::<Vec<_>>(), &[]);
     before.managed_local_aliases = union(&stored.managed_local_aliases, &after.managed_local_aliases);
-    after.managed_key_grants = declared.keys().cloned().collect();
-    before.managed_key_grants = union(&stored.managed_key_grants, &after.managed_key_grants);
 
-    // While a GarageKey is missing, it is unknown which recorded key it stood for.
-    let is_incomplete = failure.as_ref().is_some_and(|failure| failure.is_waiting);
-    let is_kept = |key: &str| is_incomplete && catalog.key_with_id(&bucket.cluster(), key).is_none();
-    for key in &before.managed_key_grants {
-        if is_kept(key) {
-            after.managed_key_grants = union(&after.managed_key_grants, std::slice::from_ref(key));
-            continue;
-        }
-        let owner = catalog.key_with_id(&bucket.cluster(), key);
-        if let Some(owner) = owner.filter(|owner| !catalog.is_readable(*owner)) {
-            unreadable = Some(Name::of(owner));
-            after.managed_key_grants = union(&after.managed_key_grants, std::slice::from_ref(key));
-        }
+    // A rotation copies permissions to the new key, so a recorded pair covers every ID of its key.
+    let declared = entries.iter().filter(|entry| entry.permissions.any()).filter_map(Entry::resolved);
+    let recorded = stored.managed_key_grants.iter().map(String::as_str);
+    let named = stored
+        .resolutions
+        .iter()
+        .filter(|old| old.id.as_ref().is_some_and(|id| stored.managed_key_grants.contains(id)));
+    let named = named
+        .filter_map(|old| directory.find::<GarageKey>(&entries::key_of(old)?))
+        .filter(|key| key.cluster() == cluster && rotation::is_rotated(key));
+    let owners = recorded.clone().filter_map(|key| directory.last_owner::<GarageKey>(&cluster, key));
+    let rotated = owners.chain(named).flat_map(GarageKey::ids);
+    let managed: BTreeSet<&str> = declared.chain(recorded).chain(rotated).collect();
+    before.managed_key_grants = managed.iter().map(|key| (*key).to_owned()).collect();
+    after.managed_key_grants.clear();
+    let have: BTreeMap<_, _> =
+        info.keys.iter().map(|key| (key.access_key_id.as_str(), key.permissions)).collect();
+    let seen: BTreeMap<_, _> = stored.keys.iter().map(|key| (key.key_id.as_str(), key.permissions)).collect();
+    for key in managed {
+        let owner = directory.owner::<GarageKey>(&cluster, key);
+        let unparsed = owner.filter(|owner| !directory.is_readable(*owner));
+        unreadable = unreadable.or(unparsed.map(Name::of));
         let pair = Pair {
             bucket: &info.id,
             key,
-            have: info.key(key).map(|key| key.permissions).unwrap_or_default(),
-            seen: stored
-                .keys
-                .iter()
-                .find(|seen| seen.key_id == *key)
-                .map(|seen| seen.permissions)
-                .unwrap_or_default(),
-            own: declared.get(key).copied().unwrap_or_default(),
-            other: owner.map(|owner| Other::key(catalog, owner, bucket, info)).unwrap_or_default(),
+            have: have.get(key).copied().unwrap_or_default(),
+            seen: seen.get(key).copied().unwrap_or_default(),
+            own: Declared::by(&entries, key),
+            other: Declared::of_key(&cluster, key, info, directory, now),
         };
-        // The deletion of a key revokes its permissions first, and that must last.
-        let is_deleting = owner.is_some_and(|owner| owner.metadata.deletion_timestamp.is_some());
+        if pair.own.keeps_any() || unparsed.is_some() {
+            after.managed_key_grants.push(key.to_owned());
+        }
+        // The deletion of a key revokes its permissions, and that must last.
+        let is_deleting = owner.is_none_or(|owner| owner.metadata.deletion_timestamp.is_some());
         let needed = pair.changes().filter(|change| !is_deleting || matches!(change.call, Call::Deny { .. }));
         changes.extend(needed.map(|change| Change { is_drift: change.is_drift && is_settled, ..change }));
     }
@@ -171,7 +227,10 @@ pub(crate) fn plan(bucket: &GarageBucket, info: &BucketInfo, catalog: &Catalog) 
         if after.managed_local_aliases.iter().any(|wanted| same(wanted, local)) {
             continue;
         }
-        if is_kept(&local.key_id) {
+        if entries
+            .iter()
+            .any(|entry| entry.local_alias.as_ref() == Some(&local.alias) && entry.stands_for(&local.key_id))
+        {
             after.managed_local_aliases = union(&after.managed_local_aliases, std::slice::from_ref(local));
         } else {
             push(
@@ -201,23 +260,6 @@ pub(crate) fn plan(bucket: &GarageBucket, info: &BucketInfo, catalog: &Catalog) 
     }
     (before.bucket_id, after.bucket_id) = (Some(id()), Some(id()));
     Plan { before, changes, after, failure, unreadable }
-}
-
-fn key_id(bucket: &GarageBucket, name: &Name, catalog: &Catalog) -> Result<String, Failure> {
-    catalog.check_grant(bucket, ToKind::GarageKey, name)?;
-    let key = catalog
-        .keys
-        .get(name)
-        .ok_or_else(|| Failure::waiting(format!("GarageKey {name} does not exist; create it")))?;
-    if key.cluster() != bucket.cluster() {
-        return Err(Failure::new(format!(
-            "GarageKey {name} belongs to another GarageCluster; name a key of {}",
-            bucket.cluster()
-        )));
-    }
-    let id = key.id().filter(|id| catalog.check_key_owner(key, id).is_ok());
-    id.map(str::to_owned)
-        .ok_or_else(|| Failure::waiting(format!("GarageKey {name} has no key yet; see its Ready condition")))
 }
 
 fn website(bucket: &GarageBucket) -> Option<WebsiteConfig> {
@@ -255,11 +297,11 @@ pub(crate) fn cleanup(bucket: &GarageBucket, id: &str) -> Option<Call> {
 }
 
 /// Whether deleting the object may delete its bucket (B11).
-pub(crate) fn may_delete(bucket: &GarageBucket, catalog: &Catalog) -> bool {
+pub(crate) fn may_delete(bucket: &GarageBucket, directory: &Directory) -> bool {
     bucket.spec.deletion_policy == BucketDeletionPolicy::Delete
-        && catalog.check_pinned_id(bucket).is_ok()
+        && directory.check_pinned_id(bucket).is_ok()
         && match bucket.id() {
-            Some(id) => catalog.check_bucket_owner(bucket, id).is_ok() && !is_shared(bucket, id, catalog),
+            Some(id) => directory.is_owner(bucket) && !is_shared(bucket, id, directory),
             // It never managed the bucket that it names.
             None => bucket.pinned_id().is_none(),
         }
@@ -267,9 +309,36 @@ pub(crate) fn may_delete(bucket: &GarageBucket, catalog: &Catalog) -> bool {
 
 /// Whether an object names the bucket through another GarageCluster, such as a handle (B5). Bucket IDs are random, so
 /// the same ID is the same bucket.
-fn is_shared(bucket: &GarageBucket, id: &str, catalog: &Catalog) -> bool {
-    let mut all = catalog.buckets.values();
-    all.any(|other| other.id().or(other.pinned_id()) == Some(id) && other.cluster() != bucket.cluster())
+fn is_shared(bucket: &GarageBucket, id: &str, directory: &Directory) -> bool {
+    directory
+        .linked::<GarageBucket>(&Link::Id(id.to_owned()))
+        .any(|other| other.cluster() != bucket.cluster())
+}
+
+/// Whether any member counts an object or an unfinished upload (B11). Garage itself would delete a bucket that has only uploads.
+pub(crate) fn has_content(info: &BucketInfo) -> bool {
+    info.objects > 0 || info.unfinished_uploads > 0 || info.unfinished_multipart_uploads > 0
+}
+
+/// Why a deleted GarageBucket waits, and how to keep its bucket.
+pub(crate) fn blocked(bucket: &GarageBucket, info: &BucketInfo, directory: &Directory) -> String {
+    let mut asking = directory
+        .linked::<GarageBucket>(&Link::Alias(bucket.alias().to_owned()))
+        .filter(|other| other.asks_for(bucket));
+    let asking = asking.next().map(|other| {
+        format!(". GarageBucket {} asks for it; see the Ready condition of that object", Name::of(other))
+    });
+    let Name { namespace, name } = Name::of(bucket);
+    let content =
+        if info.objects <= 0 && has_content(info) { "has unfinished uploads" } else { "is not empty" };
+    format!(
+        "bucket {} ({}) {content}, so it stays in Garage and keeps working. To release this object and keep the bucket, run: kubectl \
+         patch garagebucket {name} -n {namespace} --type merge -p '{{\"spec\":{{\"deletionPolicy\":\"Retain\"}}}}'. A GarageBucket \
+         with that alias in this namespace takes the bucket up again{}",
+        bucket.current_alias().unwrap_or(bucket.alias()),
+        info.id,
+        asking.unwrap_or_default()
+    )
 }
 
 /// Adds what Garage reports. `web_domain` is the suffix of website host names.
@@ -301,6 +370,7 @@ pub(crate) fn observe(status: &mut GarageBucketStatus, info: &BucketInfo, web_do
     keys.sort_by_key(|key| &key.access_key_id);
     status.keys = keys
         .iter()
+        .take(SHOWN)
         .map(|key| BucketKeyStatus {
             key_id: key.access_key_id.clone(),
             name: key.name.clone(),

@@ -4,15 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::buckets::names::{Credentials, REPLACEMENT_NONCE, derive};
 use holdfast_crds::buckets::{
-    BucketScope, BucketTarget, Catalog, GarageBucket, GarageKey, GarageKeyStatus, KeyBucketStatus, Name,
-    Permissions, Problem,
+    BucketScope, GarageBucket, GarageKey, GarageKeyStatus, KeyBucketStatus, Name, Problem,
 };
-use holdfast_crds::ids::Quoted;
+use holdfast_crds::status::Time;
+use jiff::Timestamp;
 use kube::ResourceExt as _;
 
-use super::permissions::{Other, Pair, revoke_first};
-use super::{Change, Failure, Listing, union, with_alias};
+use super::directory::{Directory, Link};
+use super::entries::{self, Entry, gives_access};
+use super::permissions::{Declared, Pair, may_keep, revoke_first};
+use super::{Change, Failure, Listing, SHOWN, rotation, union};
 use crate::garage::buckets::{Call, KeyInfo};
+
+/// The expiry of a key that is being deleted. One call sets it, however many buckets the key has, and a handover can undo it.
+pub(crate) fn suspended() -> Time {
+    Time::new(Timestamp::UNIX_EPOCH).plus_seconds(1)
+}
 
 /// The credentials that a GarageKey can prove to be its own.
 #[derive(Debug, Clone)]
@@ -20,24 +27,44 @@ pub(crate) struct Candidates {
     /// Those that the operator creates.
     pub current: Credentials,
     /// Those that an older operator derived from `spec.name`. They are adopted, but never created.
-    pub legacy: Option<Credentials>,
+    legacy: Option<Credentials>,
+    /// The same for the names that the object may have had before.
+    earlier: Vec<Credentials>,
 }
 
 impl Candidates {
-    pub(crate) fn derived(key: &GarageKey, rpc_secret: &[u8; 32], catalog: &Catalog) -> Self {
+    pub(crate) const fn imported(current: Credentials) -> Self {
+        Self { current, legacy: None, earlier: Vec::new() }
+    }
+
+    pub(crate) fn derived(key: &GarageKey, rpc_secret: &[u8; 32], directory: &Directory) -> Self {
         let name = Name::of(key);
-        let nonce = key.annotations().get(REPLACEMENT_NONCE).map(String::as_str);
-        let display = Name::new(&name.namespace, key.display_name());
+        let revision = rotation::revision(key).map(|revision| format!("revision-{revision}"));
+        let nonce = match (key.annotations().get(REPLACEMENT_NONCE), &revision) {
+            (Some(nonce), Some(revision)) => Some(format!("{revision}-{nonce}")),
+            (nonce, revision) => nonce.or(revision.as_ref()).cloned(),
+        };
+        let renamed = key.spec.renamed_from.as_ref().map(|previous| previous.resolve(key));
+        let renamed = renamed.filter(|previous| directory.may_take_over(key, previous));
         // The GarageKey of that name derives the same credentials.
-        let is_free = display != name && !catalog.keys.contains_key(&display);
+        let derive_for = |other: Name| {
+            (other != name && !directory.keys.contains_key(&other))
+                .then(|| derive(rpc_secret, &other, revision.as_deref()))
+        };
         Self {
-            current: derive(rpc_secret, &name, nonce),
-            legacy: is_free.then(|| derive(rpc_secret, &display, None)),
+            legacy: derive_for(Name::new(&name.namespace, key.display_name())),
+            earlier: renamed
+                .into_iter()
+                .chain([Name::new(&name.namespace, key.secret_name())])
+                .filter_map(derive_for)
+                .collect(),
+            current: derive(rpc_secret, &name, nonce.as_deref()),
         }
     }
 
+    /// In the order in which they are looked for.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Credentials> {
-        self.legacy.iter().chain([&self.current])
+        self.legacy.iter().chain([&self.current]).chain(&self.earlier)
     }
 }
 
@@ -45,6 +72,11 @@ impl Candidates {
 pub(crate) fn needs_listing(key: &GarageKey) -> bool {
     key.spec.all_buckets.is_some()
         || key.spec.bucket_permissions.iter().any(|entry| entry.bucket_ref.is_none())
+}
+
+/// The buckets that a key has, which is enough to plan a revocation.
+pub(crate) fn own_listing(info: &KeyInfo) -> Listing {
+    info.buckets.iter().map(|bucket| (bucket.id.clone(), bucket.global_aliases.clone())).collect()
 }
 
 /// What an existing key needs.
@@ -61,6 +93,8 @@ pub(crate) struct Plan {
     pub unresolved: Option<Failure>,
     /// A GarageBucket of a managed pair that cannot be parsed.
     unreadable: Option<Name>,
+    /// The alias of each bucket that changes.
+    aliases: BTreeMap<String, String>,
 }
 
 impl Plan {
@@ -68,82 +102,40 @@ impl Plan {
     pub(crate) fn differences(&self) -> Vec<String> {
         let denied = self.denied.as_ref().map(|problem| problem.message.as_str());
         let skipped = denied.or(self.unresolved.as_ref().map(|failure| failure.message.as_str()));
-        super::differences(&self.changes, skipped, self.unreadable.as_ref())
+        let alias = |id: &str| self.aliases.get(id).map(String::as_str);
+        super::differences(&self.changes, alias, skipped, self.unreadable.as_ref())
+    }
+
+    /// The changes that remove permissions.
+    pub(crate) fn revocations(self) -> impl Iterator<Item = Call> {
+        self.changes.into_iter().map(|change| change.call).filter(|call| matches!(call, Call::Deny { .. }))
     }
 }
 
-/// Whether a GarageBucket gives this key access. One that may no longer use its `spec.bucketId` does not (B4).
-fn gives_access(bucket: &GarageBucket, key: &GarageKey, catalog: &Catalog) -> bool {
-    catalog.check_pinned_id(bucket).is_ok() || catalog.scope(key) == Some(BucketScope::Cluster)
+/// The buckets without an object on which a key has more than `allBuckets` gives. After a restore, an entry may mean them.
+fn suspected(key: &GarageKey, info: &KeyInfo, directory: &Directory) -> Vec<String> {
+    let Some(everywhere) = key.spec.all_buckets else { return Vec::new() };
+    let surplus = info.buckets.iter().filter(|bucket| bucket.permissions.without(everywhere).any());
+    let unowned =
+        surplus.filter(|bucket| directory.owner::<GarageBucket>(&key.cluster(), &bucket.id).is_none());
+    unowned.take(SHOWN).map(|bucket| bucket.id.clone()).collect()
 }
 
-enum Unusable {
-    Denied(Problem),
-    Unresolved(Failure),
-}
-
-fn resolve(
+pub(crate) fn plan(
     key: &GarageKey,
-    target: &BucketTarget<'_>,
+    info: &KeyInfo,
     listing: &Listing,
-    catalog: &Catalog,
-) -> Result<String, Unusable> {
-    let cluster = key.cluster();
-    let waiting = |message: String| Unusable::Unresolved(Failure::waiting(message));
-    let (id, named) = match target {
-        BucketTarget::Object(name) => {
-            catalog.check_target(key, target, None).map_err(Unusable::Denied)?;
-            let bucket = catalog
-                .buckets
-                .get(name)
-                .ok_or_else(|| waiting(format!("GarageBucket {name} does not exist; create it")))?;
-            if bucket.cluster() != cluster {
-                let message = format!(
-                    "GarageBucket {name} belongs to another GarageCluster; name a bucket of {cluster}"
-                );
-                return Err(Unusable::Unresolved(Failure::new(message)));
-            }
-            let id = bucket.id().filter(|id| catalog.check_bucket_owner(bucket, id).is_ok());
-            if let Some(id) = id.filter(|_| !gives_access(bucket, key, catalog)) {
-                catalog.check_target(key, &BucketTarget::Id(id), None).map_err(Unusable::Denied)?;
-            }
-            return id.map(str::to_owned).ok_or_else(|| {
-                waiting(format!("GarageBucket {name} has no bucket yet; see its Ready condition"))
-            });
-        }
-        BucketTarget::Id(id) => (listing.contains_key(*id).then_some(*id), id),
-        BucketTarget::Alias(alias) => (with_alias(listing, alias), alias),
-    };
-    // Garage says which bucket an alias means. A GarageBucket that merely asks for the alias gives no access.
-    let owner = match id {
-        Some(id) => catalog.bucket_with_id(&cluster, id),
-        None => catalog.bucket_for(&cluster, target),
-    };
-    let owner = owner.filter(|owner| gives_access(owner, key, catalog));
-    catalog.check_target(key, target, owner).map_err(Unusable::Denied)?;
-    id.map(str::to_owned).ok_or_else(|| waiting(format!("Garage has no bucket {}; create it", Quoted(named))))
-}
-
-pub(crate) fn plan(key: &GarageKey, info: &KeyInfo, listing: &Listing, catalog: &Catalog) -> Plan {
+    directory: &Directory,
+    now: Timestamp,
+) -> Plan {
     let (stored, cluster, key_id) =
         (key.status.clone().unwrap_or_default(), key.cluster(), &info.access_key_id);
     let is_settled = stored.observed_generation == key.metadata.generation && key.id() == Some(key_id);
-    let (mut denied, mut unresolved) = (catalog.check_all_buckets(key).err(), None);
-    let mut declared = BTreeMap::<String, Permissions>::new();
-    for entry in &key.spec.bucket_permissions {
-        match entry.target(key).map(|target| resolve(key, &target, listing, catalog)) {
-            Some(Ok(id)) => {
-                let all = declared.entry(id).or_default();
-                *all = all.union(entry.permissions);
-            }
-            Some(Err(Unusable::Denied(problem))) => denied = denied.or(Some(problem)),
-            Some(Err(Unusable::Unresolved(failure))) => unresolved = unresolved.or(Some(failure)),
-            None => {}
-        }
-    }
+    let entries = entries::of_key(key, listing, &suspected(key, info, directory), directory);
+    let declared: Vec<String> = entries.iter().filter_map(Entry::resolved).map(str::to_owned).collect();
     let (mut before, mut after) = (stored.clone(), stored.clone());
-    after.managed_bucket_grants = declared.keys().cloned().collect();
-    before.managed_bucket_grants = union(&stored.managed_bucket_grants, &after.managed_bucket_grants);
+    before.managed_bucket_grants = union(&stored.managed_bucket_grants, &declared);
+    after.managed_bucket_grants.clear();
     after.cluster_wide = key.spec.all_buckets.is_some();
     before.cluster_wide |= after.cluster_wide;
 
@@ -153,48 +145,46 @@ pub(crate) fn plan(key: &GarageKey, info: &KeyInfo, listing: &Listing, catalog: 
     }
     // A GarageBucket that fails B4 changes nothing in Garage, so the key revokes what that object granted.
     managed.extend(info.buckets.iter().map(|bucket| &bucket.id).filter(|id| {
-        catalog.bucket_with_id(&cluster, id).is_some_and(|owner| {
-            !gives_access(owner, key, catalog)
+        directory.last_owner::<GarageBucket>(&cluster, id).is_some_and(|owner| {
+            !gives_access(owner, key, directory)
                 && owner.status.as_ref().is_some_and(|status| status.managed_key_grants.contains(key_id))
         })
     }));
-    let have: BTreeMap<_, _> = info.buckets.iter().map(|bucket| (&bucket.id, bucket.permissions)).collect();
+    let have: BTreeMap<_, _> = info.buckets.iter().map(|bucket| (&bucket.id, bucket)).collect();
     let seen: BTreeMap<_, _> =
         stored.buckets.iter().map(|bucket| (&bucket.bucket_id, bucket.permissions)).collect();
-    let (mut changes, mut unreadable) = (Vec::new(), None);
+    let (mut changes, mut unreadable, mut aliases) = (Vec::new(), None, BTreeMap::new());
     for bucket in managed {
-        let owner =
-            catalog.bucket_with_id(&cluster, bucket).filter(|owner| gives_access(owner, key, catalog));
-        let unparsed = owner.filter(|owner| !catalog.is_readable(*owner));
+        let owner = directory
+            .owner::<GarageBucket>(&cluster, bucket)
+            .filter(|owner| gives_access(owner, key, directory));
+        let unparsed = owner.filter(|owner| !directory.is_readable(*owner));
         unreadable = unreadable.or(unparsed.map(Name::of));
-        let is_reached = catalog.reaches(key, owner);
-        // The entry that was not found may have meant this bucket.
-        let is_kept = unresolved.is_some()
-            && owner.is_none()
-            && is_reached
-            && !declared.contains_key(bucket)
-            && stored.managed_bucket_grants.contains(bucket);
-        if is_kept || unparsed.is_some() {
-            after.managed_bucket_grants = union(&after.managed_bucket_grants, std::slice::from_ref(bucket));
-        }
-        if is_kept {
-            continue;
-        }
-        let everywhere = key.spec.all_buckets.filter(|_| is_reached).unwrap_or_default();
+        let names = listing
+            .get(bucket)
+            .or(have.get(bucket).map(|have| &have.global_aliases))
+            .map_or(&[][..], Vec::as_slice);
         let pair = Pair {
             bucket,
             key: key_id,
-            have: have.get(bucket).copied().unwrap_or_default(),
+            have: have.get(bucket).map(|have| have.permissions).unwrap_or_default(),
             seen: seen.get(bucket).copied().unwrap_or_default(),
-            own: declared.get(bucket).copied().unwrap_or_default().union(everywhere),
-            other: owner.map(|owner| Other::bucket(catalog, owner, key, key_id)).unwrap_or_default(),
+            own: Declared::by_key(key, &entries, bucket, directory, now),
+            other: Declared::of_bucket(bucket, names, key, key_id, directory),
         };
-        changes.extend(
-            pair.changes().map(|change| Change { is_drift: change.is_drift && is_settled, ..change }),
-        );
+        let is_named = pair.own.keeps_any() && entries.iter().any(|entry| entry.stands_for(bucket));
+        if unparsed.is_some() || (is_named && before.managed_bucket_grants.binary_search(bucket).is_ok()) {
+            after.managed_bucket_grants.push(bucket.clone());
+        }
+        for change in pair.changes() {
+            let alias = names.first().map(String::as_str).or(owner.and_then(GarageBucket::current_alias));
+            aliases.extend(alias.map(|alias| (bucket.clone(), alias.to_owned())));
+            changes.push(Change { is_drift: change.is_drift && is_settled, ..change });
+        }
     }
 
-    let expires = key.spec.expires_at.or(info.expiration.filter(|_| !key.spec.never_expires));
+    let current = if info.expiration == Some(suspended()) { stored.expires_at } else { info.expiration };
+    let expires = key.spec.expires_at.or(current.filter(|_| !key.spec.never_expires));
     let create_bucket = key.spec.permissions.unwrap_or(info.permissions).create_bucket;
     if (key.display_name(), expires, create_bucket)
         != (&info.name, info.expiration, info.permissions.create_bucket)
@@ -205,43 +195,83 @@ pub(crate) fn plan(key: &GarageKey, info: &KeyInfo, listing: &Listing, catalog: 
             expires,
             create_bucket,
         };
-        changes.insert(0, Change { call, is_drift: is_settled });
+        changes.push(Change { call, is_drift: is_settled });
     }
     revoke_first(&mut changes);
+    let resolutions =
+        entries::resolutions(&entries, &stored.resolutions, |id| may_keep(key, id, directory, now));
     for status in [&mut before, &mut after] {
         (status.key_id, status.access_key_id) = (Some(key_id.clone()), Some(key_id.clone()));
+        status.resolutions.clone_from(&resolutions);
+        if key.id() != Some(key_id) {
+            status.revision = rotation::revision(key).max(stored.revision);
+            status.import_checked = key.spec.import_key.is_some().then_some(true);
+        }
     }
-    Plan { before, changes, after, denied, unresolved, unreadable }
+    let denied = directory.check_all_buckets(key).err().or_else(|| entries::first_denied(&entries));
+    let unresolved = entries::first_unresolved(&entries, "on bucket", |id| may_keep(key, id, directory, now));
+    Plan { before, changes, after, denied, unresolved, unreadable, aliases }
 }
 
-/// A GarageKey that still uses this key through another GarageCluster, such as a handle (B5).
+/// Whether a key may have permissions that no grant allows. Only then is Garage asked.
+pub(crate) fn may_exceed_grants(key: &GarageKey, directory: &Directory, now: Timestamp) -> bool {
+    let Some(status) = key.status.as_ref().filter(|status| super::is_adopted(&status.conditions)) else {
+        return false;
+    };
+    let granting = key.ids().map(|id| Link::Uses(id.to_owned())).flat_map(|link| {
+        let recorded = directory.linked_records::<GarageBucket>(&link).map(|(_, record)| &record.object);
+        directory.linked::<GarageBucket>(&link).chain(recorded)
+    });
+    directory.scope(key) != Some(BucketScope::Cluster)
+        && (status.cluster_wide
+            || status.managed_bucket_grants.iter().any(|id| !may_keep(key, id, directory, now))
+            || granting.into_iter().any(|bucket| !gives_access(bucket, key, directory)))
+}
+
+/// Revokes what no grant allows, and nothing else. `key` may come from a record (B16).
+pub(crate) fn excess(key: &GarageKey, info: &KeyInfo, directory: &Directory, now: Timestamp) -> Vec<Call> {
+    let revocations = plan(key, info, &own_listing(info), directory, now).revocations();
+    revocations
+        .filter(|call| matches!(call, Call::Deny { bucket, .. } if !may_keep(key, bucket, directory, now)))
+        .collect()
+}
+
+/// A GarageKey that still uses the key with this ID and creation time through another GarageCluster, such as a handle (B5).
 ///
 /// Separate Garages can have the same ID, so the creation time must not differ. A cluster of another namespace does
 /// not count: its owner could otherwise keep any key from being deleted.
-pub(crate) fn shared_with(key: &GarageKey, info: &KeyInfo, catalog: &Catalog) -> Option<Name> {
+pub(crate) fn shared_with(
+    key: &GarageKey,
+    id: &str,
+    created: Option<Time>,
+    directory: &Directory,
+) -> Option<Name> {
     let cluster = key.cluster();
-    let mut users = catalog.keys.iter().filter(|(_, other)| other.id() == Some(&info.access_key_id));
-    let found = users.find(|(_, other)| {
-        let (there, created) = (other.cluster(), other.status.as_ref().and_then(|status| status.created_at));
+    let found = directory.linked::<GarageKey>(&Link::Id(id.to_owned())).find(|other| {
+        let (there, theirs) = (other.cluster(), other.status.as_ref().and_then(|status| status.created_at));
         there != cluster
             && there.namespace == cluster.namespace
             && other.metadata.deletion_timestamp.is_none()
-            && created.zip(info.created).is_none_or(|(a, b)| a == b)
+            && theirs.zip(created).is_none_or(|(a, b)| a == b)
     });
-    found.map(|(name, _)| name.clone())
+    found.map(Name::of)
 }
 
 /// Adds what Garage reports.
 pub(crate) fn observe(status: &mut GarageKeyStatus, info: &KeyInfo) {
     status.created_at = info.created;
-    status.expires_at = info.expiration;
+    if info.expiration != Some(suspended()) {
+        status.expires_at = info.expiration;
+    }
     status.permissions = Some(info.permissions);
-    let buckets = info.buckets.iter().map(|bucket| KeyBucketStatus {
+    let mut buckets: Vec<_> = info.buckets.iter().collect();
+    buckets.sort_by_key(|bucket| &bucket.id);
+    status.bucket_count = i64::try_from(buckets.len()).ok().filter(|_| buckets.len() > SHOWN);
+    let shown = buckets.into_iter().take(SHOWN).map(|bucket| KeyBucketStatus {
         bucket_id: bucket.id.clone(),
         global_alias: bucket.global_aliases.first().cloned(),
         local_alias: bucket.local_aliases.first().cloned(),
         permissions: bucket.permissions,
     });
-    status.buckets = buckets.collect();
-    status.buckets.sort_by(|a, b| a.bucket_id.cmp(&b.bucket_id));
+    status.buckets = shown.collect();
 }

@@ -4,8 +4,15 @@
 //! removes only what such a record names, so a crash between any two writes leaves nothing behind.
 
 pub(crate) mod bucket;
+pub(crate) mod directory;
+mod entries;
+pub(crate) mod handover;
+pub(crate) mod import;
 pub(crate) mod key;
+pub(crate) mod pace;
 mod permissions;
+pub(crate) mod record;
+pub(crate) mod rotation;
 pub(crate) mod secret;
 #[cfg(test)]
 mod tests;
@@ -13,7 +20,7 @@ pub(crate) mod trust;
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::buckets::names::ACCEPT_DRIFT;
+use holdfast_crds::buckets::names::{ACCEPT_DRIFT, COSI_MANAGED};
 use holdfast_crds::buckets::{Name, Problem, Referrer};
 use holdfast_crds::conditions::{AccessReason, Condition, ConditionType};
 use jiff::Timestamp;
@@ -28,6 +35,9 @@ use crate::status_merge::merge_conditions;
 /// The global aliases of every bucket in Garage, by bucket ID.
 pub(crate) type Listing = BTreeMap<String, Vec<String>>;
 
+/// How many keys or buckets a status lists. Without a limit, each new one would rewrite all others.
+const SHOWN: usize = 200;
+
 fn with_alias<'a>(listing: &'a Listing, alias: &str) -> Option<&'a str> {
     listing.iter().find(|(_, aliases)| aliases.iter().any(|one| one == alias)).map(|(id, _)| id.as_str())
 }
@@ -41,6 +51,8 @@ pub(crate) struct Failure {
     pub is_waiting: bool,
     /// A request to the API server failed, so nothing is known about what it asked for.
     pub is_api_error: bool,
+    /// The API server refused to create an object, because its namespace is being deleted or is gone.
+    pub is_namespace_gone: bool,
 }
 
 impl Failure {
@@ -50,11 +62,16 @@ impl Failure {
             message: message.into(),
             is_waiting: false,
             is_api_error: false,
+            is_namespace_gone: false,
         }
     }
 
     pub(crate) fn waiting(message: impl Into<String>) -> Self {
         Self { is_waiting: true, ..Self::new(message) }
+    }
+
+    pub(crate) fn handover(message: impl Into<String>) -> Self {
+        Self { reason: AccessReason::WaitingForHandover, ..Self::waiting(message) }
     }
 
     pub(crate) fn cluster(message: impl Into<String>) -> Self {
@@ -75,24 +92,56 @@ pub(crate) struct Change {
     pub is_drift: bool,
 }
 
+/// Whether this operator manages the object with these conditions.
+pub(crate) fn is_adopted(conditions: &[Stored]) -> bool {
+    condition(conditions, ConditionType::Adopted).is_some_and(|adopted| adopted.status == "True")
+}
+
+/// Whether an object has the label of a COSI driver. It counts only until the object is adopted, because its users can set it (B16).
+pub(crate) fn is_for_cosi(object: &impl Referrer) -> bool {
+    object.labels().get(COSI_MANAGED).is_some_and(|value| value == "true")
+}
+
 /// Whether another operator left this object and nobody has accepted its differences yet (B10).
 pub(crate) fn is_inherited(object: &impl Referrer, conditions: &[Stored]) -> bool {
-    let is_managed =
-        condition(conditions, ConditionType::Adopted).is_some_and(|adopted| adopted.status == "True");
     let is_accepted = object.annotations().get(ACCEPT_DRIFT).is_some_and(|value| value == "true");
-    object.garage_id().is_some() && !is_managed && !is_accepted
+    object.garage_id().is_some() && !is_adopted(conditions) && !is_accepted
 }
 
 /// What keeps an inherited object from being adopted: the changes, and whatever could not be compared (B10).
-fn differences(changes: &[Change], skipped: Option<&str>, unreadable: Option<&Name>) -> Vec<String> {
+///
+/// `alias` returns the name of a bucket.
+fn differences<'a>(
+    changes: &[Change],
+    alias: impl Fn(&str) -> Option<&'a str>,
+    skipped: Option<&str>,
+    unreadable: Option<&Name>,
+) -> Vec<String> {
     let skipped = skipped.map(|why| format!("apply an entry that cannot be compared yet ({why})"));
     let unreadable = unreadable
         .map(|name| format!("apply permissions that cannot be compared yet ({name} cannot be parsed)"));
-    skipped
-        .into_iter()
-        .chain(unreadable)
-        .chain(changes.iter().map(|change| change.call.to_string()))
-        .collect()
+    let described = changes.iter().map(|Change { call, .. }| match call {
+        Call::Allow { bucket, .. } | Call::Deny { bucket, .. } => {
+            let id = format!("{bucket:.16}");
+            call.to_string().replacen(
+                &format!("bucket {id}"),
+                &format!("bucket {}", alias(bucket).unwrap_or(&id)),
+                1,
+            )
+        }
+        _ => call.to_string(),
+    });
+    skipped.into_iter().chain(unreadable).chain(described).collect()
+}
+
+/// Garage is not changed while the namespace of its GarageCluster goes away, although its grants go with it (B11).
+pub(crate) fn check_namespace(cluster: &Name, directory: &directory::Directory) -> Result<(), Failure> {
+    if directory.is_active(&cluster.namespace) {
+        return Ok(());
+    }
+    Err(Failure::cluster(format!(
+        "the namespace of GarageCluster {cluster} does not exist or is being deleted"
+    )))
 }
 
 /// Whether deleting an object may change Garage. Deleting a GarageCluster never does, even if the garbage collector

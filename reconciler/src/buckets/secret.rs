@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::buckets::names::{self, Credentials};
 use holdfast_crds::buckets::{
-    BucketTarget, Catalog, GarageKey, ImportKey, Name, SecretEntry, SecretKey, check_key_material, set,
+    BucketTarget, Catalog, GarageKey, ImportKey, Name, SecretEntry, SecretKey, check_key_material,
 };
 use holdfast_crds::names::label;
 use k8s_openapi::ByteString;
@@ -39,8 +39,21 @@ pub(crate) fn is_controlled_by(secret: &ObjectMeta, key: &GarageKey) -> bool {
     owners.any(|owner| owner.controller == Some(true) && Some(&owner.uid) == key.metadata.uid.as_ref())
 }
 
-pub(crate) fn check_owner(secret: &Secret, key: &GarageKey) -> Result<(), Failure> {
-    if is_controlled_by(&secret.metadata, key) {
+/// Whether a Secret contains this value in one of its entries.
+pub(crate) fn contains(secret: &Secret, value: &str) -> bool {
+    secret.data.iter().flatten().any(|(_, entry)| entry.0 == value.as_bytes())
+}
+
+/// A key writes a Secret that it controls, or a generated one without an owner that already has its credentials.
+pub(crate) fn check_owner(
+    secret: &Secret,
+    key: &GarageKey,
+    credentials: &Credentials,
+) -> Result<(), Failure> {
+    let is_left = secret.owner_references().is_empty()
+        && secret.labels().contains_key(names::SECRET_OWNER)
+        && key.ids().chain([credentials.id.as_str()]).any(|id| contains(secret, id));
+    if is_left || is_controlled_by(&secret.metadata, key) {
         return Ok(());
     }
     Err(Failure::new(format!(
@@ -81,10 +94,8 @@ pub(crate) fn credentials(secret: &Secret, import: Option<&ImportKey>) -> Result
         let missing = || Failure::new(format!("Secret {name} has no entry {entry_name}; add it"));
         entry(secret, entry_name).map(str::to_owned).ok_or_else(missing)
     };
-    let id = read(import.and_then(|import| set(import.access_key_id_key.as_ref())).unwrap_or(ID_ENTRY))?;
-    let key =
-        read(import.and_then(|import| set(import.secret_access_key_key.as_ref())).unwrap_or(SECRET_ENTRY))?;
-    let credentials = Credentials { id, secret: SecretKey(key) };
+    let [id, key] = import.map_or([ID_ENTRY, SECRET_ENTRY], ImportKey::entries);
+    let credentials = Credentials { id: read(id)?, secret: SecretKey(read(key)?) };
     check_key_material(&credentials)
         .map_err(|what| Failure::new(format!("Secret {name} cannot be imported: {what}")))?;
     Ok(credentials)
@@ -196,6 +207,9 @@ pub(crate) fn merge(stored: &Secret, wanted: &Secret) -> Secret {
     merged.labels_mut().extend(wanted.labels().clone());
     if !wanted.annotations().is_empty() {
         merged.annotations_mut().extend(wanted.annotations().clone());
+    }
+    if merged.owner_references().is_empty() {
+        merged.metadata.owner_references.clone_from(&wanted.metadata.owner_references);
     }
     merged.data.clone_from(&wanted.data);
     merged.type_.clone_from(&wanted.type_);

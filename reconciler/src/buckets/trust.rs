@@ -13,9 +13,14 @@ use crate::garage::Health;
 /// How long a recorded bucket or key must be missing. Members exchange these tables every 10 seconds.
 pub(crate) const CONFIRMATION: Duration = Duration::from_secs(30);
 
-/// Whether a member can serve changes. Garage 2.0.0 reports `healthy` even without a layout.
-pub(crate) fn has_quorum(health: &Health) -> bool {
-    health.storage_nodes > 0 && health.partitions_quorum == health.partitions
+/// Whether a member can change what exists. Buckets and keys need a majority of the nodes, which Garage checks for each call.
+pub(crate) const fn has_layout(health: &Health) -> bool {
+    health.storage_nodes > 0
+}
+
+/// Whether a member can create a bucket or key. Garage 2.0.0 reports `healthy` even without a layout.
+pub(crate) const fn has_quorum(health: &Health) -> bool {
+    has_layout(health) && health.partitions_quorum == health.partitions
 }
 
 /// How many of the `reachable` endpoints must answer before a missing entry counts: one for each node that is up.
@@ -27,7 +32,7 @@ pub(crate) fn witnesses(health: &Health, reachable: usize) -> usize {
 pub(crate) fn doubt(cluster: &GarageCluster, health: &Health) -> Option<&'static str> {
     let conditions = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
     let replicated = super::condition(conditions, ConditionType::FullyReplicated);
-    if health.storage_nodes_up < health.storage_nodes {
+    if health.storage_nodes_up < health.storage_nodes || !has_quorum(health) {
         Some("a storage node is down")
     } else if cluster
         .service()

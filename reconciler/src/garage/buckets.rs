@@ -30,6 +30,8 @@ pub(crate) struct BucketInfo {
     pub keys: Vec<BucketKey>,
     pub objects: i64,
     pub bytes: i64,
+    #[serde(default)]
+    pub unfinished_uploads: i64,
     pub unfinished_multipart_uploads: i64,
     pub unfinished_multipart_upload_parts: i64,
     pub unfinished_multipart_upload_bytes: i64,
@@ -110,6 +112,7 @@ pub(crate) enum Call {
     Deny { bucket: String, key: String, permissions: Permissions },
     ImportKey { credentials: Credentials, name: String },
     UpdateKey { key: String, name: String, expires: Option<Time>, create_bucket: bool },
+    ExpireKey { key: String, at: Time },
     DeleteKey { key: String },
 }
 
@@ -134,8 +137,32 @@ impl Call {
             Self::Allow { .. } => "AllowBucketKey",
             Self::Deny { .. } => "DenyBucketKey",
             Self::ImportKey { .. } => "ImportKey",
-            Self::UpdateKey { .. } => "UpdateKey",
+            Self::UpdateKey { .. } | Self::ExpireKey { .. } => "UpdateKey",
             Self::DeleteKey { .. } => "DeleteKey",
+        }
+    }
+
+    /// The existing key that it concerns.
+    pub(crate) const fn key_mut(&mut self) -> Option<&mut String> {
+        match self {
+            Self::AddAlias { key, .. } | Self::RemoveAlias { key, .. } => key.as_mut(),
+            Self::Allow { key, .. }
+            | Self::Deny { key, .. }
+            | Self::UpdateKey { key, .. }
+            | Self::ExpireKey { key, .. }
+            | Self::DeleteKey { key } => Some(key),
+            _ => None,
+        }
+    }
+
+    /// The bucket and the key, if it concerns both.
+    pub(crate) fn pair(&self) -> Option<(&str, &str)> {
+        match self {
+            Self::Allow { bucket, key, .. }
+            | Self::Deny { bucket, key, .. }
+            | Self::AddAlias { bucket, key: Some(key), .. }
+            | Self::RemoveAlias { bucket, key: Some(key), .. } => Some((bucket, key)),
+            _ => None,
         }
     }
 
@@ -173,6 +200,7 @@ impl Call {
                 });
                 (Some(key), body)
             }
+            Self::ExpireKey { key, at } => (Some(key), json!({"expiration": at})),
             Self::DeleteBucket { bucket: id } | Self::DeleteKey { key: id } => return (Some(id), None),
         };
         (id.map(String::as_str), Some(body))
@@ -216,6 +244,7 @@ impl fmt::Display for Call {
                 "set the key's name to {name:?}, its expiry to {} and createBucket to {create_bucket}",
                 expires.map_or_else(|| "never".to_owned(), |time| time.to_string())
             ),
+            Self::ExpireKey { key, .. } => write!(f, "set the expiry of key {key}"),
             Self::DeleteKey { key } => write!(f, "delete key {key}"),
         }
     }
@@ -292,10 +321,11 @@ impl Client {
         )
     }
 
-    /// `GetKeyInfo`, with the secret.
-    pub(crate) async fn key(&self, id: &str) -> Result<Option<KeyInfo>, Error> {
-        let path = with_id("GetKeyInfo", id) + "&showSecretKey=true";
-        found(self.get(&path).await, StatusKind::NoSuchAccessKey)
+    /// `GetKeyInfo`, with the secret. It may take `patience` longer than other reads.
+    pub(crate) async fn key(&self, id: &str, patience: Duration) -> Result<Option<KeyInfo>, Error> {
+        let (path, deadline) =
+            (with_id("GetKeyInfo", id) + "&showSecretKey=true", self.http.deadlines().read + patience);
+        found(self.call(Method::GET, &path, None::<&()>, deadline).await, StatusKind::NoSuchAccessKey)
     }
 
     /// `ListBuckets` or `ListKeys`. A list that may be incomplete is an error.
@@ -314,16 +344,18 @@ impl Client {
         Ok(all.into_iter().map(|bucket| bucket.created).min())
     }
 
-    /// Makes one change.
-    pub(crate) async fn change(&self, call: &Call) -> Result<Reply, Error> {
+    /// Makes one change. It may take `patience` longer than others.
+    pub(crate) async fn change(&self, call: &Call, patience: Duration) -> Result<Reply, Error> {
         let (id, body) = call.request();
         let path = id.map_or_else(|| call.name().to_owned(), |id| with_id(call.name(), id));
         let is_creation = matches!(call, Call::CreateBucket { .. });
-        let deadline = if is_creation { CREATION_DEADLINE } else { self.http.deadlines().write };
+        let deadline = if is_creation { CREATION_DEADLINE } else { self.http.deadlines().write + patience };
         let answer = self.call(Method::POST, &path, body.as_ref(), deadline).await?;
         match call {
             Call::CleanUploads { .. } | Call::DeleteBucket { .. } | Call::DeleteKey { .. } => Ok(Reply::Done),
-            Call::ImportKey { .. } | Call::UpdateKey { .. } => parse(&answer).map(Reply::Key),
+            Call::ImportKey { .. } | Call::UpdateKey { .. } | Call::ExpireKey { .. } => {
+                parse(&answer).map(Reply::Key)
+            }
             _ => parse(&answer).map(Reply::Bucket),
         }
     }

@@ -106,11 +106,24 @@ fn check(inventory: &Inventory, found: &mut Findings) {
             ));
         }
     }
-    for bucket in inventory.others.iter().filter(|it| it["spec"]["deletionPolicy"] == "Retain") {
-        found.warnings.push(format!(
-            "{}: garage-operator 0.7.5 drops deletionPolicy: Retain, and then deletes the bucket with its object if it is empty",
-            title(bucket)
-        ));
+    for object in &inventory.others {
+        if object["spec"]["deletionPolicy"] == "Retain" {
+            let deleted = if object["kind"] == "GarageKey" {
+                "key with its object"
+            } else {
+                "bucket with its object if it is empty"
+            };
+            found.warnings.push(format!(
+                "{}: garage-operator 0.7.5 drops deletionPolicy: Retain, and then deletes the {deleted}",
+                title(object)
+            ));
+        }
+        if object["status"]["previousKeys"].as_array().is_some_and(|keys| !keys.is_empty()) {
+            found.warnings.push(format!(
+                "{}: garage-operator neither finishes a rotation nor deletes the previous key; wait until the overlap has ended",
+                title(object)
+            ));
+        }
     }
 }
 

@@ -158,7 +158,7 @@ pub async fn a_deleted_key_is_revoked_first_and_comes_back_with_new_credentials(
     }
     world.delete(KEY, "later").await?;
     world.wait_permissions("plain", text(&old, "accessKeyId"), "").await?;
-    world.says(KEY, "later", "no answer in time").await?;
+    world.says(KEY, "later", "(Garage: no answer in time)").await?;
     for proxy in &proxies {
         proxy.heal();
     }

@@ -306,7 +306,7 @@ spec:
                 format: int64
                 type: integer
               keys:
-                description: Every key that has permissions on the bucket.
+                description: The keys that have permissions on the bucket, at most 200.
                 items:
                   description: A key with permissions on the bucket.
                   properties:
@@ -392,6 +392,25 @@ spec:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
+              movedFrom:
+                description: The GarageBucket in another namespace that handed the bucket over.
+                properties:
+                  name:
+                    description: Its name.
+                    type: string
+                  namespace:
+                    description: The namespace of the previous object.
+                    type: string
+                  time:
+                    description: When this object took over.
+                    format: date-time
+                    type: string
+                required:
+                - name
+                - namespace
+                - time
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               observedGeneration:
                 description: The last generation that was applied completely.
                 format: int64
@@ -431,6 +450,33 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              resolutions:
+                description: The key that each `keyRef` stands for. It keeps its access while the entry cannot be resolved.
+                items:
+                  description: The bucket or key that an entry of the spec stands for.
+                  properties:
+                    entry:
+                      description: What the entry names.
+                      type: string
+                    id:
+                      description: The ID in Garage, if it stands for one.
+                      type: string
+                    object:
+                      description: The GarageBucket that last managed the bucket.
+                      properties:
+                        name:
+                          description: The name of the object.
+                          type: string
+                        namespace:
+                          description: Its namespace. Defaults to the namespace of the referring object.
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
               size:
                 description: The total size of the objects, such as `1.5 GiB`.
                 type: string

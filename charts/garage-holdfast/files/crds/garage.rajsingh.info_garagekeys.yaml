@@ -136,6 +136,13 @@ spec:
                 - name
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              deletionPolicy:
+                default: Delete
+                description: What deleting the object does. `Delete` deletes the key for good. `Retain` leaves the key in Garage, and its Secret.
+                enum:
+                - Delete
+                - Retain
+                type: string
               expiresAt:
                 description: When Garage stops accepting the key. Nothing is rotated or deleted then.
                 format: date-time
@@ -156,7 +163,7 @@ spec:
                     description: The Secret's entry with the secret key. Defaults to `secret-access-key`.
                     type: string
                   secretRef:
-                    description: A Secret in this namespace. It is read once.
+                    description: A Secret in this namespace. A change takes effect only with `rotation`.
                     properties:
                       name:
                         description: The name of the object.
@@ -184,6 +191,34 @@ spec:
                     default: false
                     description: Allows creating buckets through S3.
                     type: boolean
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              renamedFrom:
+                description: The GarageKey whose credentials this one takes over when that one is deleted. Another namespace must consent with `handOver` in a GarageReferenceGrant.
+                properties:
+                  name:
+                    description: The name of the object.
+                    type: string
+                  namespace:
+                    description: Its namespace. Defaults to the namespace of the referring object.
+                    type: string
+                required:
+                - name
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              rotation:
+                description: Replaces the credentials, with an overlap during which both work.
+                properties:
+                  overlap:
+                    description: How long the previous credentials keep working after the Secret has changed. Defaults to `24h`.
+                    type: string
+                  revision:
+                    description: Raise this number to get new credentials. An imported key reads its source again.
+                    format: int64
+                    minimum: 1.0
+                    type: integer
+                required:
+                - revision
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               secretTemplate:
@@ -277,8 +312,12 @@ spec:
               accessKeyId:
                 description: The access key ID.
                 type: string
+              bucketCount:
+                description: The number of those buckets, if the list is incomplete.
+                format: int64
+                type: integer
               buckets:
-                description: Every bucket that the key has permissions on.
+                description: The buckets that the key has permissions on, at most 200.
                 items:
                   description: A bucket that the key has permissions on.
                   properties:
@@ -355,6 +394,9 @@ spec:
                 description: When the key expires.
                 format: date-time
                 type: string
+              importChecked:
+                description: Whether the operator has checked that the access key ID discloses no confidential entry of a Secret.
+                type: boolean
               keyId:
                 description: The same as `accessKeyId`.
                 type: string
@@ -363,6 +405,25 @@ spec:
                 items:
                   type: string
                 type: array
+              movedFrom:
+                description: The GarageKey in another namespace that handed the key over.
+                properties:
+                  name:
+                    description: Its name.
+                    type: string
+                  namespace:
+                    description: The namespace of the previous object.
+                    type: string
+                  time:
+                    description: When this object took over.
+                    format: date-time
+                    type: string
+                required:
+                - name
+                - namespace
+                - time
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               observedGeneration:
                 description: The last generation that was applied completely.
                 format: int64
@@ -378,6 +439,52 @@ spec:
               phase:
                 description: '`Pending`, `Creating`, `Ready`, `Expired`, `Deleting` or `Failed`.'
                 type: string
+              previousKeys:
+                description: The keys that a rotation has replaced and that still work.
+                items:
+                  description: A key that a rotation has replaced.
+                  properties:
+                    accessKeyId:
+                      description: Its access key ID.
+                      type: string
+                    replacedAt:
+                      description: When the Secret got the next credentials. Unset while it still has these.
+                      format: date-time
+                      type: string
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
+              resolutions:
+                description: The bucket that each entry of `bucketPermissions` stands for. The key keeps its access while the entry cannot be resolved.
+                items:
+                  description: The bucket or key that an entry of the spec stands for.
+                  properties:
+                    entry:
+                      description: What the entry names.
+                      type: string
+                    id:
+                      description: The ID in Garage, if it stands for one.
+                      type: string
+                    object:
+                      description: The GarageBucket that last managed the bucket.
+                      properties:
+                        name:
+                          description: The name of the object.
+                          type: string
+                        namespace:
+                          description: Its namespace. Defaults to the namespace of the referring object.
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                type: array
+              revision:
+                description: The `rotation.revision` of the current key.
+                format: int64
+                type: integer
               secretRef:
                 description: The generated Secret.
                 properties:

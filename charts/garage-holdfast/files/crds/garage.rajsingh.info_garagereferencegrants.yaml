@@ -90,12 +90,20 @@ spec:
                 items:
                   description: Objects that may be referred to.
                   properties:
+                    bucketIds:
+                      description: For a GarageCluster. The existing buckets that a GarageBucket may manage with `spec.bucketId`.
+                      items:
+                        type: string
+                      type: array
                     bucketScope:
                       description: Which buckets of a cluster an object may reach.
                       enum:
                       - Referenced
                       - Cluster
                       type: string
+                    handOver:
+                      description: For one named GarageBucket or GarageKey. When it is deleted, an object of the same kind may take over its bucket or key.
+                      type: boolean
                     kind:
                       description: Their kind.
                       enum:

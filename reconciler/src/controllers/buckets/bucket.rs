@@ -3,13 +3,17 @@
 use std::time::Duration;
 
 use holdfast_crds::buckets::names::{BUCKET_FINALIZER, CLEANUP_OLDER_THAN, CLEANUP_UPLOADS};
-use holdfast_crds::buckets::{Catalog, GarageBucket, GarageBucketStatus, Name, check_bucket};
+use holdfast_crds::buckets::{BucketDeletionPolicy, GarageBucket, GarageBucketStatus, Name, check_bucket};
 use holdfast_crds::conditions::{AccessReason, Condition, ConditionType, DeletionReason, LifecycleReason};
+use jiff::Timestamp;
 use serde_json::json;
 
 use super::connect::Connection;
+use super::memory::BUCKETS;
 use super::object::{Common, Managed, Run};
-use crate::buckets::{Failure, bucket};
+use crate::buckets::directory::Directory;
+use crate::buckets::pace::{self, Priority};
+use crate::buckets::{Failure, bucket, handover, import};
 use crate::garage::StatusKind;
 use crate::garage::buckets::{BucketInfo, Call, Reply};
 
@@ -19,10 +23,6 @@ const LEFT_BEHIND: [&str; 3] = ["BucketLookupStuck", "BucketMetadataDegraded", "
 impl Managed for GarageBucket {
     type Status = GarageBucketStatus;
     const FINALIZER: &'static str = BUCKET_FINALIZER;
-
-    fn find<'a>(catalog: &'a Catalog, name: &Name) -> Option<&'a Self> {
-        catalog.buckets.get(name).map(|bucket| &**bucket)
-    }
 
     fn stored_status(&self) -> Option<&Self::Status> {
         self.status.as_ref()
@@ -36,24 +36,46 @@ impl Managed for GarageBucket {
         }
     }
 
-    async fn apply(run: &mut Run<'_, Self>) -> Result<Option<Duration>, Failure> {
+    fn priority(&self, directory: &Directory) -> Priority {
+        pace::of_bucket(self, directory)
+    }
+
+    fn is_retained(&self) -> bool {
+        self.spec.deletion_policy == BucketDeletionPolicy::Retain
+    }
+
+    fn needs_record(&self) -> bool {
+        false
+    }
+
+    async fn prepare(run: &mut Run<'_, Self>) -> Result<(), Failure> {
+        let masked = run.shared.decide(Directory::masked_ids);
+        if masked.is_empty() || run.object.status.is_none() {
+            return Ok(());
+        }
+        import::conceal_in_bucket(&mut run.status, &masked);
+        run.store().await
+    }
+
+    async fn apply(run: &mut Run<'_, Self>) -> Result<(), Failure> {
         if let Some(problem) = check_bucket(&run.object).into_iter().next() {
             return Err(problem.into());
         }
-        run.shared.decide(|catalog| catalog.check_bucket_access(&run.object))?;
+        run.shared.decide(|directory| bucket::check_access(&run.object, directory))?;
         let connection = run.begin().await?;
         let Some(info) = find_or_create(run, &connection).await? else {
             run.report(&["create the bucket again, because Garage no longer has it".to_owned()]).await;
             return Err(Failure::new("Garage no longer has the bucket; see the Adopted condition"));
         };
         let web_domain = connection.addresses.web_domain.as_deref();
-        let plan = run.shared.decide(|catalog| bucket::plan(&run.object, &info, catalog));
+        let plan =
+            run.shared.decide(|directory| bucket::plan(&run.object, &info, directory, Timestamp::now()));
         let differences = plan.differences();
         if run.is_inherited() && !differences.is_empty() {
             bucket::observe(&mut run.status, &info, web_domain);
             run.report(&differences).await;
             run.ready_as_found(AccessReason::BucketReady);
-            return Ok(None);
+            return Ok(());
         }
 
         run.manage(plan.before);
@@ -62,7 +84,8 @@ impl Managed for GarageBucket {
         }
         for change in &plan.changes {
             if let Call::AddAlias { alias, key: None, .. } = &change.call {
-                bucket::check_alias(alias, run.session.list(&connection, "ListBuckets").await?)?;
+                let listing = run.session.list(&connection, BUCKETS).await?;
+                run.shared.decide(|directory| bucket::check_alias(&run.object, alias, listing, directory))?;
             }
             match run.change(&connection, change).await {
                 // The LifecycleConfigured condition reports it.
@@ -71,12 +94,7 @@ impl Managed for GarageBucket {
                 result => result?,
             }
         }
-        if let Some(cleanup) = bucket::cleanup(&run.object, &info.id) {
-            run.call(&connection, &cleanup).await?;
-            run.patch_metadata(json!({"annotations": {CLEANUP_UPLOADS: null, CLEANUP_OLDER_THAN: null}}))
-                .await?;
-            run.event(false, "UploadsRemoved", "Removed the old incomplete multipart uploads").await;
-        }
+        remove_uploads(run, &connection, &info.id).await?;
 
         let info = run
             .session
@@ -94,7 +112,8 @@ impl Managed for GarageBucket {
         }
         if run.status.managed_global_alias.as_deref() != Some(run.object.alias()) {
             // An interrupted rename was finished, and the next one follows.
-            return Ok(Some(Duration::ZERO));
+            run.again_within(Duration::ZERO);
+            return Ok(());
         }
         if is_first && run.object.spec.website_exposure.is_some() {
             run.event(
@@ -105,18 +124,41 @@ impl Managed for GarageBucket {
             .await;
         }
         run.ready("Ready", AccessReason::BucketReady, "Bucket is ready");
-        Ok(None)
+        Ok(())
     }
 
-    async fn clean_up(run: &mut Run<'_, Self>) -> Result<(), Failure> {
-        if !run.shared.decide(|catalog| bucket::may_delete(&run.object, catalog)) {
+    async fn retain(run: &mut Run<'_, Self>) -> Result<(), Failure> {
+        run.leave_record().await
+    }
+
+    async fn clean_up(run: &mut Run<'_, Self>) -> Result<Option<Duration>, Failure> {
+        run.check_readable()?;
+        if let Some(successor) =
+            run.shared.decide(|directory| handover::bucket_successor(&run.object, directory).map(Name::of))
+        {
+            run.leave_record().await?;
+            run.event(
+                false,
+                "HandedOver",
+                &format!("The bucket stays in Garage for GarageBucket {successor}"),
+            )
+            .await;
+            return Ok(None);
+        }
+        if !run.shared.decide(|directory| bucket::may_delete(&run.object, directory)) {
             run.event(false, "Retained", "The bucket stays in Garage").await;
-            return Ok(());
+            return Ok(None);
         }
         let recorded = bucket::known_id(&run.object)?.map(str::to_owned);
-        let connection = run.session.connect(run.shared).await?;
+        if recorded.is_some()
+            && let Some(left) = run.grace()
+        {
+            return Ok(Some(left));
+        }
+        let connection = run.session.connect().await?;
         let mut seen = Vec::new();
         if let Some(id) = &recorded {
+            remove_uploads(run, &connection, id).await?;
             seen = run.session.bucket_everywhere(&connection, id).await?;
             if seen.is_empty() {
                 run.session.confirm_missing(&connection, "bucket", id)?;
@@ -124,29 +166,74 @@ impl Managed for GarageBucket {
         }
         if seen.is_empty() {
             let reservation = bucket::reservation(&run.object);
-            let Some(id) = run.session.resolve(&connection, &reservation).await? else { return Ok(()) };
+            let Some(id) = run.session.resolve(&connection, &reservation).await? else { return Ok(None) };
             seen = run.session.bucket_everywhere(&connection, &id).await?;
         }
-        let Some(fullest) = seen.into_iter().max_by_key(|info| info.objects) else { return Ok(()) };
+        let Some(fullest) = seen.into_iter().max_by_key(|info| (bucket::has_content(info), info.objects))
+        else {
+            return Ok(None);
+        };
         // Garage refuses too, but an empty member may believe that the bucket is empty.
-        if fullest.objects <= 0 {
-            match run.call(&connection, &Call::DeleteBucket { bucket: fullest.id.clone() }).await {
+        if !bucket::has_content(&fullest) {
+            connection.check_quorum()?;
+            match run.session.change(&connection, &Call::DeleteBucket { bucket: fullest.id.clone() }).await {
                 Ok(_) => {
                     run.event(false, "Deleted", &format!("Deleted the empty bucket {}", fullest.id)).await;
-                    return Ok(());
+                    return Ok(None);
                 }
                 Err(refused) if refused.kind == Some(StatusKind::BucketNotEmpty) => {}
                 Err(refused) => return Err(refused.into()),
             }
         }
-        let message = "the bucket is not empty, and the operator never empties one; empty it, or set spec.deletionPolicy to Retain to keep it in Garage";
+        let message = run.shared.decide(|directory| bucket::blocked(&run.object, &fullest, directory));
         bucket::observe(&mut run.status, &fullest, connection.addresses.web_domain.as_deref());
         run.set(
             ConditionType::DeletionBlocked,
-            Some(Condition::yes(DeletionReason::BucketNotEmpty, message.to_owned()).written()),
+            Some(Condition::yes(DeletionReason::BucketNotEmpty, message.clone()).written()),
         );
+        // The bucket stays in use, so a permission that its spec no longer gives must still end.
+        if run.is_adopted() {
+            let plan = run
+                .shared
+                .decide(|directory| bucket::plan(&run.object, &fullest, directory, Timestamp::now()));
+            for change in plan.changes.iter().filter(|change| matches!(change.call, Call::Deny { .. })) {
+                run.session.change(&connection, &change.call).await?;
+            }
+        }
         Err(Failure::new(message))
     }
+}
+
+/// Removes old incomplete uploads if an annotation asks for that.
+async fn remove_uploads(
+    run: &mut Run<'_, GarageBucket>,
+    connection: &Connection,
+    id: &str,
+) -> Result<(), Failure> {
+    let Some(cleanup) = bucket::cleanup(&run.object, id) else { return Ok(()) };
+    run.session.change(connection, &cleanup).await?;
+    run.patch_metadata(json!({"annotations": {CLEANUP_UPLOADS: null, CLEANUP_OLDER_THAN: null}})).await?;
+    run.event(false, "UploadsRemoved", "Removed the old incomplete multipart uploads").await;
+    Ok(())
+}
+
+/// Continues with the bucket of a deleted GarageBucket, if the new one asks for it (B14).
+async fn take_up(run: &mut Run<'_, GarageBucket>, connection: &Connection) -> Result<(), Failure> {
+    if !run.shared.decide(|directory| handover::has_record(&run.object, directory)) {
+        return Ok(());
+    }
+    let listing = run.session.list(connection, BUCKETS).await?;
+    let Some((previous, status)) = run
+        .shared
+        .decide(|directory| handover::take_up_bucket(&run.object, listing, directory, Timestamp::now()))
+    else {
+        return Ok(());
+    };
+    run.status = status;
+    run.store().await?;
+    let id = run.object.id().unwrap_or_default();
+    run.event(false, "TookOver", &format!("Took over bucket {id} from GarageBucket {previous}")).await;
+    Ok(())
 }
 
 /// The object's bucket; `None` if an inherited object would need a new one.
@@ -154,6 +241,9 @@ async fn find_or_create(
     run: &mut Run<'_, GarageBucket>,
     connection: &Connection,
 ) -> Result<Option<BucketInfo>, Failure> {
+    if run.object.id().is_none() {
+        take_up(run, connection).await?;
+    }
     if let Some(id) = bucket::known_id(&run.object)?.map(str::to_owned) {
         if let Some(info) = run.session.bucket(connection, &id).await? {
             return Ok(Some(info));
@@ -168,17 +258,17 @@ async fn find_or_create(
             return Ok(None);
         }
     }
-    let listing = run.session.list(connection, "ListBuckets").await?;
+    let listing = run.session.list(connection, BUCKETS).await?;
     let info = if let Some(id) = bucket::reserved(&run.object, listing).map(str::to_owned) {
         run.session.bucket(connection, &id).await?
     } else {
-        let creation = bucket::creation(&run.object, listing)?;
-        let reply = match run.call(connection, &creation).await {
+        let creation = run.shared.decide(|directory| bucket::creation(&run.object, listing, directory))?;
+        let reply = match run.session.change(connection, &creation).await {
             Err(refused) if refused.kind.is_some() => {
                 // An earlier call may have stored the alias without adding it to the bucket. Adding it again does both.
                 let alias = bucket::reservation(&run.object);
                 let bucket = run.session.resolve(connection, &alias).await?.ok_or(refused.failure)?;
-                run.call(connection, &Call::AddAlias { bucket, alias, key: None }).await?
+                run.session.change(connection, &Call::AddAlias { bucket, alias, key: None }).await?
             }
             reply => reply?,
         };

@@ -2,14 +2,16 @@
 
 use holdfast_crds::buckets::{Name, set};
 use holdfast_crds::conditions::AccessReason;
-use holdfast_crds::names::{ClusterId, parse_rpc_secret};
-use holdfast_crds::spec::{ConnectTo, SecretKeyRef};
+use holdfast_crds::names::{ClusterId, annotation, parse_rpc_secret, rpc_fingerprint};
+use holdfast_crds::spec::{ConnectTo, ConnectToClusterRef, SecretKeyRef};
 use holdfast_crds::v1beta2::GarageCluster;
+use kube::ResourceExt as _;
 use kube::api::DynamicObject;
+use kube::core::ObjectMeta;
 
 use super::{Kind, Shared};
 use crate::buckets::secret::{Addresses, entry};
-use crate::buckets::{Failure, trust};
+use crate::buckets::{Failure, may_clean_up, trust};
 use crate::controllers::admin_clients;
 use crate::garage::{self, AdminUrl, Client, Health};
 
@@ -23,10 +25,23 @@ pub(super) struct Connection {
     pub named: GarageCluster,
     /// The one that says where Garage runs: the same, or the target of `connectTo.clusterRef`.
     pub target: GarageCluster,
-    /// Every endpoint. The first one has a quorum and gets the writes.
+    /// Every endpoint. The first one has a layout, and a quorum if any has. It gets the writes.
     pub clients: Vec<Client>,
     pub health: Health,
     pub addresses: Addresses,
+}
+
+impl Connection {
+    /// Creating needs a quorum for every partition. Revoking does not (B16).
+    pub(super) fn check_quorum(&self) -> Result<(), Failure> {
+        if trust::has_quorum(&self.health) {
+            return Ok(());
+        }
+        Err(Failure::cluster(format!(
+            "the Admin API of GarageCluster {} reports no quorum",
+            Name::of(&self.target)
+        )))
+    }
 }
 
 pub(super) fn parse(stored: DynamicObject) -> Result<GarageCluster, Failure> {
@@ -57,12 +72,40 @@ fn misconfigured(name: &Name, what: &str) -> Failure {
     Failure { is_waiting: false, ..Failure::cluster(format!("GarageCluster {name}: {what}")) }
 }
 
+/// The GarageCluster that a handle stands for.
+fn sibling(handle: &GarageCluster) -> Option<&ConnectToClusterRef> {
+    remote(handle).filter(|to| set(to.admin_api_endpoint.as_ref()).is_none())?.cluster_ref.as_ref()
+}
+
+/// Why deleting `object` must change nothing in Garage, if so (B11).
+pub(super) async fn leaving(
+    shared: &Shared,
+    object: &ObjectMeta,
+    cluster: &Name,
+) -> Result<Option<String>, Failure> {
+    let gone = |name: &Name| Some(format!("GarageCluster {name} is gone or being deleted"));
+    let Some(stored) =
+        shared.get(Kind::Handle, cluster).await?.filter(|stored| may_clean_up(object, &stored.metadata))
+    else {
+        return Ok(gone(cluster));
+    };
+    // Kubernetes deletes the objects of a namespace in no fixed order.
+    if shared.is_terminating(&cluster.namespace).await? {
+        return Ok(Some(format!("the namespace of GarageCluster {cluster} is being deleted")));
+    }
+    let named = parse(stored)?;
+    let Some(other) = sibling(&named).filter(|other| holdfast_crds::ids::is_dns_subdomain(&other.name))
+    else {
+        return Ok(None);
+    };
+    let other = Name::new(&cluster.namespace, &other.name);
+    let target = shared.get(Kind::Handle, &other).await?;
+    Ok(gone(&other).filter(|_| target.is_none_or(|target| target.metadata.deletion_timestamp.is_some())))
+}
+
 pub(super) async fn connect(shared: &Shared, name: &Name) -> Result<Connection, Failure> {
     let named = read(shared, name).await?;
-    let sibling = remote(&named)
-        .filter(|to| set(to.admin_api_endpoint.as_ref()).is_none())
-        .and_then(|to| to.cluster_ref.as_ref());
-    let target = match sibling {
+    let target = match sibling(&named) {
         // No grant can allow this, and it would give a namespace every bucket of another's cluster (B13).
         Some(other) if set(other.namespace.as_ref()).is_some_and(|namespace| namespace != name.namespace) => {
             let what = "spec.connectTo.clusterRef names another namespace; name that cluster in each clusterRef, with a GarageReferenceGrant";
@@ -82,20 +125,30 @@ pub(super) async fn connect(shared: &Shared, name: &Name) -> Result<Connection, 
         let members = members.map_err(|error| Failure::cluster(format!("{there}: {error}")))?;
         members.into_iter().map(|member| member.client).collect()
     };
-    let mut why = String::new();
-    for index in 0..clients.len() {
+    let (mut why, mut best) = (String::new(), None);
+    for (index, client) in clients.iter().enumerate() {
         shared.metrics.called("GetClusterHealth");
-        match clients[index].health().await {
+        match client.health().await {
             Ok(health) if trust::has_quorum(&health) => {
-                clients[..=index].rotate_right(1);
-                let addresses = addresses(&target, &shared.settings.cluster_domain);
-                return Ok(Connection { named, target, clients, health, addresses });
+                best = Some((index, health));
+                break;
             }
-            Ok(_) => "reports no layout or no quorum".clone_into(&mut why),
+            // A member that is cut off from the others sees the fewest.
+            Ok(health) if trust::has_layout(&health) => {
+                best = best
+                    .into_iter()
+                    .chain([(index, health)])
+                    .min_by_key(|(_, health)| std::cmp::Reverse(health.storage_nodes_up));
+            }
+            Ok(_) => "reports no layout".clone_into(&mut why),
             Err(error) => why = format!("is not usable: {error}"),
         }
     }
-    Err(Failure::cluster(format!("the Admin API of GarageCluster {there} {why}")))
+    let (index, health) =
+        best.ok_or_else(|| Failure::cluster(format!("the Admin API of GarageCluster {there} {why}")))?;
+    clients[..=index].rotate_right(1);
+    let addresses = addresses(&target, &shared.settings.cluster_domain);
+    Ok(Connection { named, target, clients, health, addresses })
 }
 
 async fn handle_client(shared: &Shared, name: &Name, to: &ConnectTo) -> Result<Client, Failure> {
@@ -145,7 +198,7 @@ fn addresses(cluster: &GarageCluster, domain: &str) -> Addresses {
     }
 }
 
-/// The secret from which keys are derived. The operator's copy wins over its source, which may have changed.
+/// The secret from which keys are derived. The one that the site runs with wins over its source, which may have changed.
 pub(super) async fn rpc_secret(shared: &Shared, connection: &Connection) -> Result<[u8; 32], Failure> {
     for cluster in [&connection.named, &connection.target] {
         let name = Name::of(cluster);
@@ -153,7 +206,15 @@ pub(super) async fn rpc_secret(shared: &Shared, connection: &Connection) -> Resu
         let own =
             |name: String| SecretKeyRef { name, key: ClusterId::RPC_SECRET_KEY.to_owned(), optional: None };
         let network = cluster.spec.network.as_ref().and_then(|network| network.rpc_secret_ref.clone());
+        let in_use = cluster
+            .annotations()
+            .get(annotation::cluster::RPC_IDENTITY_SHA256)
+            .filter(|_| remote(cluster).is_none());
         let sources = match network.or_else(|| cluster.spec.connect_to.as_ref()?.rpc_secret_ref.clone()) {
+            Some(source) if in_use.is_some() => {
+                vec![own(id.rpc_secret_snapshot()), own(id.rpc_secret()), source]
+            }
+            None if in_use.is_some() => vec![own(id.rpc_secret_snapshot()), own(id.rpc_secret())],
             Some(source) => vec![own(id.rpc_secret_snapshot()), source],
             None if remote(cluster).is_none() => vec![own(id.rpc_secret())],
             None => continue,
@@ -167,11 +228,14 @@ pub(super) async fn rpc_secret(shared: &Shared, connection: &Connection) -> Resu
                         "{wanted} is not an RPC secret; it must be 64 hexadecimal characters"
                     ))
                 };
-                return entry(&secret, &source.key).and_then(parse_rpc_secret).ok_or_else(invalid);
+                let rpc = entry(&secret, &source.key).and_then(parse_rpc_secret).ok_or_else(invalid)?;
+                if in_use.is_none_or(|fingerprint| *fingerprint == rpc_fingerprint(&rpc)) {
+                    return Ok(rpc);
+                }
             }
         }
         return Err(Failure::cluster(format!(
-            "keys are derived from {wanted}, which does not exist; create it"
+            "keys are derived from {wanted}, which does not exist or is not the one that the cluster uses; restore it"
         )));
     }
     Err(Failure::new(format!(

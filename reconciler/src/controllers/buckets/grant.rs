@@ -6,7 +6,7 @@ use holdfast_crds::buckets::{Catalog, GarageReferenceGrant, GarageReferenceGrant
 use holdfast_crds::conditions::{AccessReason, Condition, ConditionType, InUseReason};
 use jiff::Timestamp;
 
-use super::watch::{Source, file};
+use super::filing::{Source, file};
 use super::{Kind, Shared};
 use crate::buckets::set_condition;
 

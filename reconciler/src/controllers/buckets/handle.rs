@@ -9,7 +9,9 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::connect::{parse, remote};
+use super::session::Session;
 use super::{Kind, Shared, lock};
+use crate::buckets::pace::Priority;
 use crate::buckets::{Failure, set_condition};
 
 const READY: Duration = Duration::from_secs(60);
@@ -25,11 +27,10 @@ pub(super) async fn reconcile(shared: &Shared, name: &Name) -> Option<Duration> 
 async fn report(shared: &Shared, name: &Name) -> Result<Option<Duration>, Failure> {
     let Some(Ok(cluster)) = shared.get(Kind::Handle, name).await?.map(parse) else { return Ok(None) };
     let is_handle = is_handle(&cluster);
-    if !is_handle && !lock(&shared.sessions).contains_key(name) {
+    if !is_handle && !lock(&shared.gates).contains_key(name) {
         return Ok(None);
     }
-    let session = shared.session(name);
-    let mut session = session.lock().await;
+    let mut session = Session::enter(shared, name, (Kind::Handle, name), |_| Priority::Edit).await;
     // The spec contains the addresses that generated Secrets show.
     if session.follow((cluster.metadata.uid.clone(), cluster.metadata.generation)) {
         shared.decide(|catalog| {
@@ -48,19 +49,20 @@ async fn report(shared: &Shared, name: &Name) -> Result<Option<Duration>, Failur
     if !is_handle {
         return Ok(None);
     }
-    let (phase, condition, next) = match session.connect(shared).await {
-        Ok(_) => (
-            "Running",
-            Condition::yes(HandleReason::ReconcileSuccess, "The Admin API is reachable".to_owned()),
-            READY,
-        ),
-        Err(failure) if failure.is_waiting => {
-            ("Pending", Condition::no(HandleReason::AdminUnreachable, failure.message), NOT_READY)
-        }
-        Err(failure) => {
-            ("Failed", Condition::no(HandleReason::AdminTokenMissing, failure.message), NOT_READY)
-        }
-    };
+    let (phase, condition, next) =
+        match session.connect().await.and_then(|connection| connection.check_quorum()) {
+            Ok(()) => (
+                "Running",
+                Condition::yes(HandleReason::ReconcileSuccess, "The Admin API is reachable".to_owned()),
+                READY,
+            ),
+            Err(failure) if failure.is_waiting => {
+                ("Pending", Condition::no(HandleReason::AdminUnreachable, failure.message), NOT_READY)
+            }
+            Err(failure) => {
+                ("Failed", Condition::no(HandleReason::AdminTokenMissing, failure.message), NOT_READY)
+            }
+        };
     drop(session);
     let (stored, generation) = (cluster.status.clone().unwrap_or_default(), cluster.metadata.generation);
     let mut conditions = stored.conditions.clone();

@@ -1,34 +1,27 @@
-//! Reconciles a GarageKey and its Secret.
+//! Reconciles a GarageKey.
 
 use std::time::Duration;
 
-use holdfast_crds::buckets::names::{Credentials, KEY_FINALIZER, RESOLVED_IMPORT, SECRET_OWNER};
-use holdfast_crds::buckets::{
-    BucketScope, Catalog, GarageKey, GarageKeyStatus, Name, Reference, ToKind, check_key,
-};
+use holdfast_crds::buckets::names::{KEY_FINALIZER, RESOLVED_IMPORT};
+use holdfast_crds::buckets::{BucketDeletionPolicy, GarageKey, GarageKeyStatus, ToKind, check_key};
 use holdfast_crds::conditions::{AccessReason, Condition, ConditionType, PermissionsReason};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
-use kube::api::{DeleteParams, ListParams, Preconditions};
-use kube::core::ObjectMeta;
 
 use super::connect::Connection;
-use super::kubernetes::{post, read};
-use super::object::{Common, Managed, Run};
-use super::{Kind, credentials};
-use crate::buckets::{Failure, Listing, condition, key, secret};
+use super::memory::BUCKETS;
+use super::object::{Common, KeyRun, Managed, Run};
+use super::{credentials, deletion, handover, rotation, secret};
+use crate::buckets::directory::Directory;
+use crate::buckets::handover::{Heir, check_renamed};
+use crate::buckets::pace::{self, Priority};
+use crate::buckets::rotation::{is_due, is_preparing};
+use crate::buckets::{Failure, Listing, key, record};
 use crate::garage::buckets::{Call, KeyInfo};
-
-type KeyRun<'a> = Run<'a, GarageKey>;
 
 impl Managed for GarageKey {
     type Status = GarageKeyStatus;
     const FINALIZER: &'static str = KEY_FINALIZER;
-
-    fn find<'a>(catalog: &'a Catalog, name: &Name) -> Option<&'a Self> {
-        catalog.keys.get(name).map(|key| &**key)
-    }
 
     fn stored_status(&self) -> Option<&Self::Status> {
         self.status.as_ref()
@@ -42,142 +35,206 @@ impl Managed for GarageKey {
         }
     }
 
-    async fn apply(run: &mut Run<'_, Self>) -> Result<Option<Duration>, Failure> {
+    fn priority(&self, directory: &Directory) -> Priority {
+        pace::of_key(self, directory)
+    }
+
+    fn is_retained(&self) -> bool {
+        self.spec.deletion_policy == BucketDeletionPolicy::Retain
+    }
+
+    fn needs_record(&self) -> bool {
+        record::is_needed(self)
+    }
+
+    async fn prepare(run: &mut Run<'_, Self>) -> Result<(), Failure> {
+        run.session.size = pace::size(&run.object);
+        credentials::conceal(run).await
+    }
+
+    async fn apply(run: &mut Run<'_, Self>) -> Result<(), Failure> {
         let shared = run.shared;
         if let Some(problem) = check_key(&run.object).into_iter().next() {
             return Err(problem.into());
         }
-        shared.decide(|catalog| {
-            catalog.check_grant(&run.object, ToKind::GarageCluster, &run.object.cluster())
+        shared.decide(|directory| {
+            directory.check_grant(&run.object, ToKind::GarageCluster, &run.object.cluster())
         })?;
         let connection = run.begin().await?;
-        let Some(info) = find_or_create(run, &connection).await? else {
+        let Some(mut info) = find_or_create(run, &connection).await? else {
             run.report(&["create new credentials, because Garage no longer has the key".to_owned()]).await;
             return Err(Failure::new("Garage no longer has the key; see the Adopted condition"));
         };
+        // What fails from here on is reported after the revocations.
+        let mut postponed = shared.decide(|directory| check_renamed(&run.object, directory)).err();
+        if run.object.id() == Some(&info.access_key_id) && is_due(&run.object) && run.is_adopted() {
+            let generation = run.object.metadata.generation;
+            match rotation::begin(run, &connection, &info).await {
+                Ok(new) => info = new,
+                // The rest goes on with the old key only if that is still the current one, for the spec that was validated.
+                Err(failure)
+                    if run.object.metadata.generation != generation
+                        || run.status.access_key_id.as_ref() != Some(&info.access_key_id) =>
+                {
+                    return Err(failure);
+                }
+                Err(failure) => postponed = Some(failure),
+            }
+        }
         let listing = if key::needs_listing(&run.object) {
-            run.session.list(&connection, "ListBuckets").await?.clone()
+            run.session.list(&connection, BUCKETS).await.cloned().unwrap_or_else(|failure| {
+                postponed.get_or_insert(failure);
+                key::own_listing(&info)
+            })
         } else {
             Listing::new()
         };
-        let plan = shared.decide(|catalog| key::plan(&run.object, &info, &listing, catalog));
-        let stored =
-            shared.secret(&Name::new(&Name::of(&run.object).namespace, run.object.secret_name())).await?;
-        let wanted = wanted_secret(run, &connection, &info, stored.as_ref()).await;
+        let plan =
+            shared.decide(|directory| key::plan(&run.object, &info, &listing, directory, Timestamp::now()));
         if run.is_inherited() {
-            let mut differences = plan.differences();
-            differences
-                .extend(stored.as_ref().and_then(|stored| secret_change(stored, wanted.as_ref().ok()?)));
-            if !differences.is_empty() {
-                key::observe(&mut run.status, &info);
-                run.report(&differences).await;
-                run.ready_as_found(AccessReason::KeyReady);
-                return Ok(None);
+            postponed.take().map_or(Ok(()), Err)?;
+            if differs(run, &connection, &info, &plan).await? {
+                return Ok(());
             }
-            // A Secret that could not be compared might differ.
-            wanted.as_ref().map_err(Clone::clone)?;
         }
 
-        run.manage(plan.before);
-        if !plan.changes.is_empty() || run.object.id() != Some(&info.access_key_id) {
-            run.store().await?;
-        }
-        let mut failure = None;
-        for change in &plan.changes {
-            match run.change(&connection, change).await {
-                Ok(()) => {}
-                // One missing bucket does not keep the key from the others.
-                Err(refused) if refused.kind.is_some() => failure = failure.or(Some(refused.failure)),
-                Err(refused) => return Err(refused.into()),
-            }
-        }
-        if failure.is_none() {
+        let is_restricted = rotation::restrict(run, &connection, &listing).await;
+        let is_changed = change(run, &connection, &plan, &mut postponed).await?;
+        // An entry that Garage refuses does not hold up a rotation: the new key needs only what the old one has.
+        let is_prepared = is_restricted? && rotation::prepare(run, &connection).await?;
+        let is_complete = is_changed && is_prepared;
+        if is_complete {
             run.manage(plan.after);
         }
-        let was_denied = condition(&run.status.conditions, ConditionType::PermissionsConfigured).is_some();
         let denied = plan.denied.as_ref().map(|problem| {
             Condition::no(PermissionsReason::BucketScopeDenied, problem.to_string()).written()
         });
-        if let Some(denied) = denied.as_ref().filter(|_| !was_denied) {
-            run.event(true, denied.reason, &denied.message).await;
-        }
-        run.set(ConditionType::PermissionsConfigured, denied);
-        let now = run.session.key(&connection, &info.access_key_id).await?;
-        key::observe(&mut run.status, &now.ok_or_else(|| Failure::waiting("the key was just deleted"))?);
+        run.announce(ConditionType::PermissionsConfigured, denied, true).await;
+        let info = run
+            .session
+            .key(&connection, &info.access_key_id)
+            .await?
+            .ok_or_else(|| Failure::waiting("the key was just deleted"))?;
+        key::observe(&mut run.status, &info);
 
-        write_secret(run, stored, wanted?).await?;
-        if let Some(failure) = failure.or(plan.denied.map(Failure::from)).or(plan.unresolved) {
+        if is_prepared || !is_preparing(&run.status) {
+            secret::publish(run, &connection, &info).await?;
+            let overlap = rotation::retire(run, &connection).await?;
+            credentials::report(run, &connection, &info, overlap.last).await?;
+            if let Some(due) = overlap.due {
+                run.again_within(due);
+            }
+        }
+        if let Some(failure) = postponed.or(plan.denied.map(Failure::from)).or(plan.unresolved) {
             return Err(failure);
+        }
+        // A rotation waits for the previous one, and for the adoption of the object.
+        if !is_complete || is_due(&run.object) {
+            run.again_within(Duration::ZERO);
+            return Ok(());
         }
         let left = run.status.expires_at.map(|time| time.as_second() - Timestamp::now().as_second());
         let phase = if left.is_some_and(|left| left <= 0) { "Expired" } else { "Ready" };
         run.ready(phase, AccessReason::KeyReady, "Key is ready");
-        Ok(left.filter(|left| *left > 0).map(|left| Duration::from_secs(left.unsigned_abs())))
-    }
-
-    async fn clean_up(run: &mut Run<'_, Self>) -> Result<(), Failure> {
-        let recorded = run.object.id().map(str::to_owned);
-        if recorded
-            .as_ref()
-            .is_some_and(|id| run.shared.decide(|catalog| catalog.check_key_owner(&run.object, id).is_err()))
-        {
-            return Ok(());
-        }
-        let connection = run.session.connect(run.shared).await?;
-        let mut found = None;
-        if let Some(id) = &recorded {
-            found = run.session.key(&connection, id).await?;
-            if found.is_none() {
-                run.session.confirm_missing(&connection, "key", id)?;
-            }
-        }
-        // An interrupted creation may have left a key that the status does not name.
-        let may_have_created =
-            run.object.spec.import_key.is_none() || run.object.annotations().contains_key(RESOLVED_IMPORT);
-        if found.is_none() && may_have_created {
-            match credentials::candidates(run, &connection).await {
-                Ok(candidates) => found = credentials::existing(run, &connection, &candidates).await?,
-                Err(failure) if failure.is_api_error => return Err(failure),
-                // Without credentials, nothing was created.
-                Err(_) => {}
-            }
-        }
-        let Some(info) = found else { return Ok(()) };
-        if let Some(other) = run.shared.decide(|catalog| key::shared_with(&run.object, &info, catalog)) {
-            let note =
-                format!("Key {} stays in Garage, because GarageKey {other} uses it", info.access_key_id);
-            run.event(true, "Retained", &note).await;
-            return Ok(());
-        }
-        let KeyInfo { access_key_id: key, buckets, .. } = info;
-        // Revoking first ends access even if the deletion hangs on one bucket.
-        for bucket in buckets.iter().filter(|bucket| bucket.permissions.any()) {
-            let deny =
-                Call::Deny { bucket: bucket.id.clone(), key: key.clone(), permissions: bucket.permissions };
-            if let Err(refused) = run.call(&connection, &deny).await {
-                tracing::info!(refused.failure.message, "deleting the key anyway");
-            }
-        }
-        run.call(&connection, &Call::DeleteKey { key: key.clone() }).await?;
-        run.event(false, "Deleted", &format!("Deleted key {key}")).await;
-        for bucket in &buckets {
-            let owner = run
-                .shared
-                .decide(|catalog| catalog.bucket_with_id(&run.object.cluster(), &bucket.id).map(Name::of));
-            if let Some(owner) = owner {
-                run.shared.wake(Kind::Bucket, &owner);
-            }
+        if let Some(left) = left.filter(|left| *left > 0) {
+            run.again_within(Duration::from_secs(left.unsigned_abs()));
         }
         Ok(())
     }
+
+    async fn retain(run: &mut Run<'_, Self>) -> Result<(), Failure> {
+        secret::orphan(run).await?;
+        if is_shared(run).await? { Ok(()) } else { run.leave_record().await }
+    }
+
+    async fn clean_up(run: &mut Run<'_, Self>) -> Result<Option<Duration>, Failure> {
+        if run.object.id().is_none() {
+            return clean_up_unrecorded(run).await.map(|()| None);
+        }
+        if is_shared(run).await? {
+            return Ok(None);
+        }
+        let mut heir = handover::heir(run.shared, &run.object).await?;
+        if !matches!(heir, Some(Heir::Accepted(_))) {
+            if let Some(left) = run.grace() {
+                return Ok(Some(left));
+            }
+            if let Some(left) = run.sighting().reprieve() {
+                deletion::suspend(&mut run.session, &run.object).await?;
+                run.deleting("The key no longer works. It was deleted while the operator was down, so it is kept for 3 minutes for an object that takes over");
+                return Ok(Some(left));
+            }
+            if pace::patience(true, run.session.size, 0) > pace::SLOW {
+                run.deleting(
+                    "The key no longer works. Garage needs minutes to delete a key with many buckets",
+                );
+                run.store().await?;
+            }
+            heir = deletion::finish(&mut run.session, &run.object).await?;
+        }
+        match heir {
+            Some(heir) => handover::leave(run, &heir).await?,
+            // A replacement of a missing key may have been interrupted.
+            None if run.session.memory.missing.contains_key(run.object.id().unwrap_or_default()) => {
+                clean_up_unrecorded(run).await?;
+            }
+            None => {}
+        }
+        Ok(None)
+    }
+}
+
+/// Whether another object uses the key through a handle. The key then stays in Garage, and needs no record here.
+async fn is_shared(run: &KeyRun<'_>) -> Result<bool, Failure> {
+    let id = run.object.id().unwrap_or_default();
+    let Some(other) =
+        run.shared.decide(|directory| key::shared_with(&run.object, id, run.status.created_at, directory))
+    else {
+        return Ok(false);
+    };
+    run.shared.remove_record::<GarageKey>(&run.object.cluster(), id).await?;
+    run.event(true, "Retained", &format!("Key {id} stays in Garage, because GarageKey {other} uses it"))
+        .await;
+    Ok(true)
+}
+
+/// An interrupted creation may have left a key that the status does not name.
+async fn clean_up_unrecorded(run: &mut KeyRun<'_>) -> Result<(), Failure> {
+    run.check_readable()?;
+    if run.object.spec.import_key.is_some() && !run.object.annotations().contains_key(RESOLVED_IMPORT) {
+        return Ok(());
+    }
+    let connection = run.session.connect().await?;
+    let credentials = match credentials::candidates(run, &connection).await {
+        Ok(candidates) => candidates.current,
+        Err(failure) if failure.is_api_error => return Err(failure),
+        // Without credentials, nothing was created.
+        Err(_) => return Ok(()),
+    };
+    let Some(info) = credentials::existing(run, &connection, &credentials).await? else { return Ok(()) };
+    let id = &info.access_key_id;
+    let is_own = run.shared.decide(|directory| {
+        directory.record::<GarageKey>(&run.object.cluster(), id).is_none()
+            && key::shared_with(&run.object, id, info.created, directory).is_none()
+            && (run.object.spec.import_key.is_none()
+                || crate::buckets::import::check_existing(&run.object, &info, directory).is_ok())
+    });
+    if is_own {
+        deletion::delete(&mut run.session, &connection, id, &info.buckets).await?;
+        run.event(false, "Deleted", &format!("Deleted key {id}")).await;
+    }
+    Ok(())
 }
 
 /// The object's key; `None` if an inherited object would need a new one.
 async fn find_or_create(run: &mut KeyRun<'_>, connection: &Connection) -> Result<Option<KeyInfo>, Failure> {
+    if run.object.id().is_none() {
+        handover::take_up(run, connection).await?;
+    }
     let Some(id) = run.object.id().map(str::to_owned) else {
-        return credentials::adopt_or_create(run, connection).await.map(Some);
+        return credentials::adopt_or_create(run, connection, true).await.map(Some);
     };
-    run.shared.decide(|catalog| catalog.check_key_owner(&run.object, &id))?;
+    run.shared.decide(|directory| run.object.check_owner(directory.owner(&run.object.cluster(), &id)))?;
     if let Some(info) = run.session.key(connection, &id).await? {
         return Ok(Some(info));
     }
@@ -185,98 +242,68 @@ async fn find_or_create(run: &mut KeyRun<'_>, connection: &Connection) -> Result
     if run.is_inherited() {
         return Ok(None);
     }
-    let info = credentials::adopt_or_create(run, connection).await?;
+    let info = credentials::adopt_or_create(run, connection, false).await?;
+    run.shared.remove_record::<GarageKey>(&run.object.cluster(), &id).await?;
     run.repaired(format!("replace key {id}, which was deleted in Garage, with {}", info.access_key_id));
     Ok(Some(info))
 }
 
-async fn wanted_secret(
+/// Reports how an inherited object differs from Garage and from its Secret, and returns whether it does (B10).
+async fn differs(
     run: &mut KeyRun<'_>,
     connection: &Connection,
     info: &KeyInfo,
-    stored: Option<&Secret>,
-) -> Result<Secret, Failure> {
-    stored.map_or(Ok(()), |stored| secret::check_owner(stored, &run.object))?;
-    let id = info.access_key_id.clone();
-    let secret = info
-        .secret_access_key
-        .clone()
-        .ok_or_else(|| Failure::new(format!("Garage did not return the secret of key {id}")))?;
-    let credentials = Credentials { id, secret };
-    // A status alone does not get another namespace the secret of a key (B12).
-    let is_trusted = run.shared.decide(|catalog| catalog.scope(&run.object) == Some(BucketScope::Cluster));
-    let mut values = stored.iter().flat_map(|stored| stored.data.iter().flatten());
-    let is_known = values.any(|(_, value)| value.0 == credentials.secret.0.as_bytes());
-    if !is_trusted
-        && !is_known
-        && !credentials::candidates(run, connection).await?.iter().any(|one| *one == credentials)
+    plan: &key::Plan,
+) -> Result<bool, Failure> {
+    let stored = secret::stored(run).await?;
+    let wanted = secret::wanted(run, connection, info, stored.as_ref()).await;
+    let mut differences = plan.differences();
+    differences.extend(stored.as_ref().and_then(|stored| secret::change(stored, wanted.as_ref().ok()?)));
+    if differences.is_empty() {
+        // A Secret that could not be compared might differ.
+        return wanted.map(|_| false);
+    }
+    key::observe(&mut run.status, info);
+    run.report(&differences).await;
+    run.ready_as_found(AccessReason::KeyReady);
+    Ok(true)
+}
+
+/// Records the pairs and changes Garage. Returns whether every change is made. A refusal goes to `postponed`.
+async fn change(
+    run: &mut KeyRun<'_>,
+    connection: &Connection,
+    plan: &key::Plan,
+    postponed: &mut Option<Failure>,
+) -> Result<bool, Failure> {
+    run.manage(plan.before.clone());
+    if !plan.changes.is_empty()
+        || run.object.id() != plan.before.access_key_id.as_deref()
+        || is_preparing(&run.status)
     {
-        return Err(Failure::new(format!(
-            "key {} was neither derived for this GarageKey nor imported by it; restore its Secret, or create the GarageKey again",
-            credentials.id
-        )));
+        run.store().await?;
     }
-    run.shared
-        .decide(|catalog| secret::render(&run.object, &credentials, &connection.addresses, stored, catalog))
-}
-
-fn secret_change(stored: &Secret, wanted: &Secret) -> Option<String> {
-    let mut changed = secret::changed_entries(stored, wanted);
-    changed.extend((stored.type_ != wanted.type_).then(|| "the type".to_owned()));
-    (!changed.is_empty()).then(|| format!("change {} in Secret {}", changed.join(", "), stored.name_any()))
-}
-
-async fn write_secret(run: &mut KeyRun<'_>, stored: Option<Secret>, wanted: Secret) -> Result<(), Failure> {
-    let (shared, name) = (run.shared, Name::of(&wanted));
-    let (api, what) = (shared.secrets(&name.namespace), format!("write Secret {name}"));
-    let reference = Reference { name: name.name.clone(), namespace: Some(name.namespace.clone()) };
-    let is_published = run.status.secret_ref.as_ref() == Some(&reference);
-    let is_settled = is_published && run.status.observed_generation == run.object.metadata.generation;
-    match &stored {
-        None => {
-            shared.write(&what, api.create(&post(), &wanted)).await?;
-            if is_settled {
-                run.repaired(format!("create Secret {} again", name.name));
-            }
-        }
-        Some(stored) => {
-            let mut merged = secret::merge(stored, &wanted);
-            if stored.type_ != merged.type_ {
-                // Kubernetes cannot change the type of a Secret.
-                delete_secret(run, &stored.metadata).await?;
-                (merged.metadata.uid, merged.metadata.resource_version, merged.metadata.managed_fields) =
-                    (None, None, None);
-                shared.write(&what, api.create(&post(), &merged)).await?;
-            } else if merged != *stored {
-                shared.write(&what, api.replace(&name.name, &post(), &merged)).await?;
-            }
-            if let Some(change) = secret_change(stored, &wanted) {
-                run.event(false, "SecretUpdated", &format!("Applications must reload the Secret: {change}"))
-                    .await;
-            }
-        }
+    // Without its record, a permission could not be revoked once the object is gone.
+    let unrecorded = run.sync_record().await.err();
+    let allowed = plan
+        .changes
+        .iter()
+        .filter(|change| unrecorded.is_none() || !matches!(change.call, Call::Allow { .. }));
+    let (calls, is_drift): (Vec<Call>, Vec<bool>) =
+        allowed.map(|change| (change.call.clone(), change.is_drift)).unzip();
+    let series = run.session.change_all(connection, &calls).await;
+    if series.is_cut_short && !series.done.is_empty() {
+        run.again_within(Duration::ZERO);
     }
-    // Old Secrets are found by label, and the status moves last, so a crash leaves none behind.
-    if !is_settled
-        && (run.object.metadata.generation != Some(1)
-            || run.status.secret_ref.as_ref().is_some_and(|old| *old != reference))
-    {
-        let own =
-            ListParams::default().labels(&format!("{SECRET_OWNER}={}", run.object.uid().unwrap_or_default()));
-        for old in read("list the key's Secrets", api.list_metadata(&own)).await? {
-            if old.name_any() != name.name && secret::is_controlled_by(&old.metadata, &run.object) {
-                delete_secret(run, &old.metadata).await?;
-            }
-        }
+    for index in series.done.into_iter().filter(|index| is_drift[*index]) {
+        run.repaired(calls[index].to_string());
     }
-    run.status.secret_ref = Some(reference);
-    Ok(())
-}
-
-async fn delete_secret(run: &KeyRun<'_>, secret: &ObjectMeta) -> Result<(), Failure> {
-    let (api, name) =
-        (run.shared.secrets(&Name::of(&run.object).namespace), secret.name.clone().unwrap_or_default());
-    let params = DeleteParams::default()
-        .preconditions(Preconditions { uid: secret.uid.clone(), resource_version: None });
-    run.shared.write(&format!("delete Secret {name}"), api.delete(&name, &params)).await.map(drop)
+    match series.failure.or(unrecorded) {
+        Some(failure) if failure.reason == AccessReason::ClusterNotReady => Err(failure),
+        Some(failure) => {
+            *postponed = Some(failure);
+            Ok(false)
+        }
+        None => Ok(!series.is_cut_short),
+    }
 }

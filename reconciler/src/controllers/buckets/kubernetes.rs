@@ -2,10 +2,10 @@
 
 use holdfast_crds::buckets::Name;
 use holdfast_crds::conditions::cut;
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{Namespace, Secret};
 use k8s_openapi::api::events::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
-use kube::api::{DynamicObject, Patch, PatchParams, PostParams};
+use kube::api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::ObjectMeta;
 use kube::{Api, Client, Resource};
 use serde::Serialize;
@@ -38,6 +38,10 @@ pub(super) async fn read<T>(
         Ok(Err(kube::Error::Api(status))) if status.code == 409 => {
             Err(Failure::waiting(failed("it has just changed")))
         }
+        Ok(Err(kube::Error::Api(status))) if is_namespace_gone(&status) => Err(Failure {
+            is_namespace_gone: true,
+            ..Failure::waiting(failed("its namespace is being deleted"))
+        }),
         Ok(Err(kube::Error::Api(status))) => {
             // The message may quote the values that were sent, so only the names of fields are kept.
             let fields = status
@@ -57,7 +61,24 @@ pub(super) async fn read<T>(
     result.map_err(|failure| Failure { is_api_error: true, ..failure })
 }
 
+fn is_namespace_gone(status: &kube::core::Status) -> bool {
+    status.details.as_ref().is_some_and(|details| {
+        (status.code == 404 && details.kind == "namespaces")
+            || details.causes.iter().any(|cause| cause.reason == "NamespaceTerminating")
+    })
+}
+
 impl Shared {
+    /// Whether a namespace is being deleted, or is gone.
+    pub(super) async fn is_terminating(&self, namespace: &str) -> Result<bool, Failure> {
+        let (api, named) = (
+            Api::<Namespace>::all(self.context.client.clone()),
+            ListParams::default().fields(&format!("metadata.name={namespace}")),
+        );
+        let found = read(&format!("read namespace {namespace}"), api.list_metadata(&named)).await?;
+        Ok(found.iter().all(|namespace| namespace.metadata.deletion_timestamp.is_some()))
+    }
+
     pub(super) fn may_write(&self) -> Result<(), Failure> {
         self.context.may_write().map_err(|error| Failure::waiting(error.to_string()))
     }
@@ -85,6 +106,17 @@ impl Shared {
             return Ok(None);
         }
         read(&format!("read Secret {name}"), self.secrets(&name.namespace).get_opt(&name.name)).await
+    }
+
+    /// Deletes this version of a Secret, and not a later one of the same name.
+    pub(super) async fn delete_secret(&self, secret: &ObjectMeta) -> Result<(), Failure> {
+        let (namespace, name) =
+            (secret.namespace.as_deref().unwrap_or_default(), secret.name.as_deref().unwrap_or_default());
+        let params = DeleteParams::default()
+            .preconditions(Preconditions { uid: secret.uid.clone(), resource_version: None });
+        self.write(&format!("delete Secret {name}"), self.secrets(namespace).delete(name, &params))
+            .await
+            .map(drop)
     }
 
     pub(super) async fn patch(

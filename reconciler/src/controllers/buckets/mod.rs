@@ -1,41 +1,54 @@
 //! The controllers of GarageBuckets, GarageKeys, GarageReferenceGrants and handles.
 //!
-//! They share one catalog of those objects (`watch.rs`) and one `Session` for each cluster (`session.rs`). A reconcile
-//! holds its cluster's session from start to end, so two objects never claim the same bucket at once. The decisions
-//! are in `crate::buckets`.
+//! They share one directory of those objects (`watch.rs`), and take turns at each cluster (`gate.rs`), so two objects never
+//! claim the same bucket at once. The decisions are in `crate::buckets`.
 
 mod bucket;
 mod connect;
 mod credentials;
+mod deletion;
+mod filing;
+mod gate;
 mod grant;
 mod handle;
+mod handover;
 mod key;
 mod kubernetes;
+mod memory;
 mod metrics;
 mod object;
+mod queue;
+mod records;
+mod revocation;
+mod rotation;
+mod secret;
 mod session;
+mod wake;
 mod watch;
 
 use std::collections::HashMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockWriteGuard};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _};
-use holdfast_crds::buckets::{Catalog, GarageBucket, GarageKey, GarageReferenceGrant, Name};
+use holdfast_crds::buckets::{GarageBucket, GarageKey, GarageReferenceGrant, Name};
 use holdfast_crds::v1beta2::GarageCluster;
+use k8s_openapi::api::core::v1::Secret;
 use kube::api::{ApiResource, DynamicObject};
 use kube::runtime::controller::{Action as Requeue, Config, applier};
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 pub use metrics::Metrics;
 
 use super::Context;
-use session::Session;
-use watch::Queue;
+use crate::buckets::directory::Directory;
+use gate::Gate;
+use queue::Queue;
 
-/// The shortest time between two checks of a settled object.
+/// The time within which a settled object is checked again.
 const SETTLED: Duration = Duration::from_secs(300);
 /// With many objects the checks are spread out further: each costs Garage about 30 ms.
 const SETTLED_PER_OBJECT: Duration = Duration::from_secs(1);
@@ -55,10 +68,12 @@ enum Kind {
     Key,
     Grant,
     Handle,
+    /// The record of a key.
+    Record,
 }
 
 impl Kind {
-    const ALL: [Self; 4] = [Self::Bucket, Self::Key, Self::Grant, Self::Handle];
+    const ALL: [Self; 5] = [Self::Bucket, Self::Key, Self::Grant, Self::Handle, Self::Record];
 
     const fn name(self) -> &'static str {
         match self {
@@ -66,6 +81,7 @@ impl Kind {
             Self::Key => "GarageKey",
             Self::Grant => "GarageReferenceGrant",
             Self::Handle => "GarageCluster",
+            Self::Record => "Secret",
         }
     }
 
@@ -75,6 +91,7 @@ impl Kind {
             Self::Key => ApiResource::erase::<GarageKey>(&()),
             Self::Grant => ApiResource::erase::<GarageReferenceGrant>(&()),
             Self::Handle => ApiResource::erase::<GarageCluster>(&()),
+            Self::Record => ApiResource::erase::<Secret>(&()),
         }
     }
 }
@@ -85,15 +102,23 @@ struct Attempts {
     /// The spec and annotations that were reconciled last.
     face: u64,
     failures: u32,
+    /// When the watch first showed that it is being deleted, and whether that began while no operator was watching.
+    deletion: Option<(tokio::time::Instant, bool)>,
 }
 
 struct Shared {
     context: Context,
     settings: Settings,
     metrics: Metrics,
-    catalog: RwLock<Catalog>,
-    queues: [Queue; 4],
-    sessions: Mutex<HashMap<Name, Arc<tokio::sync::Mutex<Session>>>>,
+    directory: RwLock<Directory>,
+    /// The newest known resource version of each record.
+    versions: Mutex<HashMap<Name, u64>>,
+    /// Signals a change of who may refer to what.
+    access: Notify,
+    queues: [Queue; 5],
+    gates: Mutex<HashMap<Name, Arc<Gate>>>,
+    /// Tells an object that waits for its turn that its priority may have changed.
+    waiting: Mutex<HashMap<(Kind, Name), Arc<Notify>>>,
     attempts: Mutex<HashMap<(Kind, Name), Attempts>>,
 }
 
@@ -102,29 +127,26 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Shared {
-    fn catalog(&self) -> RwLockReadGuard<'_, Catalog> {
-        self.catalog.read().unwrap_or_else(PoisonError::into_inner)
+    /// Runs a decision on the directory. The lock cannot be held across an `await` this way.
+    fn decide<T>(&self, decision: impl FnOnce(&Directory) -> T) -> T {
+        decision(&self.directory.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Runs a decision on the catalog. The lock cannot be held across an `await` this way.
-    fn decide<T>(&self, decision: impl FnOnce(&Catalog) -> T) -> T {
-        decision(&self.catalog())
+    fn edit(&self) -> RwLockWriteGuard<'_, Directory> {
+        self.directory.write().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn wake(&self, kind: Kind, name: &Name) {
         self.queues[kind as usize].wake(name);
+        if let Some(waiting) = lock(&self.waiting).get(&(kind, name.clone())) {
+            waiting.notify_one();
+        }
     }
 
-    fn session(&self, cluster: &Name) -> Arc<tokio::sync::Mutex<Session>> {
-        let new = || Arc::new(Session::new(cluster.clone(), self.metrics.clone()).into());
-        lock(&self.sessions).entry(cluster.clone()).or_insert_with(new).clone()
-    }
-
-    /// When a settled object is checked for drift. The jitter keeps objects that were created together apart.
-    fn settled(&self) -> Duration {
-        let count = self.decide(|catalog| catalog.buckets.len() + catalog.keys.len());
-        let period = SETTLED.max(SETTLED_PER_OBJECT.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX)));
-        period.mul_f64(rand::random_range(0.5..1.5))
+    /// The time within which a settled object is checked for drift.
+    fn period(&self) -> Duration {
+        let count = self.decide(|directory| directory.buckets.len() + directory.keys.len());
+        SETTLED.max(SETTLED_PER_OBJECT.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX)))
     }
 }
 
@@ -137,18 +159,21 @@ pub async fn run(context: Context, settings: Settings, metrics: Metrics) -> Stri
         context,
         settings,
         metrics,
-        catalog: RwLock::default(),
+        directory: RwLock::default(),
+        versions: Mutex::default(),
+        access: Notify::new(),
         queues: Kind::ALL.map(Queue::new),
-        sessions: Mutex::default(),
+        gates: Mutex::default(),
+        waiting: Mutex::default(),
         attempts: Mutex::default(),
     });
     let mut tasks = JoinSet::new();
-    // A missing grant revokes permissions, so nothing is decided on a catalog that is still loading.
+    // A missing grant revokes permissions, so nothing is decided on a directory that is still loading.
     watch::start(&shared, &mut tasks).await;
     for kind in Kind::ALL {
         let (store, requests) = shared.queues[kind as usize].open();
         let reconcile = move |object: Arc<DynamicObject>, shared| reconcile(kind, Name::of(&*object), shared);
-        // No limit on concurrency: the sessions queue the work, and a cluster that is down delays no other.
+        // No limit on concurrency: the gates queue the work, and a cluster that is down delays no other.
         let results = applier(
             reconcile,
             |_, never, _| match *never {},
@@ -159,9 +184,10 @@ pub async fn run(context: Context, settings: Settings, metrics: Metrics) -> Stri
         );
         tasks.spawn(results.for_each(|_| async {}).map(move |()| kind.name()));
     }
+    tasks.spawn(wake::follow_access(shared.clone()));
     tasks.spawn(async move {
         loop {
-            shared.decide(|catalog| shared.metrics.count(catalog));
+            shared.decide(|directory| shared.metrics.count(directory));
             tokio::time::sleep(Duration::from_secs(5)).await;
         }
     });
@@ -178,6 +204,7 @@ fn reconcile(kind: Kind, name: Name, shared: Arc<Shared>) -> BoxFuture<'static, 
             Kind::Key => object::reconcile::<GarageKey>(&shared, &name).await,
             Kind::Grant => Box::pin(grant::reconcile(&shared, &name)).await,
             Kind::Handle => Box::pin(handle::reconcile(&shared, &name)).await,
+            Kind::Record => revocation::reconcile(&shared, &name).await,
         };
         Ok(next.map_or_else(Requeue::await_change, Requeue::requeue))
     })

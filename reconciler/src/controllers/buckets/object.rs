@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_crds::buckets::names::{ACCEPT_DRIFT, COSI_MANAGED};
-use holdfast_crds::buckets::{Catalog, Name, Referrer};
+use holdfast_crds::buckets::names::ACCEPT_DRIFT;
+use holdfast_crds::buckets::{GarageKey, Name, Referrer, is_released};
 use holdfast_crds::conditions::{AccessReason, AdoptionReason, Condition, ConditionType};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as Stored;
@@ -13,15 +13,22 @@ use kube::api::DynamicObject;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::connect::Connection;
+use super::connect::{Connection, leaving};
+use super::filing::{Cataloged, Source, face, file};
 use super::session::{Refused, Session};
-use super::watch::{Cataloged, Source, face, file};
-use super::{Kind, Shared, lock};
-use crate::buckets::{Change, Failure, condition, is_inherited, may_clean_up, set_condition};
-use crate::garage::buckets::{Call, Reply};
+use super::{Shared, lock};
+use crate::buckets::directory::Directory;
+use crate::buckets::handover::Sighting;
+use crate::buckets::pace::{self, Priority};
+use crate::buckets::record::{Record, Recorded};
+use crate::buckets::{
+    Change, Failure, condition, handover, is_adopted, is_for_cosi, is_inherited, set_condition,
+};
 
 /// Between attempts while the cluster is not ready.
 const CLUSTER_RETRY: Duration = Duration::from_secs(10);
+/// With many objects, those attempts are spread out to this many for each check for drift.
+const CLUSTER_RETRIES: u32 = 30;
 const FIRST_RETRY: Duration = Duration::from_secs(5);
 const LONGEST_RETRY: Duration = Duration::from_secs(300);
 /// How many differences a message lists.
@@ -35,36 +42,52 @@ pub(super) struct Common<'a> {
 }
 
 /// A GarageBucket or a GarageKey.
-pub(super) trait Managed: Cataloged + Referrer {
+pub(super) trait Managed: Cataloged + Recorded {
     type Status: Serialize + Clone + Default + Send + Sync;
     const FINALIZER: &'static str;
-    fn find<'a>(catalog: &'a Catalog, name: &Name) -> Option<&'a Self>;
     fn stored_status(&self) -> Option<&Self::Status>;
     fn common(status: &mut Self::Status) -> Common<'_>;
-    /// Makes Garage match the spec. May return a time before which the object must be reconciled again.
-    fn apply(run: &mut Run<'_, Self>) -> impl Future<Output = Result<Option<Duration>, Failure>> + Send;
-    /// Removes from Garage what the object owns.
-    fn clean_up(run: &mut Run<'_, Self>) -> impl Future<Output = Result<(), Failure>> + Send;
+    fn priority(&self, directory: &Directory) -> Priority;
+    fn is_retained(&self) -> bool;
+    /// Whether it has a record while it exists.
+    fn needs_record(&self) -> bool;
+    /// What comes before anything is shown, whether or not the object is valid or deleted.
+    fn prepare(run: &mut Run<'_, Self>) -> impl Future<Output = Result<(), Failure>> + Send;
+    /// Makes Garage match the spec.
+    fn apply(run: &mut Run<'_, Self>) -> impl Future<Output = Result<(), Failure>> + Send;
+    /// Leaves what the object manages for a later one.
+    fn retain(run: &mut Run<'_, Self>) -> impl Future<Output = Result<(), Failure>> + Send;
+    /// Removes from Garage what the object owns, or hands it over. May return a time for which it has to wait first.
+    fn clean_up(run: &mut Run<'_, Self>) -> impl Future<Output = Result<Option<Duration>, Failure>> + Send;
 }
 
 /// One reconcile.
 pub(super) struct Run<'a, K: Managed> {
     pub shared: &'a Shared,
-    pub session: &'a mut Session,
+    pub session: Session<'a>,
     /// The object as it is stored.
     pub object: K,
     /// The next status. It is stored when the reconcile ends, or earlier by [`Run::store`].
     pub status: K::Status,
+    /// The object has shown that the credentials are its own.
+    pub is_verified: bool,
     repaired: Vec<String>,
+    /// The time within which it must be reconciled again, even after a failure.
+    due: Duration,
 }
+
+pub(super) type KeyRun<'a> = Run<'a, GarageKey>;
 
 /// Returns when the object is due again.
 pub(super) async fn reconcile<K: Managed>(shared: &Shared, name: &Name) -> Option<Duration> {
-    let cluster = shared.decide(|catalog| K::find(catalog, name).map(Referrer::cluster_name))?;
-    let session = shared.session(&cluster);
-    let mut session = session.lock().await;
-    // Boxed after the lock, so that a waiting reconcile needs little memory.
-    let result = Box::pin(reconcile_live::<K>(shared, name, &cluster, &mut session)).await;
+    let cluster = shared.decide(|directory| directory.find::<K>(name).map(Referrer::cluster_name))?;
+    let priority = |directory: &Directory| {
+        directory.find::<K>(name).map_or(Priority::Routine, |object| object.priority(directory))
+    };
+    let session = Session::enter(shared, &cluster, (K::QUEUE, name), priority).await;
+    let mut due = Duration::MAX;
+    // Boxed after the wait, so that a waiting reconcile needs little memory.
+    let result = Box::pin(reconcile_live::<K>(name, &cluster, session, &mut due)).await;
     shared.metrics.reconciled(K::QUEUE, result.is_ok());
     let failures = {
         let mut attempts = lock(&shared.attempts);
@@ -73,47 +96,59 @@ pub(super) async fn reconcile<K: Managed>(shared: &Shared, name: &Name) -> Optio
             attempts.failures
         })
     };
-    result.unwrap_or_else(|failure| {
-        tracing::debug!(kind = K::QUEUE.name(), object = %name, failure.message, "not ready");
-        let backoff =
-            FIRST_RETRY.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))).min(LONGEST_RETRY);
-        Some(if failure.reason == AccessReason::ClusterNotReady { CLUSTER_RETRY } else { backoff })
-    })
+    let Err(failure) = result else { return Some(due).filter(|due| *due != Duration::MAX) };
+    tracing::debug!(kind = K::QUEUE.name(), object = %name, failure.message, "not ready");
+    let retry = match failure.reason {
+        AccessReason::ClusterNotReady if shared.decide(priority) > Priority::Routine => CLUSTER_RETRY,
+        AccessReason::ClusterNotReady => CLUSTER_RETRY.max(shared.period() / CLUSTER_RETRIES),
+        _ => FIRST_RETRY.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))).min(LONGEST_RETRY),
+    };
+    Some(retry.min(due))
 }
 
 async fn reconcile_live<K: Managed>(
-    shared: &Shared,
     name: &Name,
     cluster: &Name,
-    session: &mut Session,
-) -> Result<Option<Duration>, Failure> {
+    session: Session<'_>,
+    due: &mut Duration,
+) -> Result<(), Failure> {
+    let shared = session.shared;
     let stored = shared.get(K::QUEUE, name).await?;
     let Some(object) = stored.and_then(|stored| file::<K>(shared, stored, Source::Response)) else {
-        return Ok(None);
+        return Ok(());
     };
-    if object.labels().get(COSI_MANAGED).is_some_and(|value| value == "true") {
-        return Ok(None);
+    let status = object.stored_status().cloned().unwrap_or_default();
+    let mut run =
+        Run { shared, session, object, status, is_verified: false, repaired: Vec::new(), due: Duration::MAX };
+    if is_released(&run.object) || (is_for_cosi(&run.object) && !run.is_adopted()) {
+        return Ok(());
     }
-    if object.cluster_name() != *cluster {
+    if run.object.cluster_name() != *cluster {
         return Err(Failure::waiting("the object has just changed"));
     }
     let is_changed = {
         let mut attempts = lock(&shared.attempts);
         let attempts = attempts.entry((K::QUEUE, name.clone())).or_default();
-        let is_changed = std::mem::replace(&mut attempts.face, face(&object)) != attempts.face;
+        let is_changed = std::mem::replace(&mut attempts.face, face(&run.object)) != attempts.face;
         if is_changed {
             attempts.failures = 0;
         }
         is_changed
     };
-    if is_changed && let Some(id) = object.garage_id() {
-        session.forget(id);
+    for id in run.object.garage_ids().into_iter().filter(|_| is_changed) {
+        run.session.memory.forget(id);
     }
-    let status = object.stored_status().cloned().unwrap_or_default();
-    let mut run = Run { shared, session, object, status, repaired: Vec::new() };
     let is_deleting = run.object.meta().deletion_timestamp.is_some();
-    let result =
-        if is_deleting { run.finalize().await.map(|()| None) } else { run.converge().await.map(Some) };
+    let result = async {
+        K::prepare(&mut run).await?;
+        // A record that cannot be written prevents no revocation. The next attempt comes before anything is granted.
+        if let Err(failure) = run.sync_record().await {
+            tracing::debug!(object = %name, failure.message, "record not written");
+        }
+        if is_deleting { run.finalize().await } else { run.converge().await }
+    };
+    let result = result.await;
+    *due = run.due;
     if !run.repaired.is_empty() {
         shared.metrics.repaired(K::QUEUE);
         run.event(
@@ -126,17 +161,17 @@ async fn reconcile_live<K: Managed>(
     if let Err(failure) = &result {
         run.fail(failure, is_deleting).await?;
     }
-    result
+    if is_deleting { result } else { result.and(run.sync_record().await) }
 }
 
-fn listed(changes: &[String]) -> String {
+pub(super) fn listed(changes: &[String]) -> String {
     let shown = changes[..changes.len().min(LISTED)].join("; ");
     if changes.len() > LISTED { format!("{shown}; and {} more", changes.len() - LISTED) } else { shown }
 }
 
 impl<K: Managed> Run<'_, K> {
-    fn check_readable(&self) -> Result<(), Failure> {
-        if self.shared.decide(|catalog| catalog.is_readable(&self.object)) {
+    pub(super) fn check_readable(&self) -> Result<(), Failure> {
+        if self.shared.decide(|directory| directory.is_readable(&self.object)) {
             return Ok(());
         }
         Err(Failure::new(
@@ -144,24 +179,106 @@ impl<K: Managed> Run<'_, K> {
         ))
     }
 
-    async fn converge(&mut self) -> Result<Duration, Failure> {
+    pub(super) fn again_within(&mut self, time: Duration) {
+        self.due = self.due.min(time);
+    }
+
+    async fn converge(&mut self) -> Result<(), Failure> {
         self.check_readable()?;
-        let due = K::apply(self).await?;
+        self.shared
+            .decide(|directory| crate::buckets::check_namespace(&self.object.cluster_name(), directory))?;
+        K::apply(self).await?;
         self.store().await?;
-        Ok(due.unwrap_or(Duration::MAX).min(self.shared.settled()))
+        let age = self.object.garage_id().map(|id| self.session.memory.age(id)).unwrap_or_default();
+        self.again_within(pace::next_check(self.shared.period(), age, rand::random()));
+        Ok(())
     }
 
     async fn finalize(&mut self) -> Result<(), Failure> {
-        if !self.object.finalizers().iter().any(|one| one == K::FINALIZER) {
-            return Ok(());
+        let id = self.object.garage_id().map(str::to_owned);
+        let stays = |why: &str| {
+            id.as_ref().map(|id| {
+                format!("{} {id} stays in Garage{why}", K::QUEUE.name().trim_start_matches("Garage"))
+            })
+        };
+        let mut note = None;
+        if id.is_some() && !self.shared.decide(|directory| directory.is_owner(&self.object)) {
+            note = stays(", because another object manages it");
+        } else if self.object.is_retained() {
+            if id.is_some() {
+                K::retain(self).await?;
+            }
+            note = stays("");
+        } else if let Some(why) =
+            leaving(self.shared, self.object.meta(), &self.object.cluster_name()).await?
+        {
+            note = stays(&format!(", because {why}"));
+        } else if let Some(left) = K::clean_up(self).await? {
+            self.again_within(left);
+            return self.store().await;
         }
-        let cluster = self.shared.get(Kind::Handle, &self.object.cluster_name()).await?;
-        if cluster.is_some_and(|cluster| may_clean_up(self.object.meta(), &cluster.metadata)) {
-            self.check_readable()?;
-            K::clean_up(self).await?;
+        if let Some(note) = note {
+            self.event(false, "Retained", &note).await;
         }
         let others: Vec<_> = self.object.finalizers().iter().filter(|one| *one != K::FINALIZER).collect();
         self.patch_metadata(json!({"finalizers": others})).await
+    }
+
+    /// How this operator has learned of the deletion.
+    pub(super) fn sighting(&self) -> Sighting {
+        let watched = lock(&self.shared.attempts)
+            .get(&(K::QUEUE, Name::of(&self.object)))
+            .and_then(|attempts| attempts.deletion);
+        watched.map(|(at, is_missed)| Sighting { age: at.elapsed(), is_missed }).unwrap_or_default()
+    }
+
+    /// What is left of the time in which a renamed object can take over (B14).
+    pub(super) fn grace(&mut self) -> Option<Duration> {
+        let left = handover::grace(self.object.meta(), self.sighting(), Timestamp::now())?;
+        self.deleting(&format!(
+            "The operator waits {} seconds for an object that takes over from this one. To undo the deletion, set spec.deletionPolicy to \
+             Retain, and apply the manifest again when this object is gone",
+            handover::GRACE.as_secs()
+        ));
+        Some(left)
+    }
+
+    /// Says what a deletion waits for.
+    pub(super) fn deleting(&mut self, message: &str) {
+        *K::common(&mut self.status).phase = Some("Deleting".to_owned());
+        self.set(
+            ConditionType::Ready,
+            Some(Condition::no(AccessReason::DeletionPending, message.to_owned()).written()),
+        );
+    }
+
+    /// Makes the record match the stored object, or removes one that it does not need (B15).
+    pub(super) async fn sync_record(&mut self) -> Result<(), Failure> {
+        if !self.is_adopted() || !self.shared.decide(|directory| directory.is_owner(&self.object)) {
+            return Ok(());
+        }
+        let is_needed = self.object.needs_record();
+        if is_needed {
+            self.write_record().await?;
+        }
+        for id in self.object.garage_ids().into_iter().skip(usize::from(is_needed)) {
+            self.shared.remove_record::<K>(&self.object.cluster_name(), id).await?;
+        }
+        Ok(())
+    }
+
+    async fn write_record(&self) -> Result<(), Failure> {
+        let mut record = self.shared.decide(|directory| Record::of(&self.object, directory));
+        record.is_verified |= self.is_verified;
+        self.shared.write_record(&record).await
+    }
+
+    /// Writes the record from which a later object continues. None is needed where the cluster's namespace is going away.
+    pub(super) async fn leave_record(&self) -> Result<(), Failure> {
+        match self.write_record().await {
+            Err(failure) if failure.is_namespace_gone => Ok(()),
+            result => result,
+        }
     }
 
     async fn fail(&mut self, failure: &Failure, is_deleting: bool) -> Result<(), Failure> {
@@ -183,6 +300,19 @@ impl<K: Managed> Run<'_, K> {
         }
         let stored = self.store().await;
         stored.inspect_err(|error| tracing::warn!(object = %Name::of(&self.object), failure.message, error.message, "status not written"))
+    }
+
+    /// Sets or removes a condition, with an Event when its reason is new.
+    pub(super) async fn announce(&mut self, kind: ConditionType, value: Option<Condition>, is_warning: bool) {
+        let known = condition(K::common(&mut self.status).conditions, kind).map(|known| known.reason.clone());
+        if let Some(value) = value.as_ref().filter(|value| known.as_deref() != Some(value.reason)) {
+            self.event(is_warning, value.reason, &value.message).await;
+        }
+        self.set(kind, value);
+    }
+
+    pub(super) fn is_adopted(&mut self) -> bool {
+        is_adopted(K::common(&mut self.status).conditions)
     }
 
     pub(super) fn set(&mut self, kind: ConditionType, value: Option<Condition>) {
@@ -283,7 +413,7 @@ impl<K: Managed> Run<'_, K> {
 
     /// Connects, and adds the finalizer before anything can be created.
     pub(super) async fn begin(&mut self) -> Result<Arc<Connection>, Failure> {
-        let connection = self.session.connect(self.shared).await?;
+        let connection = self.session.connect().await?;
         if !self.object.finalizers().iter().any(|one| one == K::FINALIZER) {
             let all = [self.object.finalizers(), &[K::FINALIZER.to_owned()]].concat();
             self.patch_metadata(json!({"finalizers": all})).await?;
@@ -299,28 +429,8 @@ impl<K: Managed> Run<'_, K> {
         self.repaired.push(what);
     }
 
-    pub(super) async fn call(&mut self, connection: &Connection, call: &Call) -> Result<Reply, Refused> {
-        let reply = self.session.change(self.shared, connection, call).await?;
-        // The other object of a pair shows the change in its status.
-        if let Call::Allow { bucket, key, .. }
-        | Call::Deny { bucket, key, .. }
-        | Call::AddAlias { bucket, key: Some(key), .. }
-        | Call::RemoveAlias { bucket, key: Some(key), .. } = call
-        {
-            let cluster = self.object.cluster_name();
-            let (kind, other) = self.shared.decide(|catalog| match K::QUEUE {
-                Kind::Bucket => (Kind::Key, catalog.key_with_id(&cluster, key).map(Name::of)),
-                _ => (Kind::Bucket, catalog.bucket_with_id(&cluster, bucket).map(Name::of)),
-            });
-            if let Some(other) = other {
-                self.shared.wake(kind, &other);
-            }
-        }
-        Ok(reply)
-    }
-
     pub(super) async fn change(&mut self, connection: &Connection, change: &Change) -> Result<(), Refused> {
-        self.call(connection, &change.call).await?;
+        self.session.change(connection, &change.call).await?;
         if change.is_drift {
             self.repaired(change.call.to_string());
         }

@@ -1,42 +1,60 @@
-//! The Admin API of one cluster, with recent answers. Losing a session costs calls, never correctness.
+//! One object's turn at the Admin API of its cluster.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_crds::buckets::Name;
+use holdfast_crds::buckets::{GarageBucket, GarageKey, Name};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::connect::{Connection, connect};
-use super::{Metrics, Shared};
-use crate::buckets::{Failure, Listing, trust};
-use crate::garage::buckets::{BucketInfo, Call, KeyBucket, KeyInfo, Reply};
+use super::gate::{Gate, Turn};
+use super::memory::{BUCKETS, KEYS, Memory};
+use super::{Kind, Shared, lock};
+use crate::buckets::directory::Directory;
+use crate::buckets::pace::{self, Priority};
+use crate::buckets::{Failure, Listing, check_namespace, import, trust};
+use crate::garage::buckets::{BucketInfo, Call, KeyInfo, Reply};
 use crate::garage::{Client, Error, StatusKind};
 
 /// How long the members, their health and the lists of buckets and keys are reused.
 const CONNECTED: Duration = Duration::from_secs(15);
+/// How long a list is reused for the objects that were already waiting when it was read.
+const LISTED: Duration = Duration::from_secs(120);
 /// How long a failed connection is reused, so that many objects do not each wait for a timeout.
 const UNREACHABLE: Duration = Duration::from_secs(5);
-/// How long a bucket or key is reused when only another object has changed.
-const RECENT: Duration = Duration::from_secs(60);
+/// A series of changes ends after this time, so that it delays no other object for long.
+const SLICE: Duration = Duration::from_secs(2);
+/// A series of changes makes at least this many calls.
+const SHORTEST_SERIES: usize = 10;
 
-pub(super) struct Session {
+pub(super) struct Session<'a> {
+    pub shared: &'a Shared,
     cluster: Name,
-    /// The UID and generation of the GarageCluster that objects were last reconciled against.
-    generation: Option<(Option<String>, Option<i64>)>,
-    metrics: Metrics,
-    connection: Option<(Instant, Result<Arc<Connection>, Failure>)>,
-    lists: HashMap<&'static str, Listing>,
-    buckets: HashMap<String, (Instant, BucketInfo)>,
-    keys: HashMap<String, (Instant, KeyInfo)>,
-    /// Since when each recorded ID has been missing.
-    missing: HashMap<String, Instant>,
+    /// The kind of the object.
+    by: Kind,
+    /// When the object began to wait.
+    asked: Instant,
+    /// How many buckets the key that is being reconciled has.
+    pub size: usize,
+    gate: Arc<Gate>,
+    turn: Option<Turn>,
+    /// Borrowed from the turn.
+    pub memory: Memory,
+}
+
+impl Drop for Session<'_> {
+    fn drop(&mut self) {
+        self.leave();
+    }
 }
 
 /// A call that failed.
 pub(super) struct Refused {
     /// Garage's error code, if it refused the call for good.
     pub kind: Option<StatusKind>,
+    /// Garage answered with an error of its own, so the next call will not wait for a timeout either.
+    is_answered: bool,
     pub failure: Failure,
 }
 
@@ -46,78 +64,165 @@ impl From<Refused> for Failure {
     }
 }
 
-impl Session {
-    pub(super) fn new(cluster: Name, metrics: Metrics) -> Self {
-        let (lists, buckets, keys, missing) = Default::default();
-        Self { cluster, generation: None, metrics, connection: None, lists, buckets, keys, missing }
+impl From<Failure> for Refused {
+    fn from(failure: Failure) -> Self {
+        Self { kind: None, is_answered: false, failure }
+    }
+}
+
+/// The outcome of a series of changes.
+#[derive(Default)]
+pub(super) struct Series {
+    /// The indexes of the calls that succeeded.
+    pub done: Vec<usize>,
+    /// The first failure.
+    pub failure: Option<Failure>,
+    /// Its time ran out.
+    pub is_cut_short: bool,
+}
+
+/// Asks the members in turn until `is_enough`. Otherwise all that are up must have answered (B7).
+async fn ask<T, F: Future<Output = Result<T, Error>>>(
+    shared: &Shared,
+    connection: &Connection,
+    call: &'static str,
+    request: impl Fn(Client) -> F,
+    is_enough: impl Fn(&T) -> bool,
+) -> Result<Vec<T>, Error> {
+    let (mut answers, mut last) = (Vec::new(), Error::Refused);
+    for client in &connection.clients {
+        shared.metrics.called(call);
+        match Box::pin(request(client.clone())).await {
+            Ok(answer) if is_enough(&answer) => return Ok(vec![answer]),
+            Ok(answer) => answers.push(answer),
+            // A member that is down says less about the call than one that is up.
+            Err(Error::Refused) => {}
+            Err(error) => last = error,
+        }
+    }
+    if answers.len() >= trust::witnesses(&connection.health, connection.clients.len()) {
+        Ok(answers)
+    } else {
+        Err(last)
+    }
+}
+
+impl<'a> Session<'a> {
+    /// Waits for the turn of an object.
+    pub(super) async fn enter(
+        shared: &'a Shared,
+        cluster: &Name,
+        (by, name): (Kind, &Name),
+        priority: impl Fn(&Directory) -> Priority,
+    ) -> Self {
+        let (asked, changed) = (Instant::now(), Arc::new(Notify::new()));
+        let gate = lock(&shared.gates).entry(cluster.clone()).or_default().clone();
+        lock(&shared.waiting).insert((by, name.clone()), changed.clone());
+        let turn = gate.enter(|| shared.decide(&priority), &changed).await;
+        lock(&shared.waiting).remove(&(by, name.clone()));
+        let mut session = Self {
+            shared,
+            cluster: cluster.clone(),
+            by,
+            asked,
+            size: 0,
+            gate,
+            turn: None,
+            memory: Memory::default(),
+        };
+        session.resume(turn);
+        session
+    }
+
+    fn resume(&mut self, mut turn: Turn) {
+        self.memory = std::mem::take(&mut *turn.memory);
+        self.turn = Some(turn);
+        self.follow_masks();
+    }
+
+    fn leave(&mut self) {
+        if let Some(mut turn) = self.turn.take() {
+            *turn.memory = std::mem::take(&mut self.memory);
+        }
+    }
+
+    /// Lets other objects take their turns while `work` runs.
+    pub(super) async fn aside<T>(&mut self, work: impl Future<Output = T>) -> T {
+        self.leave();
+        let result = work.await;
+        let turn = self.gate.enter(|| Priority::Revocation, &Notify::new()).await;
+        self.resume(turn);
+        result
+    }
+
+    /// Waits for a call about a key, aside if it may be slow, and counts its timeouts.
+    async fn wait<T, F: Future<Output = Result<T, Error>>>(
+        &mut self,
+        (call, id): (&'static str, &str),
+        request: impl FnOnce(Duration) -> F,
+    ) -> Result<T, Error> {
+        let patience = self.patience(call, id);
+        let request = Box::pin(request(patience));
+        let result = if patience > pace::SLOW { self.aside(request).await } else { request.await };
+        match result {
+            Ok(_) => drop(self.memory.timeouts.remove(&(call, id.to_owned()))),
+            Err(Error::Timeout) => *self.memory.timeouts.entry((call, id.to_owned())).or_default() += 1,
+            Err(_) => {}
+        }
+        result
+    }
+
+    fn patience(&self, call: &'static str, id: &str) -> Duration {
+        let timeouts = self.memory.timeouts.get(&(call, id.to_owned())).copied().unwrap_or_default();
+        pace::patience(call == "DeleteKey", self.size, timeouts)
+    }
+
+    /// Learns which access key IDs are confidential.
+    pub(super) fn follow_masks(&mut self) {
+        self.memory.set_masked(self.shared.decide(Directory::masked_ids));
     }
 
     /// Notes the cluster's UID and generation, and returns whether they have changed.
     pub(super) fn follow(&mut self, generation: (Option<String>, Option<i64>)) -> bool {
-        let is_changed = self.generation.as_ref().is_some_and(|known| *known != generation);
-        self.generation = Some(generation);
+        let is_changed = self.memory.generation.as_ref().is_some_and(|known| *known != generation);
+        self.memory.generation = Some(generation);
         if is_changed {
-            self.reset();
+            self.memory.reset();
         }
         is_changed
     }
 
-    /// Forgets every answer.
-    fn reset(&mut self) {
-        self.connection = None;
-        self.buckets.clear();
-        self.keys.clear();
-    }
-
-    /// Forgets one bucket or key, so that it is read again.
-    pub(super) fn forget(&mut self, id: &str) {
-        self.buckets.remove(id);
-        self.keys.remove(id);
-    }
-
-    pub(super) async fn connect(&mut self, shared: &Shared) -> Result<Arc<Connection>, Failure> {
-        if let Some((at, known)) = &self.connection
-            && at.elapsed() < if known.is_ok() { CONNECTED } else { UNREACHABLE }
+    pub(super) async fn connect(&mut self) -> Result<Arc<Connection>, Failure> {
+        self.shared.decide(|directory| check_namespace(&self.cluster, directory))?;
+        let memory = &mut self.memory;
+        if let Some((at, known)) = &memory.connection
+            && at.elapsed()
+                < if known.as_ref().is_ok_and(|one| trust::has_quorum(&one.health)) {
+                    CONNECTED
+                } else {
+                    UNREACHABLE
+                }
         {
             return known.clone();
         }
-        self.lists.clear();
-        self.buckets.retain(|_, (at, _)| at.elapsed() < RECENT);
-        self.keys.retain(|_, (at, _)| at.elapsed() < RECENT);
-        let connection = Box::pin(connect(shared, &self.cluster)).await.map(Arc::new);
+        // Until the next check for drift, an answer serves when only another object has changed.
+        memory.forget_older_than(self.shared.period() / 2);
+        let connection = Box::pin(connect(self.shared, &self.cluster)).await.map(Arc::new);
         if !connection.as_ref().is_ok_and(|one| trust::doubt(&one.target, &one.health).is_none()) {
-            self.missing.clear();
+            memory.missing.clear();
+            memory.lists.clear();
         }
         if let Ok(connection) = &connection {
             let named = &connection.named.metadata;
-            self.generation.get_or_insert_with(|| (named.uid.clone(), named.generation));
+            memory.generation.get_or_insert_with(|| (named.uid.clone(), named.generation));
         }
-        self.connection = Some((Instant::now(), connection.clone()));
+        memory.connection = Some((Instant::now(), connection.clone()));
         connection
     }
 
-    /// Asks the members in turn until `is_enough`. Otherwise all that are up must have answered (B7).
-    async fn ask<T, F: Future<Output = Result<T, Error>>>(
-        &mut self,
-        connection: &Connection,
-        call: &'static str,
-        request: impl Fn(Client) -> F,
-        is_enough: impl Fn(&T) -> bool,
-    ) -> Result<Vec<T>, Failure> {
-        let (mut answers, mut last) = (Vec::new(), Error::Refused);
-        for client in &connection.clients {
-            self.metrics.called(call);
-            match Box::pin(request(client.clone())).await {
-                Ok(answer) if is_enough(&answer) => return Ok(vec![answer]),
-                Ok(answer) => answers.push(answer),
-                Err(error) => last = error,
-            }
-        }
-        if answers.len() >= trust::witnesses(&connection.health, connection.clients.len()) {
-            return Ok(answers);
-        }
-        self.connection = None;
-        Err(Failure::cluster(format!("{call} failed on a member of GarageCluster {}: {last}", self.cluster)))
+    fn unanswered(&mut self, call: &str, error: Error) -> Failure {
+        self.memory.connection = None;
+        Failure::cluster(format!("{call} failed on a member of GarageCluster {}: {error}", self.cluster))
     }
 
     /// What any member lists for `ListBuckets` or `ListKeys`.
@@ -126,20 +231,47 @@ impl Session {
         connection: &Connection,
         call: &'static str,
     ) -> Result<&Listing, Failure> {
-        if !self.lists.contains_key(call) {
-            let lists = self
-                .ask(connection, call, |client| async move { client.list(call).await }, |_| false)
-                .await?;
+        let is_current = |at: &Instant| at.elapsed() < if *at >= self.asked { LISTED } else { CONNECTED };
+        if !self.memory.lists.get(call).is_some_and(|(at, _)| is_current(at)) {
+            let at = Instant::now();
+            let lists = ask(
+                self.shared,
+                connection,
+                call,
+                |client| async move { client.list(call).await },
+                |_| false,
+            )
+            .await;
             let mut all = Listing::new();
-            for listed in lists.into_iter().flatten() {
+            for mut listed in lists.map_err(|error| self.unanswered(call, error))?.into_iter().flatten() {
+                if call == KEYS {
+                    self.memory.mask(&mut listed.id);
+                }
                 let aliases = all.entry(listed.id).or_default();
                 aliases.extend(listed.global_aliases);
                 aliases.sort();
                 aliases.dedup();
             }
-            self.lists.insert(call, all);
+            self.memory.lists.insert(call, (at, all));
         }
-        Ok(self.lists.entry(call).or_default())
+        Ok(&self.memory.lists.entry(call).or_insert_with(|| (Instant::now(), Listing::new())).1)
+    }
+
+    /// The answers of the members about one bucket: of the first that finds it, or of `all`.
+    async fn read_bucket<F: Future<Output = Result<Option<BucketInfo>, Error>>>(
+        &mut self,
+        connection: &Connection,
+        request: impl Fn(Client) -> F,
+        all: bool,
+    ) -> Result<Vec<BucketInfo>, Failure> {
+        let answers =
+            ask(self.shared, connection, "GetBucketInfo", request, |info| !all && info.is_some()).await;
+        let mut found: Vec<_> =
+            answers.map_err(|error| self.unanswered("GetBucketInfo", error))?.into_iter().flatten().collect();
+        for info in &mut found {
+            self.memory.mask_bucket(info);
+        }
+        Ok(found)
     }
 
     /// The bucket; `None` if no member finds it.
@@ -148,21 +280,14 @@ impl Session {
         connection: &Connection,
         id: &str,
     ) -> Result<Option<BucketInfo>, Failure> {
-        if let Some((_, info)) = self.buckets.get(id) {
+        if let Some((_, info)) = self.memory.buckets.get(id) {
             return Ok(Some(info.clone()));
         }
-        let answers = self
-            .ask(
-                connection,
-                "GetBucketInfo",
-                |client| async move { client.bucket(id).await },
-                Option::is_some,
-            )
-            .await?;
-        let info = answers.into_iter().flatten().next();
+        let info =
+            self.read_bucket(connection, |client| async move { client.bucket(id).await }, false).await?.pop();
         match &info {
-            Some(info) => self.remember_bucket(info.clone()),
-            None => self.unlist("ListBuckets", id),
+            Some(info) => self.memory.remember_bucket(info.clone(), None),
+            None => self.memory.unlist(BUCKETS, id),
         }
         Ok(info)
     }
@@ -174,8 +299,7 @@ impl Session {
         alias: &str,
     ) -> Result<Option<String>, Failure> {
         let request = |client: Client| async move { client.bucket_by_alias(alias).await };
-        let answers = self.ask(connection, "GetBucketInfo", request, Option::is_some).await?;
-        Ok(answers.into_iter().flatten().next().map(|info| info.id))
+        Ok(self.read_bucket(connection, request, false).await?.pop().map(|info| info.id))
     }
 
     /// The bucket as each member that finds it sees it now.
@@ -184,10 +308,15 @@ impl Session {
         connection: &Connection,
         id: &str,
     ) -> Result<Vec<BucketInfo>, Failure> {
-        let answers = self
-            .ask(connection, "GetBucketInfo", |client| async move { client.bucket(id).await }, |_| false)
-            .await?;
-        Ok(answers.into_iter().flatten().collect())
+        self.read_bucket(connection, |client| async move { client.bucket(id).await }, true).await
+    }
+
+    /// The ID that Garage knows. It differs only for a confidential one, and must go nowhere but to Garage and into a Secret.
+    pub(super) async fn unmask(&mut self, connection: &Connection, id: &str) -> Result<String, Failure> {
+        if id.starts_with(import::MASK) && !self.memory.unmasked.contains_key(id) {
+            self.list(connection, KEYS).await?;
+        }
+        Ok(self.memory.unmasked.get(id).map_or(id, String::as_str).to_owned())
     }
 
     /// The key with its secret; `None` if no member finds it.
@@ -196,18 +325,46 @@ impl Session {
         connection: &Connection,
         id: &str,
     ) -> Result<Option<KeyInfo>, Failure> {
-        if let Some((_, info)) = self.keys.get(id) {
+        if let Some((_, info)) = self.memory.keys.get(id) {
             return Ok(Some(info.clone()));
         }
-        let answers = self
-            .ask(connection, "GetKeyInfo", |client| async move { client.key(id).await }, Option::is_some)
-            .await?;
-        let info = answers.into_iter().flatten().next();
-        match &info {
-            Some(info) => self.remember_key(info.clone()),
-            None => self.unlist("ListKeys", id),
+        let (shared, real) = (self.shared, &self.unmask(connection, id).await?);
+        let request = |patience| {
+            ask(
+                shared,
+                connection,
+                "GetKeyInfo",
+                move |client| async move { client.key(real, patience).await },
+                Option::is_some,
+            )
+        };
+        let answers = self.wait(("GetKeyInfo", id), request).await;
+        let mut info =
+            answers.map_err(|error| self.unanswered("GetKeyInfo", error))?.into_iter().flatten().next();
+        match &mut info {
+            Some(info) => {
+                self.memory.mask(&mut info.access_key_id);
+                self.size = self.size.max(info.buckets.len());
+                self.memory.remember_key(info.clone());
+            }
+            None => self.memory.unlist(KEYS, id),
         }
         Ok(info)
+    }
+
+    /// Like [`Self::key`], for a key that rarely exists. One list serves many objects.
+    pub(super) async fn unlikely_key(
+        &mut self,
+        connection: &Connection,
+        id: &str,
+    ) -> Result<Option<KeyInfo>, Failure> {
+        match self.list(connection, KEYS).await {
+            Ok(listed) if !listed.contains_key(id) => return Ok(None),
+            Ok(_) => {}
+            // The token may lack the scope.
+            Err(failure) => tracing::debug!(failure.message, "asking for the key itself"),
+        }
+        self.key(connection, id).await
     }
 
     /// Succeeds once a recorded bucket or key has been missing for long enough on a healthy cluster (B7).
@@ -219,7 +376,7 @@ impl Session {
     ) -> Result<(), Failure> {
         let why = match trust::doubt(&connection.target, &connection.health) {
             Some(doubt) => format!("that is not reliable while {doubt}"),
-            None if self.missing.entry(id.to_owned()).or_insert_with(Instant::now).elapsed()
+            None if self.memory.missing.entry(id.to_owned()).or_insert_with(Instant::now).elapsed()
                 >= trust::CONFIRMATION =>
             {
                 return Ok(());
@@ -229,93 +386,87 @@ impl Session {
         Err(Failure::cluster(format!("Garage does not find {what} {id}, but {why}")))
     }
 
-    pub(super) async fn change(
-        &mut self,
-        shared: &Shared,
-        connection: &Connection,
-        call: &Call,
-    ) -> Result<Reply, Refused> {
-        let unsent = |failure| Refused { kind: None, failure };
-        shared.may_write().map_err(unsent)?;
-        let client =
-            connection.clients.first().ok_or_else(|| unsent(Failure::cluster("no member is running")))?;
-        self.metrics.called(call.name());
-        let reply = match Box::pin(client.change(call)).await {
-            Ok(reply) => reply,
-            Err(error) => {
-                let message = format!("could not {call}: Garage {error}");
-                if let Error::Status { code: 400 | 404 | 409, kind } = error {
-                    // Something is not as it was read.
-                    self.lists.clear();
-                    self.buckets.clear();
-                    self.keys.clear();
-                    return Err(Refused { kind: Some(kind), failure: Failure::new(message) });
+    /// The member that gets a change. Garage makes one change at a time on each member, so a long deletion goes to another.
+    async fn writer<'c>(&self, connection: &'c Connection, call: &Call) -> Result<&'c Client, Failure> {
+        if matches!(call, Call::DeleteKey { key } if self.patience(call.name(), key) > pace::SLOW) {
+            for client in connection.clients.iter().skip(1) {
+                self.shared.metrics.called("GetClusterHealth");
+                if client.health().await.is_ok_and(|health| trust::has_layout(&health)) {
+                    return Ok(client);
                 }
-                // The change may have been made.
-                self.reset();
-                return Err(unsent(Failure::cluster(message)));
             }
+        }
+        connection.clients.first().ok_or_else(|| Failure::cluster("no member is running"))
+    }
+
+    pub(super) async fn change(&mut self, connection: &Connection, call: &Call) -> Result<Reply, Refused> {
+        if matches!(call, Call::CreateBucket { .. } | Call::ImportKey { .. }) {
+            connection.check_quorum()?;
+        }
+        let (client, mut sent) = (self.writer(connection, call).await?, call.clone());
+        if let Some(key) = sent.key_mut() {
+            *key = self.unmask(connection, key).await?;
+        }
+        self.shared.may_write()?;
+        self.shared.metrics.called(call.name());
+        let request = |patience| client.change(&sent, patience);
+        let result = match call {
+            Call::UpdateKey { key, .. } | Call::ExpireKey { key, .. } | Call::DeleteKey { key } => {
+                self.wait((call.name(), key), request).await
+            }
+            _ => Box::pin(request(Duration::ZERO)).await,
         };
+        let mut reply = result.map_err(|error| {
+            let message = format!("could not {call} (Garage: {error})");
+            if let Error::Status { code: 400 | 404 | 409, kind } = error {
+                // Something is not as it was read.
+                self.memory.forget_entries();
+                return Refused { kind: Some(kind), is_answered: true, failure: Failure::new(message) };
+            }
+            // The change may have been made.
+            self.memory.reset();
+            Refused {
+                kind: None,
+                is_answered: matches!(error, Error::Status { .. }),
+                failure: Failure::cluster(message),
+            }
+        })?;
         tracing::debug!(cluster = %self.cluster, change = %call, "changed");
-        match (call, &reply) {
-            (_, Reply::Bucket(info)) => self.remember_bucket(info.clone()),
-            (_, Reply::Key(info)) => {
-                // These responses have no secret.
-                let secret_access_key = match call {
-                    Call::ImportKey { credentials, .. } => Some(credentials.secret.clone()),
-                    _ => self.keys.remove(&info.access_key_id).and_then(|(_, known)| known.secret_access_key),
-                };
-                if secret_access_key.is_some() {
-                    self.remember_key(KeyInfo { secret_access_key, ..info.clone() });
-                }
-            }
-            (Call::DeleteBucket { bucket }, _) => {
-                self.forget(bucket);
-                self.unlist("ListBuckets", bucket);
-                self.keys.values_mut().for_each(|(_, key)| key.buckets.retain(|one| one.id != *bucket));
-            }
-            (Call::DeleteKey { key }, _) => {
-                self.forget(key);
-                self.unlist("ListKeys", key);
-                self.buckets
-                    .values_mut()
-                    .for_each(|(_, bucket)| bucket.keys.retain(|one| one.access_key_id != *key));
-            }
-            (Call::CleanUploads { bucket, .. }, _) => self.forget(bucket),
-            _ => {}
+        self.memory.remember(call, &mut reply);
+        if let Some((bucket, key)) = call.pair() {
+            self.wake_owner::<GarageBucket>(Kind::Bucket, bucket);
+            self.wake_owner::<GarageKey>(Kind::Key, key);
         }
         Ok(reply)
     }
 
-    fn unlist(&mut self, call: &str, id: &str) {
-        if let Some(list) = self.lists.get_mut(call) {
-            list.remove(id);
+    /// Has the other object of a pair show a change in its status.
+    pub(super) fn wake_owner<K: crate::buckets::directory::Indexed>(&self, kind: Kind, id: &str) {
+        let owner = self.shared.decide(|directory| directory.owner::<K>(&self.cluster, id).map(Name::of));
+        if let Some(owner) = owner.filter(|_| kind != self.by) {
+            self.shared.wake(kind, &owner);
         }
     }
 
-    fn remember_key(&mut self, info: KeyInfo) {
-        self.missing.remove(&info.access_key_id);
-        if let Some(list) = self.lists.get_mut("ListKeys") {
-            list.insert(info.access_key_id.clone(), Vec::new());
+    /// Makes changes that do not depend on each other, for as long as one turn may take.
+    pub(super) async fn change_all(&mut self, connection: &Connection, calls: &[Call]) -> Series {
+        let (began, mut series) = (Instant::now(), Series::default());
+        for (index, call) in calls.iter().enumerate() {
+            if index >= SHORTEST_SERIES && began.elapsed() > SLICE {
+                series.is_cut_short = true;
+                break;
+            }
+            match self.change(connection, call).await {
+                Ok(_) => series.done.push(index),
+                Err(refused) => {
+                    series.failure.get_or_insert(refused.failure);
+                    // One bucket that is missing, or whose partition is down, does not hold up the others.
+                    if !refused.is_answered {
+                        break;
+                    }
+                }
+            }
         }
-        self.keys.insert(info.access_key_id.clone(), (Instant::now(), info));
-    }
-
-    /// A bucket lists its keys, so their entries for it are updated too.
-    fn remember_bucket(&mut self, info: BucketInfo) {
-        self.missing.remove(&info.id);
-        if let Some(list) = self.lists.get_mut("ListBuckets") {
-            list.insert(info.id.clone(), info.global_aliases.clone());
-        }
-        for (id, (_, key)) in &mut self.keys {
-            key.buckets.retain(|bucket| bucket.id != info.id);
-            key.buckets.extend(info.key(id).map(|entry| KeyBucket {
-                id: info.id.clone(),
-                global_aliases: info.global_aliases.clone(),
-                local_aliases: entry.bucket_local_aliases.clone(),
-                permissions: entry.permissions,
-            }));
-        }
-        self.buckets.insert(info.id.clone(), (Instant::now(), info));
+        series
     }
 }

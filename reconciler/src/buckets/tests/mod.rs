@@ -1,5 +1,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::needless_pass_by_value)]
 
+mod access;
+
 use std::sync::Arc;
 
 use holdfast_crds::buckets::names::Credentials;
@@ -7,6 +9,7 @@ use holdfast_crds::buckets::{Catalog, GarageBucket, GarageKey, Name, Permissions
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::directory::Directory;
 use super::*;
 use crate::garage::Health;
 use crate::garage::buckets::{BucketInfo, BucketKey, KeyBucket, KeyInfo};
@@ -17,6 +20,28 @@ fn object<K: DeserializeOwned>(name: &str, mut spec: Value, status: Value) -> K 
     spec["clusterRef"] = json!({"name": "garage"});
     let metadata = json!({"name": name, "namespace": "garage", "uid": name, "generation": 1});
     serde_json::from_value(json!({"metadata": metadata, "spec": spec, "status": status})).unwrap()
+}
+
+/// Indexes a catalog.
+fn indexed(catalog: &Catalog) -> Directory {
+    let mut directory = Directory::default();
+    for (name, bucket) in &catalog.buckets {
+        directory.set(name, Some(bucket.clone()));
+    }
+    for (name, key) in &catalog.keys {
+        directory.set(name, Some(key.clone()));
+    }
+    for (name, grant) in &catalog.grants {
+        directory.set_grant(name, Some(grant.clone()));
+    }
+    for uid in &catalog.unreadable {
+        directory.set_readable(uid.clone(), false);
+    }
+    directory
+}
+
+fn now() -> Timestamp {
+    TIME.parse().unwrap()
 }
 
 fn catalog(bucket: &GarageBucket, key: &GarageKey) -> Catalog {
@@ -55,8 +80,8 @@ fn both(bucket: &GarageBucket, key: &GarageKey, catalog: &Catalog, have: Permiss
     let (bucket_info, key_info) = infos(have);
     let listing = [("B".to_owned(), vec!["data".to_owned()])].into();
     [
-        words(&bucket::plan(bucket, &bucket_info, catalog).changes),
-        words(&key::plan(key, &key_info, &listing, catalog).changes),
+        words(&bucket::plan(bucket, &bucket_info, &indexed(catalog), now()).changes),
+        words(&key::plan(key, &key_info, &listing, &indexed(catalog), now()).changes),
     ]
 }
 
@@ -110,7 +135,7 @@ fn an_unreadable_or_missing_object_revokes_nothing() {
         json!({"bucketPermissions": [{"bucketRef": {"name": "data"}, "read": true}]}),
     );
     assert_eq!(both(&bucket, &key, &Catalog::default(), READ), [[""; 0]; 2]);
-    let plan = key::plan(&key, &infos(READ).1, &Listing::new(), &Catalog::default());
+    let plan = key::plan(&key, &infos(READ).1, &Listing::new(), &Directory::default(), now());
     assert!(plan.unresolved.unwrap().is_waiting);
     assert_eq!(plan.after.managed_bucket_grants, ["B"]);
 }
@@ -131,19 +156,19 @@ fn a_dangling_reference_does_not_protect_a_permission_whose_grant_is_gone() {
 fn only_the_owner_deletes_a_bucket() {
     let (owner, key) = recorded(json!({}), json!({}));
     let catalog = catalog(&owner, &key);
-    assert!(bucket::may_delete(&owner, &catalog));
+    assert!(bucket::may_delete(&owner, &indexed(&catalog)));
     for other in [
         object("copy", json!({}), json!({"bucketId": "B"})),
         object("copy", json!({"bucketId": "C"}), Value::Null),
         object("data", json!({"deletionPolicy": "Retain"}), json!({"bucketId": "B"})),
     ] {
-        assert!(!bucket::may_delete(&other, &catalog), "{other:?}");
+        assert!(!bucket::may_delete(&other, &indexed(&catalog)), "{other:?}");
     }
 }
 
 /// Reconciles an existing bucket as the controller does, and stops after `writes` writes.
 fn reconcile(bucket: &mut GarageBucket, info: &mut BucketInfo, key: &GarageKey, writes: usize) {
-    let plan = bucket::plan(bucket, info, &catalog(bucket, key));
+    let plan = bucket::plan(bucket, info, &indexed(&catalog(bucket, key)), now());
     bucket.status = Some(plan.before);
     for change in plan.changes.iter().take(writes) {
         match &change.call {
@@ -186,7 +211,9 @@ fn a_crash_after_any_write_leaves_nothing_behind() {
     for (first, second) in (0..8).flat_map(|first| (0..8).map(move |second| (first, second))) {
         let mut bucket: GarageBucket = object("data", json!({}), Value::Null);
         let plain = bucket.spec.clone();
-        let Call::CreateBucket { alias } = bucket::creation(&bucket, &Listing::new()).unwrap() else {
+        let Call::CreateBucket { alias } =
+            bucket::creation(&bucket, &Listing::new(), &Directory::default()).unwrap()
+        else {
             panic!()
         };
         assert_eq!(bucket::reserved(&bucket, &[("B".to_owned(), vec![alias.clone()])].into()), Some("B"));
@@ -288,16 +315,16 @@ fn what_another_object_uses_through_a_handle_is_not_deleted() {
     let mut moved: GarageBucket = object("moved", json!({"bucketId": "B"}), Value::Null);
     moved.spec.cluster_ref.name = "handle".into();
     catalog.buckets.insert(name.clone(), Arc::new(moved));
-    assert!(!bucket::may_delete(&bucket, &catalog));
+    assert!(!bucket::may_delete(&bucket, &indexed(&catalog)));
 
     let info = KeyInfo { created: from(json!(TIME)), ..infos(READ).1 };
-    assert_eq!(key::shared_with(&key, &info, &catalog), None);
+    assert_eq!(key::shared_with(&key, "K", info.created, &indexed(&catalog)), None);
     let mut is_shared = |change: fn(&mut GarageKey)| {
         let mut moved: GarageKey = object("moved", json!({}), json!({"accessKeyId": "K", "createdAt": TIME}));
         moved.spec.cluster_ref.name = "handle".into();
         change(&mut moved);
         catalog.keys.insert(name.clone(), Arc::new(moved));
-        key::shared_with(&key, &info, &catalog).is_some()
+        key::shared_with(&key, "K", info.created, &indexed(&catalog)).is_some()
     };
     assert!(is_shared(|_| {}));
     assert!(!is_shared(|key| key.status.as_mut().unwrap().created_at = from(json!("2025-01-01T00:00:00Z"))));
@@ -343,8 +370,8 @@ fn an_incomplete_comparison_is_a_difference() {
     let (bucket_info, key_info) = infos(READ);
     let counts = |catalog: &Catalog| {
         [
-            bucket::plan(&bucket, &bucket_info, catalog).differences().len(),
-            key::plan(&key, &key_info, &Listing::new(), catalog).differences().len(),
+            bucket::plan(&bucket, &bucket_info, &indexed(catalog), now()).differences().len(),
+            key::plan(&key, &key_info, &Listing::new(), &indexed(catalog), now()).differences().len(),
         ]
     };
     let mut complete = catalog(&bucket, &key);

@@ -1,0 +1,120 @@
+//! Reconciles the record of a key. It needs no GarageKey, so nothing in the key's namespace can prevent a revocation (B16).
+
+use std::time::Duration;
+
+use holdfast_crds::buckets::{GarageKey, Name};
+use jiff::Timestamp;
+
+use super::connect::leaving;
+use super::session::Session;
+use super::{Kind, Shared, deletion, handover, lock};
+use crate::buckets::directory::Directory;
+use crate::buckets::handover::{Heir, MOVE};
+use crate::buckets::pace::{self, Priority};
+use crate::buckets::record::Record;
+use crate::buckets::{Failure, key};
+
+const RETRY: Duration = Duration::from_secs(10);
+/// Between two looks at a key whose deletion waits, or whose access ends with a recent move.
+const WAITING: Duration = Duration::from_secs(60);
+
+/// What a record needs.
+struct Duty {
+    record: Record<GarageKey>,
+    revokes: bool,
+    deletes: bool,
+    /// It may need a revocation when a recent move no longer counts.
+    revokes_later: bool,
+}
+
+fn duty(name: &Name, directory: &Directory, now: Timestamp) -> Option<Duty> {
+    let record = directory.records::<GarageKey>().get(name)?;
+    let (recorded, id) = (&record.object, record.object.id()?);
+    let owner = directory.owner::<GarageKey>(&recorded.cluster(), id);
+    let created = recorded.status.as_ref().and_then(|status| status.created_at);
+    let is_superseded = match owner {
+        Some(owner) => owner.metadata.uid != recorded.metadata.uid,
+        None => key::shared_with(recorded, id, created, directory).is_some(),
+    };
+    (!is_superseded).then(|| Duty {
+        record: record.clone(),
+        revokes: key::may_exceed_grants(recorded, directory, now),
+        deletes: record.is_deleted && owner.is_none(),
+        revokes_later: now
+            .checked_add(MOVE)
+            .is_ok_and(|later| key::may_exceed_grants(recorded, directory, later)),
+    })
+}
+
+pub(super) async fn reconcile(shared: &Shared, name: &Name) -> Option<Duration> {
+    let current = || shared.decide(|directory| duty(name, directory, Timestamp::now()));
+    let first = current()?;
+    if !first.revokes && !first.deletes {
+        return first.revokes_later.then_some(WAITING);
+    }
+    let mut session = Session::enter(shared, &first.record.object.cluster(), (Kind::Record, name), |_| {
+        Priority::Revocation
+    })
+    .await;
+    let result = Box::pin(act(&mut session, &current()?)).await;
+    let mut attempts = lock(&shared.attempts);
+    let Err(failure) = result else {
+        attempts.remove(&(Kind::Record, name.clone()));
+        return result.unwrap_or_default();
+    };
+    let failures = &mut attempts.entry((Kind::Record, name.clone())).or_default().failures;
+    *failures = failures.saturating_add(1);
+    if failures.is_power_of_two() {
+        tracing::warn!(key = %Name::of(&first.record.object), failure.message, "a revocation is not finished; retrying");
+    }
+    Some(RETRY)
+}
+
+async fn act(session: &mut Session<'_>, duty: &Duty) -> Result<Option<Duration>, Failure> {
+    let (shared, key) = (session.shared, &duty.record.object);
+    session.size = pace::size(key);
+    if duty.revokes && !revoke(session, key).await? {
+        return Ok(Some(Duration::ZERO));
+    }
+    if !duty.deletes {
+        return Ok(None);
+    }
+    let is_awaited = matches!(handover::heir(shared, key).await?, Some(Heir::Accepted(_)));
+    if is_awaited || leaving(shared, &key.metadata, &key.cluster()).await?.is_some() {
+        return Ok(Some(WAITING));
+    }
+    Ok(deletion::finish(session, key).await?.map(|_| WAITING))
+}
+
+/// Revokes what no grant allows, and returns whether that is done.
+async fn revoke(session: &mut Session<'_>, key: &GarageKey) -> Result<bool, Failure> {
+    let (shared, connection) = (session.shared, session.connect().await?);
+    for id in key.ids() {
+        let Some(info) = session.key(&connection, id).await? else {
+            session.confirm_missing(&connection, "key", id)?;
+            if shared.decide(|directory| directory.owner::<GarageKey>(&key.cluster(), id).is_none())
+                && key.ids().count() == 1
+            {
+                shared.remove_record::<GarageKey>(&key.cluster(), id).await?;
+            }
+            continue;
+        };
+        let calls = shared.decide(|directory| key::excess(key, &info, directory, Timestamp::now()));
+        let series = session.change_all(&connection, &calls).await;
+        if !series.done.is_empty() {
+            let done: Vec<String> = series.done.iter().map(|index| calls[*index].to_string()).collect();
+            let note = format!(
+                "No GarageReferenceGrant allows this access any longer: {}",
+                super::object::listed(&done)
+            );
+            shared.event(key, true, "Revoked", &note).await;
+        }
+        if let Some(failure) = series.failure {
+            return Err(failure);
+        }
+        if series.is_cut_short {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}

@@ -1,0 +1,90 @@
+//! Finds the objects that a change affects.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_crds::buckets::{GarageBucket, GarageKey, Name, Referrer};
+
+use super::{Kind, Shared};
+use crate::buckets::directory::{Directory, Indexed, Link};
+
+/// Grants that are applied together cause one round.
+const GATHER: Duration = Duration::from_millis(500);
+
+/// The other namespaces that an object refers to.
+fn other_namespaces(object: &impl Referrer) -> impl Iterator<Item = String> {
+    let own = Name::of(object).namespace;
+    object.references().into_iter().map(|(_, to)| to.namespace).filter(move |namespace| *namespace != own)
+}
+
+/// The status of a grant lists its users.
+fn grants_of(shared: &Shared, directory: &Directory, user: &impl Referrer) {
+    for namespace in other_namespaces(user) {
+        let grants = directory.grants.range(Name::new(&namespace, "")..).map(|(name, _)| name);
+        grants.take_while(|name| name.namespace == namespace).for_each(|name| shared.wake(Kind::Grant, name));
+    }
+}
+
+/// Whether an object waits for a handover, or may be about to make one.
+fn is_in_transit(object: &impl Referrer) -> bool {
+    object.garage_id().is_none() || object.meta().deletion_timestamp.is_some()
+}
+
+pub(super) fn around_bucket(shared: &Shared, directory: &Directory, bucket: &GarageBucket) {
+    let name = Name::of(bucket);
+    let mut of_keys = vec![Link::Refers(name.clone()), Link::AllBuckets(bucket.cluster())];
+    for link in bucket.links() {
+        let (Link::Id(named) | Link::Alias(named)) = &link else { continue };
+        of_keys.push(Link::Uses(named.clone()));
+        let others =
+            directory.linked::<GarageBucket>(&link).filter(|other| is_in_transit(*other)).map(Name::of);
+        others.filter(|other| *other != name).for_each(|other| shared.wake(Kind::Bucket, &other));
+    }
+    for link in &of_keys {
+        directory.linked::<GarageKey>(link).for_each(|key| shared.wake(Kind::Key, &Name::of(key)));
+        directory.linked_records::<GarageKey>(link).for_each(|(record, _)| shared.wake(Kind::Record, record));
+    }
+    grants_of(shared, directory, bucket);
+}
+
+pub(super) fn around_key(shared: &Shared, directory: &Directory, key: &GarageKey) {
+    let name = Name::of(key);
+    for link in key.ids().map(|id| Link::Uses(id.to_owned())).chain([Link::Refers(name.clone())]) {
+        directory
+            .linked::<GarageBucket>(&link)
+            .for_each(|bucket| shared.wake(Kind::Bucket, &Name::of(bucket)));
+    }
+    for link in key.links() {
+        let link = match link {
+            Link::Id(_) | Link::Named(_) | Link::Secret(_) => link,
+            // Only its Secret tells which key an import means.
+            Link::Arriving(cluster) => Link::Deleting(cluster),
+            Link::Deleting(cluster) => Link::Arriving(cluster),
+            _ => continue,
+        };
+        let others = directory.linked::<GarageKey>(&link).filter(|other| is_in_transit(*other)).map(Name::of);
+        others.filter(|other| *other != name).for_each(|other| shared.wake(Kind::Key, &other));
+        directory
+            .linked_records::<GarageKey>(&link)
+            .for_each(|(record, _)| shared.wake(Kind::Record, record));
+    }
+    grants_of(shared, directory, key);
+}
+
+/// Wakes whatever a grant may concern, after each change of who may refer to what.
+pub(super) async fn follow_access(shared: Arc<Shared>) -> &'static str {
+    fn is_affected(object: &impl Referrer) -> bool {
+        is_in_transit(object) || other_namespaces(object).next().is_some()
+    }
+    loop {
+        shared.access.notified().await;
+        shared.decide(|directory| {
+            directory.records::<GarageKey>().keys().for_each(|name| shared.wake(Kind::Record, name));
+            let buckets = directory.buckets.iter().filter(|(_, bucket)| is_affected(&***bucket));
+            buckets.for_each(|(name, _)| shared.wake(Kind::Bucket, name));
+            let keys = directory.keys.iter().filter(|(_, key)| is_affected(&***key));
+            keys.for_each(|(name, _)| shared.wake(Kind::Key, name));
+        });
+        tokio::time::sleep(GATHER).await;
+    }
+}
