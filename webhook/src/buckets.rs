@@ -1,17 +1,20 @@
 //! Admission of GarageBuckets, GarageKeys and GarageReferenceGrants.
 //!
 //! References are validated against live reads, so that a grant counts as soon as it is applied. Most objects have no
-//! reference to another namespace and need no read.
+//! reference to another namespace and need no read. Where there are many buckets or keys, a recent list of them is enough to allow
+//! an object: the reconciler checks again.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
-use holdfast_crds::buckets::{Catalog, Name, Needs, Object, parse_stored};
+use holdfast_crds::buckets::{Catalog, GarageBucket, GarageKey, Name, Needs, Object, parse_stored};
 use holdfast_crds::validate::Fact;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::lookup::Lookups;
 use crate::metrics::VerdictLabels;
@@ -23,6 +26,12 @@ pub const BUCKETS_PATH: &str = "/validate-garage-rajsingh-info-v1beta1-buckets";
 
 /// How many problems one refusal lists.
 const LISTED: usize = 5;
+
+/// A list of at least this many objects is reused.
+const MANY: usize = 200;
+/// For this long.
+const RECENT: Duration = Duration::from_secs(60);
+const PAGE: u32 = 500;
 
 enum Verdict {
     Allowed(Vec<&'static str>),
@@ -68,7 +77,12 @@ async fn validate(kind: &str, request: &Value, lookups: &dyn Lookups) -> Verdict
     let old = Object::parse(kind, &request["oldObject"]);
     let mut problems = object.problems(old.as_ref(), None);
     if let Some(needs) = object.needs().filter(|_| problems.is_empty()) {
-        match lookups.catalog(&needs).await {
+        let mut catalog = lookups.recent_catalog(&needs).await;
+        if !matches!(&catalog, Fact::Known(recent) if object.problems(old.as_ref(), Some(recent)).is_empty())
+        {
+            catalog = lookups.catalog(&needs).await;
+        }
+        match catalog {
             Fact::Known(catalog) => problems = object.problems(old.as_ref(), Some(&catalog)),
             Fact::Unknown(why) => {
                 return Verdict::Undecided(format!("B3: the references cannot be validated now: {why}"));
@@ -84,21 +98,77 @@ async fn validate(kind: &str, request: &Value, lookups: &dyn Lookups) -> Verdict
     }
 }
 
+type Objects<K> = BTreeMap<Name, Arc<K>>;
+
+/// The last long list of one kind.
+pub(crate) struct Recent<K>(Mutex<Option<(Instant, Arc<Objects<K>>)>>);
+
+impl<K> Default for Recent<K> {
+    fn default() -> Self {
+        Self(Mutex::new(None))
+    }
+}
+
+impl<K: Resource<DynamicType = ()> + DeserializeOwned> Recent<K> {
+    fn get(&self) -> Option<Arc<Objects<K>>> {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        last.take_if(|(at, _)| at.elapsed() > RECENT);
+        last.as_ref().map(|(_, objects)| objects.clone())
+    }
+
+    async fn read(
+        &self,
+        client: &Client,
+        namespaces: &[Option<&str>],
+        may_reuse: bool,
+    ) -> kube::Result<Objects<K>> {
+        if let Some(objects) = self.get().filter(|_| may_reuse) {
+            return Ok((*objects).clone());
+        }
+        let objects = list(client, namespaces).await?;
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
+            (objects.len() >= MANY).then(|| (Instant::now(), Arc::new(objects.clone())));
+        Ok(objects)
+    }
+}
+
+/// The last long lists of buckets and keys.
+#[derive(Default)]
+pub(crate) struct Lists {
+    buckets: Recent<GarageBucket>,
+    keys: Recent<GarageKey>,
+}
+
+impl Lists {
+    /// Whether they spare a read.
+    pub(crate) fn cover(&self, needs: &Needs) -> bool {
+        (needs.buckets && self.buckets.get().is_some()) || (needs.keys && self.keys.get().is_some())
+    }
+}
+
 /// Reads what `needs` names. `watched` limits the namespaces that are searched; empty means all.
 pub async fn read_catalog(client: &Client, watched: &[String], needs: &Needs) -> kube::Result<Catalog> {
+    read_with(client, watched, needs, (&Lists::default(), false)).await
+}
+
+/// The same. It keeps long lists in `lists`, and uses those if it `may_reuse` them.
+pub(crate) async fn read_with(
+    client: &Client,
+    watched: &[String],
+    needs: &Needs,
+    (lists, may_reuse): (&Lists, bool),
+) -> kube::Result<Catalog> {
     let everywhere: Vec<Option<&str>> =
         if watched.is_empty() { vec![None] } else { watched.iter().map(|one| Some(one.as_str())).collect() };
     let mut catalog = Catalog::default();
     if needs.buckets {
-        catalog.buckets = list(client, &everywhere).await?;
-        catalog.grants = list(client, &everywhere).await?;
-    } else {
-        let namespaces: Vec<Option<&str>> = needs.grants.iter().map(|one| Some(one.as_str())).collect();
-        catalog.grants = list(client, &namespaces).await?;
+        catalog.buckets = lists.buckets.read(client, &everywhere, may_reuse).await?;
     }
     if needs.keys {
-        catalog.keys = list(client, &everywhere).await?;
+        catalog.keys = lists.keys.read(client, &everywhere, may_reuse).await?;
     }
+    let named: Vec<Option<&str>> = needs.grants.iter().map(|one| Some(one.as_str())).collect();
+    catalog.grants = list(client, if needs.buckets || needs.keys { &everywhere } else { &named }).await?;
     if catalog
         .grants
         .values()
@@ -116,7 +186,7 @@ pub async fn read_catalog(client: &Client, watched: &[String], needs: &Needs) ->
     Ok(catalog)
 }
 
-async fn list<K>(client: &Client, namespaces: &[Option<&str>]) -> kube::Result<BTreeMap<Name, Arc<K>>>
+async fn list<K>(client: &Client, namespaces: &[Option<&str>]) -> kube::Result<Objects<K>>
 where
     K: Resource<DynamicType = ()> + DeserializeOwned,
 {
@@ -126,9 +196,18 @@ where
             Some(namespace) => Api::namespaced_with(client.clone(), namespace, &resource),
             None => Api::all_with(client.clone(), &resource),
         };
-        for DynamicObject { metadata, mut data, .. } in api.list(&ListParams::default()).await? {
-            data["metadata"] = json!(metadata);
-            all.extend(parse_stored::<K>(&data).map(|(object, _)| (Name::of(&object), Arc::new(object))));
+        let mut params = ListParams::default().limit(PAGE);
+        loop {
+            let page = api.list(&params).await?;
+            params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+            for DynamicObject { mut metadata, mut data, .. } in page.items {
+                (metadata.managed_fields, metadata.annotations) = (None, None);
+                data["metadata"] = json!(metadata);
+                all.extend(parse_stored::<K>(&data).map(|(object, _)| (Name::of(&object), Arc::new(object))));
+            }
+            if params.continue_token.is_none() {
+                break;
+            }
         }
     }
     Ok(all)

@@ -14,6 +14,7 @@ use holdfast_crds::node::GarageNode;
 use holdfast_crds::validate::{ClusterView, Fact, Member, Parent, StoredSite};
 use tokio::time::Instant;
 
+use crate::buckets::{Lists, read_with};
 use crate::log_limit::Seldom;
 
 /// Where the server gets facts. Whatever it cannot get it reports as [`Fact::Unknown`]: the rule then refuses.
@@ -31,6 +32,11 @@ pub trait Lookups: Send + Sync + 'static {
 
     /// The buckets, keys and grants that validating an object's references needs, as the API server has them now.
     fn catalog<'a>(&'a self, _needs: &'a Needs) -> BoxFuture<'a, Fact<Catalog>> {
+        Box::pin(std::future::ready(Fact::default()))
+    }
+
+    /// The same with buckets and keys from a recent read, if there is one. It may allow an object, but never refuse one.
+    fn recent_catalog<'a>(&'a self, _needs: &'a Needs) -> BoxFuture<'a, Fact<Catalog>> {
         Box::pin(std::future::ready(Fact::default()))
     }
 
@@ -54,6 +60,8 @@ pub enum CachedNodes {
 /// Returns the GarageNodes of the cluster with this namespace and name.
 type NodeIndex = Box<dyn Fn(&str, &str) -> CachedNodes + Send + Sync>;
 
+const LONGEST_LIST: Duration = Duration::from_secs(20);
+
 /// Lookups over a cache of GarageNodes and a client.
 pub struct KubeLookups {
     client: kube::Client,
@@ -65,6 +73,7 @@ pub struct KubeLookups {
     unmanaged: bool,
     deadline: Duration,
     failed: Seldom,
+    lists: Arc<Lists>,
 }
 
 /// Where a GarageCluster is read; `None` for names that none can have, and that would lead elsewhere. In the stored
@@ -95,6 +104,7 @@ impl KubeLookups {
             unmanaged: false,
             deadline,
             failed: Seldom::default(),
+            lists: Arc::default(),
         }
     }
 
@@ -156,6 +166,23 @@ impl KubeLookups {
         Fact::Known(Some(text))
     }
 
+    async fn read_catalog(&self, needs: &Needs, may_reuse: bool) -> Fact<Catalog> {
+        if let Some(why) = needs.grants.iter().find_map(|namespace| self.unwatched(namespace)) {
+            return Fact::Unknown(why);
+        }
+        let (client, namespaces, needs, lists) =
+            (self.client.clone(), self.namespaces.clone(), needs.clone(), self.lists.clone());
+        // A list that is too long for this request goes on for a while, so that the next request finds it.
+        let read = async move {
+            tokio::time::timeout(LONGEST_LIST, read_with(&client, &namespaces, &needs, (&lists, may_reuse)))
+                .await
+        };
+        match tokio::time::timeout(self.deadline, self.runtime.spawn(read)).await {
+            Ok(Ok(Ok(Ok(catalog)))) => Fact::Known(catalog),
+            _ => Fact::Unknown(Cow::Borrowed("the grants could not be read from the API server")),
+        }
+    }
+
     async fn read_parent(&self, namespace: &str, name: &str) -> Fact<Option<Parent>> {
         let text = match self.read_cluster(namespace, name).await {
             Fact::Known(Some(text)) => text,
@@ -178,17 +205,15 @@ impl Lookups for KubeLookups {
     }
 
     fn catalog<'a>(&'a self, needs: &'a Needs) -> BoxFuture<'a, Fact<Catalog>> {
-        if let Some(why) = needs.grants.iter().find_map(|namespace| self.unwatched(namespace)) {
-            return Box::pin(std::future::ready(Fact::Unknown(why)));
+        self.read_catalog(needs, false).boxed()
+    }
+
+    fn recent_catalog<'a>(&'a self, needs: &'a Needs) -> BoxFuture<'a, Fact<Catalog>> {
+        if self.lists.cover(needs) {
+            self.read_catalog(needs, true).boxed()
+        } else {
+            std::future::ready(Fact::default()).boxed()
         }
-        let (client, namespaces, needs) = (self.client.clone(), self.namespaces.clone(), needs.clone());
-        let read = self.runtime.spawn(async move { crate::read_catalog(&client, &namespaces, &needs).await });
-        let read = tokio::time::timeout(self.deadline, tokio_util::task::AbortOnDropHandle::new(read));
-        read.map(|read| match read {
-            Ok(Ok(Ok(catalog))) => Fact::Known(catalog),
-            _ => Fact::Unknown(Cow::Borrowed("the grants could not be read from the API server")),
-        })
-        .boxed()
     }
 
     fn site<'a>(&'a self, namespace: &'a str, name: &'a str) -> BoxFuture<'a, Fact<Option<StoredSite>>> {
