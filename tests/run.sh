@@ -17,7 +17,7 @@ trap '[ -z "$aside" ] || kill -- "-$aside" 2>/dev/null; rm -rf "$logs"' EXIT
 # Suites that are joined by `+` share one place and run one after the other. Those on real kubelets must: the Nodes of each are in
 # a cgroup that weighs as much as all other suites together, so two of them would starve the rest.
 suites=(kubelet_claims+kubelet+kubelet_migrate service_faults site service:2/2 operate rolls:1/5 removal:1/4 traffic
-  protection service:1/2 writes buckets clients refill flux admission alone agent)
+  buckets protection access service:1/2 writes clients refill flux admission alone agent)
 runs cluster || suites=()
 # Long tests of these suites that are skipped here. `make soak` runs each of these suites in full.
 declare -A soak_only=(

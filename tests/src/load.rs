@@ -243,6 +243,30 @@ impl Store {
         if found == content { Ok(()) } else { Err(Error::other(format!("{key} came back different"))) }
     }
 
+    /// Starts a multipart upload, and returns its ID.
+    pub async fn begin_upload(&self, key: &str) -> Result<String> {
+        let bucket = self.bucket(self.turn()?)?;
+        let url = bucket.create_multipart_upload(Some(&self.credentials), key).sign(SIGNATURE_VALID);
+        let failed =
+            |error: &dyn std::fmt::Display| Error::other(format!("starting the upload of {key}: {error}"));
+        let (status, body) =
+            self.answer(self.http.post(url.as_str())).await.map_err(|error| failed(&error))?;
+        let body = String::from_utf8_lossy(&body);
+        let id = body.split_once("<UploadId>").and_then(|(_, rest)| rest.split_once('<'));
+        id.map(|(id, _)| id.to_owned()).ok_or_else(|| failed(&status))
+    }
+
+    /// Writes the first part of a multipart upload.
+    pub async fn put_part(&self, key: &str, upload: &str, content: Bytes) -> Result<()> {
+        let bucket = self.bucket(self.turn()?)?;
+        let url = bucket.upload_part(Some(&self.credentials), key, 1, upload).sign(SIGNATURE_VALID);
+        let failed =
+            |error: &dyn std::fmt::Display| Error::other(format!("writing a part of {key}: {error}"));
+        let (status, _) =
+            self.answer(self.http.put(url.as_str()).body(content)).await.map_err(|error| failed(&error))?;
+        if status.is_success() { Ok(()) } else { Err(failed(&status)) }
+    }
+
     /// Deletes an object through one endpoint after the other in turn.
     pub async fn delete(&self, key: &str) -> Result<()> {
         let endpoint = self.turn()?;
