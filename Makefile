@@ -43,7 +43,7 @@ test: ## Run everything that CI runs (PART=lint, unit or cluster runs one part)
 # Builds the binaries too, because a suite runs the operator that was built last.
 .PHONY: suite
 suite: ## Run one cluster suite, or its tests that match TEST: make suite NAME=service TEST=a_disk_is
-	@: $(or $(NAME),$(error NAME is missing: one of $(sort $(patsubst tests/tests/%.rs,%,$(wildcard tests/tests/*.rs)) proof)))
+	@: $(or $(NAME),$(error NAME is missing: one of $(sort $(patsubst tests/tests/%.rs,%,$(wildcard tests/tests/*.rs)) access buckets proof)))
 ifneq ($(filter kubelet%,$(NAME)),)
 	@tests/needs.sh kubelet
 	@if tests/cluster/run --check-host >/dev/null; then tests/cluster/programs && tests/assets.sh garage; fi
@@ -101,7 +101,14 @@ bench: ## Measure admission, conversion, proofs, reconciles, refills and buckets
 	    --rounds $(or $(ROUNDS),3) --json "$$out/passes.json"
 	@tests/assets.sh bench && cargo build --locked --workspace --bins --test recovery && \
 	  HOLDFAST_PROGRAM=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench/garage-holdfast cargo test --locked --workspace --test recovery -- --nocapture
-	@HOLDFAST_BUCKETS=$(or $(BUCKETS),50$(COMMA)1000) HOLDFAST_PROGRAM=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench/garage-holdfast \
+	@$(MAKE) --no-print-directory bench-buckets PROGRAM=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench/garage-holdfast
+
+.PHONY: bench-buckets
+bench-buckets: ## Measure only buckets and keys, with a release build or PROGRAM (BUCKETS=50 limits the sizes)
+	@tests/assets.sh $(if $(PROGRAM),,&& cargo build --release --locked --bin garage-holdfast)
+	@cargo build --locked --workspace --bins --test buckets
+	@HOLDFAST_BUCKETS=$(or $(BUCKETS),50$(COMMA)1000) \
+	  HOLDFAST_PROGRAM=$(or $(PROGRAM),$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/release/garage-holdfast) \
 	  cargo test --locked --workspace --test buckets -- --nocapture
 
 # A part that fails does not keep the later ones from running.

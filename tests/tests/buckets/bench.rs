@@ -1,4 +1,4 @@
-//! Measures the creation of many buckets and keys, for `make bench`.
+//! Measures the creation and deletion of many buckets and keys, for `make bench`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,76 +8,124 @@ use holdfast_tests::bed::{Bed, wait};
 use holdfast_tests::product::NAMESPACE;
 use holdfast_tests::suite::TestResult;
 use holdfast_tests::times::sleep;
-use kube::api::PostParams;
+use kube::api::{DeleteParams, DynamicObject, ListParams, PostParams};
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::support::{BUCKET, KEY, World, object, writer_of};
+use crate::support::{BUCKET, KEY, Result, World, eventually, object, writer_of};
 
-/// The numbers of buckets to measure, such as `50,1000`. Each bucket gets a quota and a key.
+/// The numbers of buckets to measure, such as `50,1000`. Each bucket gets a quota and a key, and one more key reads them all.
 pub const SIZES: &str = "HOLDFAST_BUCKETS";
 /// The seconds for which idle calls are counted. Defaults to 300.
 const IDLE: &str = "HOLDFAST_BUCKETS_IDLE";
 const CALLS: &str = "buckets_admin_calls_total";
+const WITHIN: Duration = Duration::from_secs(3000);
 
 pub async fn many_buckets_and_keys_are_measured(bed: Arc<Bed>) -> TestResult {
-    let world = World::new(bed.clone()).await?;
+    let world = World::new(bed).await?;
     let idle: u64 = std::env::var(IDLE).map_or(Ok(300), |seconds| seconds.parse())?;
-    let mut existing = 0;
     for size in std::env::var(SIZES)?.split(',') {
         let size: usize = size.parse()?;
-        let (started, before) = (Instant::now(), world.metric(CALLS, "").await?);
-        let objects = (existing..size).map(|index| format!("bench-{index}")).flat_map(|name| {
-            [
-                (BUCKET, object(BUCKET, &name, json!({"quotas": {"maxSize": "1Gi"}}))),
-                (KEY, object(KEY, &name, writer_of(&name))),
-            ]
-        });
-        let creations: Vec<_> = objects
-            .map(|(kind, object)| {
-                let api = world.api(kind, "objects");
-                async move {
-                    api.create(&PostParams::default(), &serde_json::from_value(object).unwrap())
-                        .await
-                        .map(drop)
-                }
-            })
-            .collect();
-        stream::iter(creations).buffered(4).try_collect::<()>().await?;
-        for kind in [BUCKET, KEY] {
-            wait::until(
-                world.api(kind, "objects"),
-                "all objects to be ready",
-                Duration::from_secs(3000),
-                |seen| {
-                    let ready =
-                        seen.iter().filter(|object| object.data["status"]["phase"] == "Ready").count();
-                    if ready == size { Ok(()) } else { Err(format!("{ready} of {size}")) }
-                },
-            )
-            .await?;
-        }
-        let took = started.elapsed().as_secs();
-        // The statuses of the buckets follow their keys.
-        sleep(Duration::from_secs(10)).await;
-        let settled = world.metric(CALLS, "").await?;
-        assert_eq!(world.counts().await?, (size, size));
+        let everywhere = format!("all-{size}");
+        world.apply(&[object(KEY, &everywhere, json!({"allBuckets": {"read": true}}))]).await?;
+        world.ready(KEY, &everywhere).await?;
+        println!("{size} buckets and {size} keys:");
+        measure(&world, "create", create(&world, size, &everywhere)).await?;
+        assert_eq!(world.counts().await?, (size, size + 1));
+
+        let before = world.metric(CALLS, "").await?;
         sleep(Duration::from_secs(idle)).await;
-        let per_minute = (world.metric(CALLS, "").await? - settled) * 60 / idle.max(1);
-        let leader = bed.leader().await?;
-        let pid = leader.agent.pid_of(NAMESPACE, &leader.pod).ok_or("the leader has no process")?;
-        let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-        let kilobytes: u64 = status
-            .lines()
-            .find_map(|line| line.strip_prefix("VmRSS:")?.split_whitespace().next()?.parse().ok())
-            .ok_or("no VmRSS")?;
-        println!(
-            "{size} buckets and {size} keys ({} of each new): {took} s, {} Admin API calls; then {per_minute} idle calls per minute, {} MB",
-            size - existing,
-            settled - before,
-            kilobytes / 1000
-        );
-        existing = size;
+        let per_minute = (world.metric(CALLS, "").await? - before) * 60 / idle.max(1);
+        println!("  idle: {per_minute} Admin API calls per minute, {} MB", megabytes(&world).await?);
+
+        let store = world.s3(&everywhere, &format!("bench-{size}-0")).await?;
+        let refusal = async {
+            world.delete(KEY, &everywhere).await?;
+            eventually("a refusal", || async {
+                let said =
+                    store.get("nothing").await.err().map(|error| error.to_string()).unwrap_or_default();
+                if said.contains("403") { Ok(()) } else { Err(said.into()) }
+            })
+            .await
+        };
+        measure(&world, "revoke the allBuckets key", refusal).await?;
+        measure(
+            &world,
+            "then delete it",
+            all(&world, KEY, "its deletion", |key| key.metadata.deletion_timestamp.is_none()),
+        )
+        .await?;
+        measure(&world, "delete the rest", delete(&world)).await?;
+        assert_eq!(world.counts().await?, (0, 0));
     }
     Ok(())
+}
+
+async fn measure(world: &World, what: &str, work: impl Future<Output = Result>) -> Result {
+    let (started, before) = (Instant::now(), world.metric(CALLS, "").await?);
+    work.await?;
+    let took = started.elapsed().as_secs();
+    println!("  {what}: {took} s, {} Admin API calls", world.metric(CALLS, "").await? - before);
+    Ok(())
+}
+
+/// Waits until something holds for every object of a kind.
+async fn all(world: &World, kind: &str, what: &str, holds: impl Fn(&DynamicObject) -> bool) -> Result {
+    wait::until(world.api(kind, "objects"), what, WITHIN, |seen| {
+        match seen.iter().filter(|object| !holds(object)).count() {
+            0 => Ok(()),
+            left => Err(format!("{left} are left")),
+        }
+    })
+    .await?;
+    Ok(())
+}
+
+async fn create(world: &World, size: usize, everywhere: &str) -> Result {
+    let objects = (0..size).map(|index| format!("bench-{size}-{index}")).flat_map(|name| {
+        [
+            (BUCKET, object(BUCKET, &name, json!({"quotas": {"maxSize": "1Gi"}}))),
+            (KEY, object(KEY, &name, writer_of(&name))),
+        ]
+    });
+    let creations: Vec<_> = objects
+        .map(|(kind, object)| {
+            let api = world.api(kind, "objects");
+            async move {
+                api.create(&PostParams::default(), &serde_json::from_value(object).unwrap()).await.map(drop)
+            }
+        })
+        .collect();
+    stream::iter(creations).buffered(4).try_collect::<()>().await?;
+    // The status of a bucket follows its keys.
+    all(world, BUCKET, "both keys in each status", |bucket| {
+        bucket.data["status"]["keys"].as_array().is_some_and(|keys| keys.len() == 2)
+    })
+    .await?;
+    all(world, KEY, "all keys to be ready", |key| key.data["status"]["phase"] == "Ready").await?;
+    world.ready(KEY, everywhere).await.map(drop)
+}
+
+async fn delete(world: &World) -> Result {
+    for kind in [KEY, BUCKET] {
+        let api = world.api(kind, "objects");
+        for object in api.list_metadata(&ListParams::default()).await? {
+            api.delete(object.metadata.name.as_deref().unwrap(), &DeleteParams::default()).await?;
+        }
+    }
+    for kind in [KEY, BUCKET] {
+        all(world, kind, "all objects to be gone", |_| false).await?;
+    }
+    Ok(())
+}
+
+/// The leader's resident memory.
+async fn megabytes(world: &World) -> Result<u64> {
+    let leader = world.bed.leader().await?;
+    let pid = leader.agent.pid_of(NAMESPACE, &leader.pod).ok_or("the leader has no process")?;
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let kilobytes = status
+        .lines()
+        .find_map(|line| line.strip_prefix("VmRSS:")?.split_whitespace().next()?.parse::<u64>().ok());
+    Ok(kilobytes.ok_or("no VmRSS")? / 1000)
 }
