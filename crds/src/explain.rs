@@ -510,7 +510,7 @@ table! {
     CredentialsCurrent {
         ImportDisclosed False Act
             "An entry of a Secret that may be confidential was shown as the access key ID. The status now shows a hash."
-            "If the entry is confidential, change its value and delete the GarageKey. Otherwise, label the Secret as the message says.";
+            "If the entry is confidential, change its value and delete the GarageKey. Otherwise, allow the import as the message says.";
         ImportSourceChanged False Act
             "The imported Secret has other credentials than the key, and those do not work yet."
             "Raise spec.rotation.revision to switch to them, or restore the Secret.";
