@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Counts the instructions of the main paths and compares them with those that are kept. They do not depend on what
 # else the machine does; they do depend on the compiler, so one other than theirs is only compared, not judged. They are
-# several times those of a release build, since here most dependencies are not optimized, and what they made of the standard
-# library's generic functions is used again: what matters is that they grow.
+# several times those of a release build, since here the reconciler and most dependencies are not optimized, and what they
+# made of the standard library's generic functions is used again: what matters is that they grow.
 #
 #   tests/instructions.sh           compares; fails when a path takes over 3 % more
 #   tests/instructions.sh update    keeps what it counted
@@ -12,7 +12,7 @@ kept=tests/instructions.txt
 command -v valgrind >/dev/null || { echo "valgrind is missing: install it (Debian: apt-get install valgrind)"; exit 1; }
 # shellcheck source=tests/optimized.bash
 source tests/optimized.bash
-built=$(cargo test "${optimized[@]}" --bench instructions --no-run 2>&1) || { echo "$built"; exit 1; }
+built=$(cargo test "${measured[@]}" --bench instructions --no-run 2>&1) || { echo "$built"; exit 1; }
 program=$(sed -n 's/.*Executable .*(\(.*\))$/\1/p' <<<"$built")
 [ -n "$program" ] || { echo "the benchmark was not built: $built"; exit 1; }
 here=$(rustc --version)

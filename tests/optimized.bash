@@ -1,15 +1,16 @@
-# Sourced by what computes for long: the arguments of a cargo that optimizes the crates that compute, and the model of
-# Garage in them. Their dependencies are those of every other test, so that these are not built again. By the second level: with
-# the first, functions of the standard library are called as the dependencies made them, unoptimized, and simulated schedules take
-# more than twice as long. The standard library does not check itself in them; an overflow still ends a test.
-optimized=(--workspace --locked --features holdfast-reconciler/simulation)
-for package in holdfast-crds holdfast-reconciler; do
-  optimized+=(--config "profile.dev.package.$package.opt-level=2")
-  optimized+=(--config "profile.dev.package.$package.debug-assertions=false")
-  optimized+=(--config "profile.dev.package.$package.overflow-checks=true")
-done
+# Cargo arguments for the tests that compute for long. Dependencies keep the settings of every other test, so that they are not
+# built again. Level 1 is not enough: it calls the dependencies' unoptimized copies of standard library functions, and simulated
+# schedules take more than twice as long. Debug assertions are off; an overflow still fails a test.
+optimize() { # optimize PACKAGE: prints one argument per line
+  printf -- "--config=profile.dev.package.$1.%s\n" opt-level=2 debug-assertions=false overflow-checks=true
+}
+# For the benchmarks. Optimizing the reconciler is the longest step of a clean build, so only its tests are built that way.
+mapfile -t measured < <(optimize holdfast-crds)
+mapfile -t simulated < <(optimize holdfast-crds && optimize holdfast-reconciler)
+measured+=(--locked --features holdfast-reconciler/simulation --workspace)
+simulated+=(--locked --features holdfast-reconciler/simulation --package holdfast-reconciler --lib)
 export HOLDFAST_NO_BED=1
-# As CI builds: instructions differ by it.
+# As in CI: the instruction counts depend on it.
 export CARGO_INCREMENTAL=0
-# Most of a simulated schedule is small allocations: more of them kept at hand are another twentieth.
+# A simulated schedule mostly makes small allocations. A larger cache for them saves 5 %.
 export GLIBC_TUNABLES=glibc.malloc.tcache_count=500

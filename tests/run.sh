@@ -12,13 +12,16 @@ runs() { [ "${only:-$1}" = "$1" ]; }
 logs=$(mktemp -d)
 aside=
 trap '[ -z "$aside" ] || kill -- "-$aside" 2>/dev/null; rm -rf "$logs"' EXIT
-# The longest first, so that none runs alone at the end, and those apart that keep a processor busy: `traffic`, `clients`, `admission`.
+# The longest first, so that none runs alone at the end, and those apart that keep a processor busy: `traffic`, `clients`.
 # `service:1/2` is the first half of that suite's tests.
 # Suites that are joined by `+` share one place and run one after the other. Those on real kubelets must: the Nodes of each are in
 # a cgroup that weighs as much as all other suites together, so two of them would starve the rest.
-suites=(kubelet_claims+kubelet+kubelet_migrate service_faults site service:2/2 operate rolls:1/5 removal:1/4 traffic
-  buckets protection access service:1/2 writes clients refill flux admission alone agent)
-runs cluster || suites=()
+suites=(kubelet_claims+kubelet+kubelet_migrate service_faults site service:2/2 operate rolls:1/5 removal:1/4 alone
+  traffic buckets protection access writes clients refill flux service:1/2 agent)
+# These run after all others. `admission` rotates certificates that live for a minute and allows no failed request, so a stall of
+# a few seconds on a full machine fails it.
+apart=(admission)
+runs cluster || suites=() apart=()
 # Long tests of these suites that are skipped here. `make soak` runs each of these suites in full.
 declare -A soak_only=(
   [kubelet_claims]=the_member_of_a_dead_node_gets_new_claims_and_nothing_is_lost
@@ -92,12 +95,16 @@ computing() {
   runs unit || return 0
   # shellcheck source=tests/optimized.bash
   source tests/optimized.bash
-  local benchmarks=(--bench conversion --bench proof --bench serving --bench passes)
-  quietly 'the optimized build' nice -n 19 cargo test "${optimized[@]}" --lib "${benchmarks[@]}" --no-run
+  local libraries=(--workspace --exclude holdfast-reconciler --locked --lib)
+  local benchmarks=("${measured[@]}" --bench conversion --bench proof --bench serving --bench passes)
+  quietly 'the build of the unit tests' nice -n 19 cargo test "${libraries[@]}" --no-run
+  quietly 'the optimized build of the reconciler' nice -n 19 cargo test "${simulated[@]}" --no-run
+  quietly 'the build of the benchmarks' nice -n 19 cargo test "${benchmarks[@]}" --no-run
   # These wait for answers with deadlines, which the least weight misses on a full machine.
   weight 5
-  quietly 'unit and property tests' tests/simulation.sh 50000 tests
-  quietly 'benchmarks, in short' cargo test "${optimized[@]}" "${benchmarks[@]}" -- --test
+  quietly 'unit and property tests' cargo test "${libraries[@]}" --no-fail-fast
+  quietly 'unit and property tests of the reconciler' tests/simulation.sh 50000 tests
+  quietly 'benchmarks, in short' cargo test "${benchmarks[@]}" -- --test
   weight 19
   quietly 'simulation' nice -n 19 tests/simulation.sh 50000 long # `make soak` simulates a million
   if command -v valgrind >/dev/null; then
@@ -139,6 +146,8 @@ elif step 'the product' cargo build --locked --workspace "${all[@]}"; then
     for one in ${name//+/ }; do timed_suite "$one"; done &
     running[$!]=$name
   done
+  [ "${#running[@]}" = 0 ] || wait "${!running[@]}"
+  for name in "${apart[@]}"; do timed_suite "$name"; done
   wait
   aside=
   caught=

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The tests of the libraries, optimized, with all that takes too long otherwise: the whole sweeps of faults, every order of
+# The tests of the reconciler, optimized, with all that takes too long otherwise: the whole sweeps of faults, every order of
 # events of the models, SCHEDULES simulated schedules (100000), and every seeded bug caught.
 # Usage: tests/simulation.sh [SCHEDULES [PART]]    PART is `tests`, or `long` for those that `cargo test` ignores; else both
 #
@@ -11,9 +11,9 @@ source tests/optimized.bash
 # Being set, it also makes the sweeps whole.
 export HOLDFAST_SIM_SCHEDULES=${1:-100000}
 begun=$SECONDS
-cargo test "${optimized[@]}" --lib --no-run
+cargo test "${simulated[@]}" --no-run
 echo "built in $((SECONDS - begun)) s"
 begun=$SECONDS
-[ "${2:-}" = long ] || cargo test "${optimized[@]}" --lib --no-fail-fast
-[ "${2:-}" = tests ] || cargo test "${optimized[@]}" --lib --no-fail-fast -- --ignored --nocapture
+[ "${2:-}" = long ] || cargo test "${simulated[@]}" --no-fail-fast
+[ "${2:-}" = tests ] || cargo test "${simulated[@]}" --no-fail-fast -- --ignored --nocapture
 echo "ran in $((SECONDS - begun)) s"
