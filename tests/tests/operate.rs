@@ -276,8 +276,7 @@ async fn the_plugin_gives_no_answer_while_the_operator_is_stopped(bed: Arc<Bed>)
     says(&pipeline("wait --for next --timeout 5m", 0).await?, &["AllCaughtUp"]);
 
     scale("0").await?;
-    let ours = "app.kubernetes.io/instance=garage-holdfast,pod-template-hash";
-    bed.kubectl(&["-n", NAMESPACE, "wait", "--for=delete", "pods", "-l", ours, "--timeout=2m"]).await?;
+    wait_until_the_operator_is_gone(&bed).await?;
     assert_eq!(condition(&site().get(&bed.client).await?.data, "DisruptionAllowed")["status"], "True");
     for goal in ["next", "redundancy", "release", "replacement"] {
         says(&pipeline(&format!("wait --for {goal} --timeout 1s"), 4).await?, &["No operator is running"]);
@@ -419,12 +418,29 @@ async fn beside_another_operator_a_site_is_proven_and_a_member_is_held_and_retur
     Ok(())
 }
 
+/// Not `helm uninstall --wait`, which sometimes fails in Helm 4 while an object is terminating.
+async fn uninstall(bed: &Bed) -> TestResult {
+    bed.helm(&["uninstall", NAMESPACE, "--namespace", NAMESPACE]).await?;
+    wait_until_the_operator_is_gone(bed).await
+}
+
+async fn wait_until_the_operator_is_gone(bed: &Bed) -> TestResult {
+    let ours = "app.kubernetes.io/instance=garage-holdfast,pod-template-hash";
+    bed.kubectl(&["-n", NAMESPACE, "wait", "--for=delete", "pods", "-l", ours, "--timeout=2m"]).await?;
+    Ok(())
+}
+
 async fn after_an_uninstall_garage_runs_on_and_a_new_installation_takes_up_the_site(
     bed: Arc<Bed>,
 ) -> TestResult {
     let site = site();
+    // If the member missed a write when it stopped, its return is followed by a proof.
+    bed.wait_at_rest(&site, STEP).await?;
+    if standing(&bed, &site).await?.replicated["reason"] == "Verifying" {
+        says(&plugin(&bed, "wait -n objects site-a --timeout 15m", 0).await?, &["Verified"]);
+    }
     let before = standing(&bed, &site).await?;
-    bed.helm(&["uninstall", NAMESPACE, "--namespace", NAMESPACE, "--wait", "--timeout", "3m"]).await?;
+    uninstall(&bed).await?;
     let left = bed.kubectl(&["get", "crd", CRD, "-o", "name"]).await?;
     says(&left, &[CRD]);
     assert_eq!(standing(&bed, &site).await?, before, "Garage, its Pods and the object are as they were");
@@ -446,7 +462,7 @@ async fn who_leaves_for_good_by_the_documentation_leaves_only_the_disks(bed: Arc
     let (_, steps) = page.split_once("## Uninstall").unwrap();
     let blocks: Vec<&str> = steps.split("```").skip(1).step_by(2).collect();
     assert_eq!(blocks.len(), 2, "{blocks:?}");
-    bed.helm(&["uninstall", NAMESPACE, "--namespace", NAMESPACE, "--wait", "--timeout", "3m"]).await?;
+    uninstall(&bed).await?;
     for block in blocks {
         let script = block.strip_prefix("sh\n").unwrap();
         println!("{script}\n{}", bed.shell(&format!("set -eu\n{script}")).await?);
