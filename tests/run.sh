@@ -12,20 +12,21 @@ runs() { [ "${only:-$1}" = "$1" ]; }
 logs=$(mktemp -d)
 aside=
 trap '[ -z "$aside" ] || kill -- "-$aside" 2>/dev/null; rm -rf "$logs"' EXIT
-# The longest first, so that none runs alone at the end, and those apart that keep a processor busy: `traffic`, `clients`.
+# The longest first, so that none runs alone at the end.
 # `service:1/2` is the first half of that suite's tests.
 # Suites that are joined by `+` share one place and run one after the other. Those on real kubelets must: the Nodes of each are in
 # a cgroup that weighs as much as all other suites together, so two of them would starve the rest.
-suites=(kubelet_claims+kubelet+kubelet_migrate service_faults site service:2/2 operate rolls:1/5 removal:1/4 alone
-  traffic buckets protection access writes clients refill flux service:1/2 agent)
-# These run after all others. `admission` rotates certificates that live for a minute and allows no failed request, so a stall of
-# a few seconds on a full machine fails it.
+suites=(kubelet_claims+kubelet+kubelet_migrate service_faults site service:2/2 operate alone rolls:1/5 buckets access protection
+  writes removal:2/8 refill:1/2 flux traffic service:1/2 agent)
+# These run after all others. `admission` keeps more than one processor busy, and allows no failed request while it rotates
+# certificates that live for a minute.
 apart=(admission)
 runs cluster || suites=() apart=()
 # Long tests of these suites that are skipped here. `make soak` runs each of these suites in full.
 declare -A soak_only=(
   [kubelet_claims]=the_member_of_a_dead_node_gets_new_claims_and_nothing_is_lost
   [service]=a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost
+  [traffic]='a_site_that_is_written_to_all_the_time unfinished_uploads_are_ended'
 )
 # A missing Helm, Prometheus or mdBook must fail the tests that need it.
 unset HOLDFAST_SKIP_MISSING_TOOLS
@@ -88,6 +89,12 @@ without_a_bed() {
 # Of this session among the others, as `nice` counts it. Where the kernel does not weigh sessions, `nice` itself does it.
 weight() { { echo "$1" >/proc/self/autogroup; } 2>/dev/null; }
 lints() { quietly 'lints' nice -n 19 cargo clippy --workspace --all-targets --features holdfast-alone/try --locked -- -D warnings; }
+# CI ends after 90 minutes. On a slow machine, a long step that can no longer end in time is skipped and named.
+may_begin() { # may_begin NAME LATEST-MINUTE
+  [ -n "${HOLDFAST_BEGAN:-}" ] && [ "$(($(date +%s) - HOLDFAST_BEGAN))" -gt "$(($2 * 60))" ] || return 0
+  echo "$1" >>"$logs/not begun"
+  return 1
+}
 # What computes, beside the suites: in the order in which a mistake is likeliest to show.
 computing() {
   weight 19
@@ -96,25 +103,35 @@ computing() {
   # shellcheck source=tests/optimized.bash
   source tests/optimized.bash
   local libraries=(--workspace --exclude holdfast-reconciler --locked --lib)
+  local reconciler=(cargo test --package holdfast-reconciler --locked --lib) is_optimized=
   local benchmarks=("${measured[@]}" --bench conversion --bench proof --bench serving --bench passes)
   quietly 'the build of the unit tests' nice -n 19 cargo test "${libraries[@]}" --no-run
-  quietly 'the optimized build of the reconciler' nice -n 19 cargo test "${simulated[@]}" --no-run
-  quietly 'the build of the benchmarks' nice -n 19 cargo test "${benchmarks[@]}" --no-run
+  if may_begin 'the whole sweeps of faults and the long simulation' 55; then
+    is_optimized=1 reconciler=(tests/simulation.sh 50000 tests)
+    quietly 'the optimized build of the reconciler' nice -n 19 cargo test "${simulated[@]}" --no-run
+  else
+    quietly 'the build of the tests of the reconciler' nice -n 19 "${reconciler[@]}" --no-run
+  fi
   # These wait for answers with deadlines, which the least weight misses on a full machine.
   weight 5
   quietly 'unit and property tests' cargo test "${libraries[@]}" --no-fail-fast
-  quietly 'unit and property tests of the reconciler' tests/simulation.sh 50000 tests
-  quietly 'benchmarks, in short' cargo test "${benchmarks[@]}" -- --test
+  quietly 'unit and property tests of the reconciler' "${reconciler[@]}"
   weight 19
-  quietly 'simulation' nice -n 19 tests/simulation.sh 50000 long # `make soak` simulates a million
+  if [ -n "$is_optimized" ] && may_begin 'the long simulation' 74; then
+    quietly 'simulation' nice -n 19 tests/simulation.sh 50000 long # `make soak` simulates a million
+  fi
+  may_begin 'the short benchmarks and the instruction counts' 72 || return 0
+  quietly 'the build of the benchmarks' nice -n 19 cargo test "${benchmarks[@]}" --no-run
   if command -v valgrind >/dev/null; then
     quietly 'instructions' nice -n 19 tests/instructions.sh
   else
     echo 'valgrind is missing: instructions are not counted'
   fi
+  weight 5
+  quietly 'benchmarks, in short' cargo test "${benchmarks[@]}" -- --test
 }
 
-touch "$logs/failed" "$logs/failed suites" "$logs/times"
+touch "$logs/failed" "$logs/not begun" "$logs/failed suites" "$logs/times"
 if runs lint; then
   step formatting cargo fmt --all --check
   # Advisories need their database, which is not reachable everywhere: the workflow asks it.
@@ -130,7 +147,7 @@ elif step 'the product' cargo build --locked --workspace "${all[@]}"; then
 
   # In a session of its own, which has a weight of its own: it must not starve a control plane.
   export logs only
-  export -f computing lints runs weight quietly took fail
+  export -f computing may_begin lints runs weight quietly took fail
   declare -A running=()
   if runs unit; then
     without_a_bed &
@@ -186,5 +203,7 @@ fi
 echo
 skipped=0
 if grep -hs '^kubelet[a-z_]*: skipped' "$logs/suite kubelet"*.log; then skipped=$(cat "$logs/suite kubelet"*.log | grep -c '^test .* ignored$'); fi
+sed 's/^/skipped for lack of time (make test PART=unit runs it): /' "$logs/not begun"
+skipped=$((skipped + $(wc -l <"$logs/not begun")))
 echo "$passed passed, $failed failed$([ "$skipped" = 0 ] || echo ", $skipped skipped")"
 [ ! -s "$logs/failed" ] && { [ "$passed" -gt 0 ] || [ "$only" = lint ]; }

@@ -36,7 +36,7 @@ fn main() -> ExitCode {
     suite::run(
         "removal",
         &bed::Options::default(),
-        // `make test` runs the first two.
+        // `make test` runs the second.
         vec![
             test!(a_pool_of_four_shrinks_to_three_and_the_member_stays_away),
             test!(a_dead_member_of_four_on_claims_is_removed_and_its_claims_are_deleted),

@@ -21,6 +21,7 @@ fn main() -> ExitCode {
         "traffic",
         &bed::Options::default(),
         vec![
+            test!(sites_of_the_newest_and_the_oldest_garage_come_up),
             test!(a_site_that_is_written_to_all_the_time_is_proven_on_the_newest_and_the_oldest_garage),
             test!(unfinished_uploads_are_ended_only_after_a_proof_has_synced_the_tables),
             test!(
@@ -30,16 +31,18 @@ fn main() -> ExitCode {
     )
 }
 
+async fn sites_of_the_newest_and_the_oldest_garage_come_up(bed: Arc<Bed>) -> TestResult {
+    bed.stand().await?;
+    let (newest, oldest) = (site(0, assets::GARAGE), site(1, assets::OLDEST_GARAGE));
+    tokio::try_join!(newest.bring_up(&bed), oldest.bring_up(&bed))?;
+    Ok(())
+}
+
 async fn a_site_that_is_written_to_all_the_time_is_proven_on_the_newest_and_the_oldest_garage(
     bed: Arc<Bed>,
 ) -> TestResult {
-    bed.stand().await?;
-    let one = async |number: usize, garage: &str| -> TestResult {
-        let site = site(number, garage);
-        site.bring_up(&bed).await?;
-        proven_under_load(&bed, &site).await
-    };
-    tokio::try_join!(one(0, assets::GARAGE), one(1, assets::OLDEST_GARAGE))?;
+    let (newest, oldest) = (site(0, assets::GARAGE), site(1, assets::OLDEST_GARAGE));
+    tokio::try_join!(proven_under_load(&bed, &newest), proven_under_load(&bed, &oldest))?;
     Ok(())
 }
 
