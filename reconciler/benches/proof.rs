@@ -35,7 +35,10 @@ fn main() {
     let mut criterion = clock::criterion();
     let mut group = criterion.benchmark_group("a step of the proof");
     group.sampling_mode(SamplingMode::Flat);
-    for nodes in [3, 32, 256] {
+    // The short run of `make test` is not optimized, and would take minutes to set up the largest site.
+    let is_short = std::env::args().any(|argument| argument == "--test");
+    let sizes: &[usize] = if is_short { &[3, 32] } else { &[3, 32, 256] };
+    for &nodes in sizes {
         let site = scanning::Site::of(nodes);
         let status = serde_json::to_vec(&site.step().redundancy).unwrap();
         println!("{nodes} nodes: {} bytes of status", status.len());
