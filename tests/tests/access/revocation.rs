@@ -16,6 +16,8 @@ use crate::support::{BUCKET, GRANT, KEY, Result, eventually, object, text, write
 use crate::tenant::{Shared, accepted, grant, refused, secret};
 
 const CLUSTER: &str = "GarageCluster";
+/// Longer than the operator reuses the health and the lists of a cluster.
+const REUSED: Duration = Duration::from_secs(16);
 
 fn inject(proxies: &[AdminProxy], call: &str, fault: &Fault) {
     for proxy in proxies {
@@ -288,6 +290,7 @@ pub async fn a_revocation_needs_no_list_and_no_quorum_of_every_partition(bed: Ar
         // Garage cuts a list of 10,000 buckets, which makes it as useless as this one.
         let proxies = [bed.admin_proxy(&world.members[0])?, bed.admin_proxy(&world.members[1])?];
         inject(&proxies, "ListBuckets", &Fault::Garbage("{}"));
+        holdfast_tests::times::sleep(REUSED).await;
         world.create(&[object(BUCKET, "too-early", json!({}))]).await?;
         world.until(BUCKET, "too-early", |bucket| bucket["status"]["phase"] == "Pending").await?;
         world.create(&[by_alias(false)]).await?;

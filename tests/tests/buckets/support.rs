@@ -155,7 +155,12 @@ impl World {
     pub async fn until(&self, kind: &str, name: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
         eventually(&format!("{kind} {name}"), || async {
             let object = self.get(kind, name).await?;
-            if holds(&object) { Ok(object) } else { Err(object["status"].to_string().into()) }
+            if holds(&object) {
+                return Ok(object);
+            }
+            // The summary of a run keeps only the start of this line.
+            let status = &object["status"];
+            Err(format!("{}, {}: {status}", status["phase"], condition(&object, "Ready")["message"]).into())
         })
         .await
     }
