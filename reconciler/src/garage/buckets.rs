@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::{Client, Error, StatusKind};
 
 /// Garage cuts a list at this length without saying so.
-const LIST_LIMIT: usize = 10_000;
+pub(super) const LIST_LIMIT: usize = 10_000;
 /// Garage abandons a call when its client disconnects. Within `CreateBucket`, that can leave a bucket without a name.
 const CREATION_DEADLINE: Duration = Duration::from_secs(60);
 
@@ -277,7 +277,7 @@ fn without_nulls(value: Value) -> Value {
     if members.is_empty() { Value::Null } else { Value::Object(members) }
 }
 
-fn with_id(call: &str, id: &str) -> String {
+pub(super) fn with_id(call: &str, id: &str) -> String {
     with_parameter(call, "id", id)
 }
 
@@ -292,7 +292,7 @@ fn with_parameter(call: &str, name: &str, value: &str) -> String {
     })
 }
 
-fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
+pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
     serde_json::from_slice(body).map_err(|_| Error::Malformed)
 }
 

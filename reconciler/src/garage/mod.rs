@@ -9,6 +9,7 @@ pub(crate) mod buckets;
 mod client;
 mod database;
 mod error;
+pub mod ledger;
 mod metrics;
 mod secret;
 mod tls;
