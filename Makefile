@@ -112,10 +112,10 @@ bench-buckets: ## Measure only buckets and keys, with a release build or PROGRAM
 	  cargo test --locked --workspace --test buckets -- --nocapture
 
 # A part that fails does not keep the later ones from running.
-SOAK_PARTS := disruptions suites proofs kubelets
+SOAK_PARTS := disruptions suites proofs rebuilds kubelets
 
 .PHONY: soak $(addprefix soak-,$(SOAK_PARTS))
-soak: ## Run disruptions for MINUTES (default 60, from SEED) and the long suites: about 6 hours (PART=disruptions, suites, proofs or kubelets runs one part)
+soak: ## Run disruptions for MINUTES (default 60, from SEED) and the long suites: about 6 hours (PART=disruptions, suites, proofs, rebuilds or kubelets runs one part)
 	@: $(if $(filter-out $(SOAK_PARTS),$(PART)),$(error PART must be one of: $(SOAK_PARTS)))
 	@tests/needs.sh soak
 	@tests/assets.sh
@@ -140,6 +140,9 @@ soak-proofs:
 	HOLDFAST_GARAGE=2.0.0 cargo test --locked --workspace --test proof
 	cargo test --locked --workspace --features holdfast-tests/simulation --test model
 	HOLDFAST_REAL_TIMES=1 cargo test --locked --workspace --test proof
+
+soak-rebuilds:
+	cargo test --locked --workspace --test rebuild
 
 soak-kubelets:
 	$(MAKE) suite NAME=kubelet_claims

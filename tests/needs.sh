@@ -40,6 +40,7 @@ if [[ $target =~ ^(test|soak)$ ]]; then
   need bsdutils script
   need_faketime
   need busybox busybox
+  need jq jq
   need lua5.1 lua5.1
   # Without it, instructions are not counted.
   has valgrind || optional+=(valgrind)

@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [disruptions, suites, proofs, kubelets]
+        part: [disruptions, suites, proofs, rebuilds, kubelets]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     env:

@@ -87,6 +87,8 @@ pub struct ClaimSpec {
     pub labels: BTreeMap<String, String>,
     /// The user's annotations.
     pub annotations: BTreeMap<String, String>,
+    /// The backup that it starts from, if it is one of the first claims of its site.
+    pub data_source_ref: Option<Value>,
 }
 
 /// A volume as a GarageNode writes it.
@@ -139,6 +141,7 @@ impl Written {
             selector: volume.selector.clone(),
             labels: volume.labels.clone(),
             annotations: volume.annotations.clone(),
+            data_source_ref: volume.data_source_ref.clone(),
         })))
     }
 }

@@ -22,11 +22,12 @@ use crate::site::condition::{self, Problem};
 use crate::site::member::Roster;
 use crate::site::model::Site;
 use crate::site::record::{self, Record};
+use crate::site::recovery::Recovery;
 use crate::site::secrets::{self, Ready};
 use crate::site::{
     Input, PoolStep, Settings, adoption, clients, connect, eviction, image, last_run, layout,
-    lifecycle_guard, node_status, objects, pods, removed, restart, rolling, running, spec, speed, status,
-    tokens, upgrade, workers,
+    lifecycle_guard, node_status, objects, owners, pods, removed, restart, rolling, running, spec, speed,
+    status, tokens, upgrade, workers,
 };
 
 /// The names of the Secrets that a reconcile must read for this cluster, given those that it has. None if the operator runs no
@@ -201,6 +202,8 @@ fn plan(
     let (pools, members) = declared.members(input, now, &mut problems);
     let mut hands = condition::other_hands(cluster, records);
     hands.extend(node_local::roster::retiring(&pools));
+    let recovery = Recovery::read(&site.id, input);
+    hands.extend(recovery.pause());
     let may_start = hands.is_empty() && !members.stopped;
     if *runs_claims {
         let may_change = may_start && secrets.is_some();
@@ -223,10 +226,14 @@ fn plan(
         lifecycle_guard::plan(site, &members, input, now, &mut step.actions);
     }
     let apart = connect::apart(&members, input);
-    connect::plan(&members, &apart, input, &mut step.actions);
+    connect::plan(&members, &apart, &recovery, input, &mut step.actions);
     workers::plan(site, &members, input, &mut step);
     let refills = speed::plan(site, &members, input, now, &mut step);
-    layout::plan(site, &members, input, cluster, hands.is_empty(), &mut step.actions, &mut problems);
+    let doubt = recovery.doubt(input);
+    let may_assign = hands.is_empty() && doubt.is_none();
+    problems.extend(doubt);
+    layout::plan(site, &members, input, cluster, may_assign, &mut step.actions, &mut problems);
+    recovery.plan(&members, input, &mut step);
     clients::plan(&members, input, now, &mut step, &mut problems);
     if let Some(time) = condition::waiting(&members, input, &mut problems) {
         step.wake_within(time);
@@ -256,6 +263,7 @@ fn plan(
     node_status::plan(site, &members, input, &refills, now, &mut step.actions);
     if hands.is_empty() {
         adoption::plan(input.observation, records, &mut step.actions);
+        owners::plan(site, kubernetes, &mut step.actions);
     }
     step
 }
@@ -269,6 +277,10 @@ fn plan_secrets(
     problems: &mut Vec<Problem>,
 ) -> Option<Ready> {
     let have = &input.observation.kubernetes.secrets;
+    if let Some(message) = secrets::outlived(site, &input.observation.kubernetes) {
+        problems.push(Problem::new(PoolsReason::ConfigurationInvalid, message));
+        return None;
+    }
     match secrets::plan(site, cluster.annotations(), have, input.entropy, cluster.resource_version()) {
         secrets::Plan::Ready(ready, actions) => {
             step.actions.extend(actions);
@@ -293,8 +305,9 @@ fn plan_workloads(
 ) {
     let (site, ready, view) = (on_claims.site, on_claims.ready, &on_claims.input.observation.kubernetes);
     let mut current = objects::plan_shared(site, ready, view, &mut step.actions, problems);
+    let held = on_claims.input.held;
     let pools_current =
-        node_local::workloads::plan(site, ready, view, &mut current, &mut step.actions, problems);
+        node_local::workloads::plan(site, ready, view, held, &mut current, &mut step.actions, problems);
     if on_claims.plan(&mut current, step, problems) && pools_current {
         objects::drop_old_configs(site, &current, view, &mut step.actions);
     }

@@ -7,12 +7,13 @@ use std::collections::BTreeMap;
 use holdfast_crds::conditions::{Condition, ConditionType};
 use jiff::Timestamp;
 use serde::Serialize;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::act::{Action, Kind, Target};
 #[allow(deprecated)]
 pub use crate::compat::items::NODES_INTERVAL;
 use crate::node_names::Places;
+use crate::site::recovery::Past;
 use crate::site::status::ClusterPart;
 pub use crate::status_merge::merge_conditions;
 pub(crate) use crate::status_merge::replacing;
@@ -85,6 +86,26 @@ impl Parts {
         self.pool.clone_from(&step.status);
         for (kind, condition) in step.status.iter().flat_map(|part| &part.conditions) {
             self.set(*kind, condition.clone());
+        }
+    }
+
+    /// Adds what the status lost to the records of this reconcile. `stored` is the status that was read.
+    pub(crate) fn recover(&mut self, past: &Past, stored: &Value) {
+        let mut append = |field: &'static str, list: &str, items: Value, empty: Value| {
+            let Some(items) = items.as_array().filter(|items| !items.is_empty()) else { return };
+            let record = self.records.get(field).map_or_else(|| Some(stored[field].clone()), Clone::clone);
+            let mut record = record.filter(Value::is_object).unwrap_or(empty);
+            let have = record[list].as_array().into_iter().flatten();
+            record[list] = items.iter().chain(have).cloned().collect();
+            self.records.insert(field, Some(record));
+        };
+        append("memberRemoval", "removed", json!(past.removed), json!({ "acceptsRequests": false }));
+        append("spentRequests", "replacedIdentities", json!(past.replaced_identities), json!({}));
+        if let Some(pool) = self.pool.as_mut().filter(|_| !past.group_members.is_empty()) {
+            let have =
+                pool.fields.get("groupMembers").and_then(Value::as_array).into_iter().flatten().cloned();
+            let all = have.chain(past.group_members.iter().map(|member| json!(member))).collect();
+            pool.fields.insert("groupMembers".to_owned(), all);
         }
     }
 }
@@ -232,7 +253,6 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::panic)]
     use holdfast_crds::conditions::ConditionType::FullyReplicated;
     use holdfast_crds::conditions::FullyReplicatedReason as Reason;
-    use serde_json::json;
 
     use super::*;
 

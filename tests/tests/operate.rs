@@ -546,6 +546,16 @@ async fn every_permission_is_used_and_nothing_else_is_needed(bed: Arc<Bed>) -> T
     for service in services.lines().filter_map(|line| line.strip_prefix("service/")) {
         patch("service", service, json!({"spec": {"selector": {"bed/astray": "yes"}}})).await?;
     }
+    // A backup tool restores these without their owners.
+    let of_site = "--selector=garage.rajsingh.info/cluster=site-a";
+    for object in bed
+        .kubectl(&["-n", &site.namespace, "get", "configmaps,secrets", of_site, "-o", "name"])
+        .await?
+        .lines()
+    {
+        let (kind, name) = object.split_once('/').unwrap();
+        patch(kind, name, json!({"metadata": {"ownerReferences": null}})).await?;
+    }
     for change in [
         json!({"storage": {"podDisruptionBudget": {"enabled": true, "minAvailable": 3}}}),
         json!({"storage": {"podDisruptionBudget": {"enabled": false}}}),

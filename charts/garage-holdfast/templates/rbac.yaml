@@ -117,14 +117,14 @@ rules:
   - apiGroups: [apps]
     resources: [daemonsets]
     verbs: [list, watch{{ if .Values.pools.manage }}, create, update{{ end }}]
-  # Read by name only: the admin token that the cluster names, and the copies that the Pods mount.
+  # Read by name only: the admin token that the cluster names, and the copies that the Pods mount. update: the owners of a copy.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get{{ if .Values.pools.manage }}, create{{ end }}]
+    verbs: [get{{ if .Values.pools.manage }}, create, update{{ end }}]
   # The garage.toml that a Pod mounts determines its quorum. With pools.manage=false it is read by name only.
   - apiGroups: [""]
     resources: [configmaps]
-    verbs: [{{ if .Values.pools.manage }}list, watch, create, delete{{ else }}get{{ end }}]
+    verbs: [{{ if .Values.pools.manage }}list, watch, create, update, delete{{ else }}get{{ end }}]
   {{- if .Values.pools.manage }}
   # Objects that the operator creates, and watches, only where it runs the members.
   - apiGroups: [apps]

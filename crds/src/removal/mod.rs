@@ -17,6 +17,9 @@ use crate::ids::{LayoutVersion, NodeId, Pair};
 use crate::status::Time;
 use crate::v1beta2::GarageCluster;
 
+/// The most removed members that the status keeps.
+pub const MAX_REMOVED: usize = 256;
+
 /// The removal of storage members.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

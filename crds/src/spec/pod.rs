@@ -147,6 +147,10 @@ pub struct VolumeSpec {
     /// Annotations of the claim.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
+    /// The backup that the claims of a new site start from. The definition has no space to describe it, and stores it as it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub data_source_ref: Option<Value>,
     /// Not supported. Do not set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::object")]

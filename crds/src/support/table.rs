@@ -102,15 +102,14 @@ const POD: Names = &[
 ];
 const DURABILITY: Names =
     &["metadataFsync", "dataFsync", "metadataSnapshotsDir", "metadataAutoSnapshotInterval"];
-const CLAIM: Names = &["size", "storageClassName", "accessModes", "selector", "labels", "annotations"];
+const CLAIM: Names =
+    &["size", "storageClassName", "accessModes", "selector", "labels", "annotations", "dataSourceRef"];
 const GROUP_VOLUMES: Names = &["storage.metadata", "storage.data", "storage.data.paths[].volume"];
 const NODE_VOLUMES: Names = &["storage.metadata", "storage.data", "storage.dataPaths[]"];
 
 const EMPTY_DIR: &str =
     "the operator does not run a member whose data is erased with its Pod; use PersistentVolumeClaim";
 const CLAIM_TEMPLATE: &str = "claims are created without it; use the other fields of the volume";
-const DATA_SOURCE: &str = "new claims start empty, so a restore from backups would start an empty site; remove the field, and \
-                           create restored claims yourself";
 const ATTRIBUTES_CLASS: &str =
     "existing claims keep their class, and new claims get none; set it on the claims";
 const PUBLIC_ENDPOINT: &str = "the operator creates no RPC Service and advertises no address for it; create the Service and set the \
@@ -266,7 +265,6 @@ pub static CLUSTER: &[Row] = &[
     ignored(&["", "storage"], &["layoutPolicy"], Only("Manual"), "the operator assigns no role to a new pool member; assign it yourself")
         .when("with pools", has_pools),
     ignored(GROUP_VOLUMES, &["volumeClaimTemplateSpec"], Any, CLAIM_TEMPLATE),
-    breaks(GROUP_VOLUMES, &["dataSourceRef"], Any, DATA_SOURCE),
     ignored(GROUP_VOLUMES, &["volumeAttributesClassName"], Any, ATTRIBUTES_CLASS),
     ignored(&["storage.metadata"], &["paths"], Any, "Garage has one metadata directory; remove the field"),
     ignored(
@@ -333,7 +331,6 @@ pub static NODE: &[Row] = &[
     .when("for another namespace", names_another_namespace),
     breaks(NODE_VOLUMES, &["type"], Only("EmptyDir"), EMPTY_DIR).only_if(is_storage_node),
     ignored(NODE_VOLUMES, &["volumeClaimTemplateSpec"], Any, CLAIM_TEMPLATE),
-    breaks(NODE_VOLUMES, &["dataSourceRef"], Any, DATA_SOURCE),
     ignored(NODE_VOLUMES, &["volumeAttributesClassName"], Any, ATTRIBUTES_CLASS),
     ignored(&["clusterRef"], &["kubeConfigSecretRef"], Any, OTHER_KUBERNETES),
     ignored(&["logging"], &["journald"], Any, JOURNALD),

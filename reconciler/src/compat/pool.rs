@@ -199,7 +199,9 @@ pub mod connect {
 
     /// Tells members of the peers that they do not see.
     pub fn plan(members: &Members<'_>, apart: &[Apart<'_>], input: &Input<'_>, actions: &mut Vec<Action>) {
-        with_current(apart, |apart| current::plan(&as_they_run(members), apart, input, actions));
+        let Some(cluster) = input.observation.kubernetes.cluster.id() else { return };
+        let recovery = crate::site::recovery::Recovery::read(&cluster, input);
+        with_current(apart, |apart| current::plan(&as_they_run(members), apart, &recovery, input, actions));
     }
 
     /// The members that do not see each other.
@@ -379,7 +381,7 @@ pub mod workloads {
         problems: &mut Vec<Problem>,
     ) {
         let mut current = objects::plan_shared(site, ready, kubernetes, actions, problems);
-        if node_local::workloads::plan(site, ready, kubernetes, &mut current, actions, problems) {
+        if node_local::workloads::plan(site, ready, kubernetes, None, &mut current, actions, problems) {
             objects::drop_old_configs(site, &current, kubernetes, actions);
         }
     }

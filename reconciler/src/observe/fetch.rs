@@ -245,7 +245,9 @@ async fn first_believed(
                 let version = lowest_version(&answers.core);
                 if known.is_some_and(|known| version < known) {
                     refusals.push(Refusal::OldLayout(version));
-                } else if speaks_for_all(&answers.core) {
+                } else if speaks_for_all(&answers.core)
+                    && (known.is_some() || !is_outdated(&answers.core, sites, last_start).await)
+                {
                     return Ok(answers);
                 } else if alone.as_ref().is_none_or(|other| reach(&other.core) < reach(&answers.core)) {
                     alone = Some(answers);
@@ -263,9 +265,22 @@ fn speaks_for_all(core: &Core) -> bool {
     lowest_version(core) > LayoutVersion(0) && health.storage_nodes_up >= health.storage_nodes.div_ceil(2)
 }
 
-/// How much of the site it speaks for.
-fn reach(core: &Core) -> (bool, u32) {
-    (lowest_version(core) > LayoutVersion(0), core.health.storage_nodes_up)
+/// N122: whether a process that this view does not see up has a newer layout. Without a recorded version, nothing else rules out the
+/// disks of removed members.
+async fn is_outdated(core: &Core, sites: &[Site<'_>], end: Instant) -> bool {
+    let is_unseen = |id: NodeId| !core.nodes.get(&id).is_some_and(|node| node.is_up);
+    let unseen: Vec<_> =
+        sites.iter().filter(|site| site.endpoint.node.is_some_and(is_unseen)).map(Site::status).collect();
+    let answers = tokio::time::timeout_at(end, futures::future::join_all(unseen)).await;
+    answers
+        .iter()
+        .flatten()
+        .any(|status| status.as_ref().is_ok_and(|(version, _)| *version > core.layout.version))
+}
+
+/// How much of the site it speaks for. The newest layout comes first: a member with an older one may have been removed.
+fn reach(core: &Core) -> (LayoutVersion, u32) {
+    (lowest_version(core), core.health.storage_nodes_up)
 }
 
 /// The lowest version that an endpoint's answers name. They can differ by one while a change arrives (that

@@ -66,10 +66,13 @@ pub fn locality(layout: &Layout, site: &Site<'_>) -> Locality {
 
     let storage: Vec<(NodeId, &Role)> =
         layout.roles.iter().filter(|(_, role)| role.is_storage()).map(|(&id, role)| (id, role)).collect();
-    // A role with another UID is another site's, unless its node is a member here: then this GarageCluster
-    // was created anew and the tag is the old one's.
+    // A role with another UID is another site's, unless a member here has that UID too: then this GarageCluster was created again
+    // (N121).
+    let name_tag = format!("{}{}/{}", holdfast_crds::names::tag::CLUSTER, site.name, site.namespace);
+    let of_members = storage.iter().filter(|(id, role)| own(id) && role.tags.contains(&name_tag));
+    let own_uids: BTreeSet<&str> = of_members.flat_map(|(_, role)| uids(role)).chain([site.uid]).collect();
     let federated = site.has_remote_clusters
-        || storage.iter().any(|(id, role)| uids(role).any(|uid| uid != site.uid) && !own(id));
+        || storage.iter().any(|(id, role)| uids(role).any(|uid| !own_uids.contains(uid)) && !own(id));
 
     let (local, remote) =
         storage.iter().map(|&(id, role)| (id, role)).partition::<Vec<_>, _>(|(id, role)| {
@@ -78,14 +81,9 @@ pub fn locality(layout: &Layout, site: &Site<'_>) -> Locality {
             } else if external.contains(id) {
                 false
             } else if uids(role).next().is_some() {
-                uids(role).any(|uid| uid == site.uid) || own(id)
+                uids(role).any(|uid| own_uids.contains(uid)) || own(id)
             } else {
-                role.tags.contains(&format!(
-                    "{}{}/{}",
-                    holdfast_crds::names::tag::CLUSTER,
-                    site.name,
-                    site.namespace
-                ))
+                role.tags.contains(&name_tag)
             }
         });
     let ids = |roles: Vec<(NodeId, &Role)>| roles.into_iter().map(|(id, _)| id).collect();

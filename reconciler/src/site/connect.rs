@@ -5,6 +5,7 @@ use holdfast_crds::ids::NodeId;
 
 use super::Input;
 use super::member::{Member, Process, Roster};
+use super::recovery::Recovery;
 use crate::act::{Action, Peer};
 
 /// Most members that are told of others in one pass, beside the answering one: each may take seconds to try an address
@@ -14,11 +15,18 @@ const TOLD: usize = 4;
 /// Tells the answering node of every running member that it does not see up, and where it does not know
 /// who answers, the first member of all others. Garage passes addresses on by itself, but of a member that came back
 /// at another one it may pass on the old one: two such members are told of each other.
-pub(crate) fn plan(members: &Roster<'_>, apart: &[Apart<'_>], input: &Input<'_>, actions: &mut Vec<Action>) {
+pub(crate) fn plan(
+    members: &Roster<'_>,
+    apart: &[Apart<'_>],
+    recovery: &Recovery<'_>,
+    input: &Input<'_>,
+    actions: &mut Vec<Action>,
+) {
     let Ok(core) = &input.observation.garage.core else { return };
     // An identity that contradicts the records is introduced as well: a refill needs its peers to see it.
-    let running: Vec<(&Process, Peer)> =
+    let mut running: Vec<(&Process, Peer)> =
         members.all.values().filter_map(|member| process(member, input)).collect();
+    running.retain(|(_, peer)| recovery.may_connect(peer.id, core, input));
     let hub = core
         .answering
         .and_then(|id| running.iter().find(|(process, _)| process.id == Some(id)))

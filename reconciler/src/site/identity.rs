@@ -6,6 +6,7 @@ use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt as _;
 
 use super::model::Site;
+use super::recovery::Lineage;
 use super::{Incarnation, Input, Memory};
 use crate::observe::{KubernetesView, Role};
 
@@ -107,13 +108,23 @@ pub(crate) fn with_port(site: &Site, address: String) -> String {
 /// The identity whose role is this site's and has all of `tags`: what is left when every record of a member is gone.
 pub(crate) fn by_tags(site: &Site, input: &Input<'_>, zone: Option<&str>, tags: &[String]) -> Option<NodeId> {
     let core = input.observation.garage.core.as_ref().ok()?;
+    let lineage = Lineage::read(&site.id, input);
     let is_ours = |role: &Role| {
         if role.tags.iter().any(|have| have.starts_with(tag::CLUSTER_UID)) {
-            role.tags.contains(&site.id.cluster_uid_tag())
+            lineage.has(role)
         } else {
             role.tags.contains(&site.id.cluster_tag()) && Some(role.zone.as_str()) == zone
         }
     };
     let mut roles = core.layout.roles.iter();
     roles.find(|(_, role)| is_ours(role) && tags.iter().all(|tag| role.tags.contains(tag))).map(|(id, _)| *id)
+}
+
+/// N123: whether the running processes show that a member does not have the identity that was inferred for it. Disks can be bound to
+/// other members than before: then another member reports this identity, or this one reports another that has a role.
+pub(crate) fn is_elsewhere(inferred: NodeId, reported: Option<NodeId>, input: &Input<'_>) -> bool {
+    let roles = input.observation.garage.core.as_ref().ok().map(|core| &core.layout.roles);
+    reported != Some(inferred)
+        && (input.memory.identities.values().any(|id| *id == inferred)
+            || reported.zip(roles).is_some_and(|(id, roles)| roles.contains_key(&id)))
 }

@@ -21,8 +21,10 @@ pub mod model;
 pub(crate) mod monitoring;
 pub(crate) mod node_status;
 pub(crate) mod objects;
+pub(crate) mod owners;
 pub(crate) mod pods;
 pub mod record;
+pub mod recovery;
 pub(crate) mod removed;
 pub mod render;
 pub(crate) mod restart;
@@ -71,6 +73,8 @@ pub struct Memory {
     pub requests: BTreeMap<NodeId, Requests>,
     /// The claims that the API server refused to expand, by name.
     pub unexpanded: BTreeMap<String, Expansion>,
+    /// What Garage knows of the site's past.
+    pub evidence: recovery::Evidence,
 }
 
 /// An attempt to expand a claim. Many storage classes never allow it, so a refusal is reported and retried only after a while.
@@ -137,6 +141,10 @@ pub struct PoolStep {
     pub status: Option<status::ClusterPart>,
     /// Conditions that another operator left: where this product runs the whole site, nobody renews them.
     pub left_behind: &'static [&'static str],
+    /// What the status lost with an earlier GarageCluster, and gets back.
+    pub recovered: recovery::Past,
+    /// The entries that the ledger in Garage lacks.
+    pub ledger: Vec<crate::garage::ledger::Entry>,
     /// Another pass is due then at the latest, because time alone changes something.
     pub wake_after: Option<jiff::SignedDuration>,
 }

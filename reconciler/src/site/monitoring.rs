@@ -109,6 +109,11 @@ pub(crate) fn plan(id: &ClusterId, wanted: Option<&Object>, found: Found, writte
         condition: Some(Condition::no(MonitoringReason::ServiceMonitorPending, format!("{verb} {target}"))),
         action: Some(action),
     };
+    if let Found::Object(found) = &found
+        && let Some(adoption) = super::owners::adopt(id, Kind::ServiceMonitor, found)
+    {
+        return pending("adopting", adoption);
+    }
     match (wanted, found) {
         (None, Found::Object(found)) if is_ours(id, &found) => {
             let uid = found["metadata"]["uid"].as_str().unwrap_or_default().to_owned();

@@ -66,8 +66,17 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
     // A GarageNode that was deleted and made again: what its Node still records, or no replacement could name the
     // identity that is to go.
     let is_pinned = member.pair.garage_node().is_some() || record.pin() == member.recorded;
-    if !refilling && record.node_id().is_none() && id.is_none() && is_pinned {
+    // N123: an empty disk can report its identity before the other members show whose role it lacks.
+    let is_superseded = record.node_id().is_some() && !record.in_layout() && record.pin().is_none();
+    if !refilling && id.is_none() && (record.node_id().is_none() && is_pinned || is_superseded) {
         status.extend(member.recorded.map(|id| ("nodeId".to_owned(), id.to_string().into())));
+    }
+    let is_misplaced = |inferred| super::identity::is_elsewhere(inferred, None, input);
+    if id.or(member.recorded).is_none()
+        && !record.was_observed()
+        && record.node_id().is_some_and(is_misplaced)
+    {
+        status.insert("nodeId".into(), Value::Null);
     }
     if let Some(pod) = id.and(member.pod) {
         status.insert("observedPodUid".into(), pod.metadata.uid.clone().unwrap_or_default().into());

@@ -7,12 +7,12 @@ use holdfast_crds::names::{ClusterId, annotation};
 use kube::ResourceExt as _;
 use serde_json::{Map, Value};
 
-use super::clients;
 use super::compare::{covers, has_texts, same_map};
 use super::condition::Problem;
 use super::model::Site;
 use super::render::services;
 use super::secrets::{Ready, shared_config};
+use super::{clients, owners};
 use crate::act::{Action, Kind, Object, Target};
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::container_port;
@@ -70,8 +70,8 @@ pub fn budget(
 /// Deletes a budget of this cluster, if it exists.
 pub(crate) fn delete_budget(cluster: &ClusterId, kubernetes: &KubernetesView, name: &str) -> Option<Action> {
     let budget = kubernetes.disruption_budgets.get(name)?;
-    let mut owners = budget.owner_references().iter();
-    owners.any(|owner| owner.uid == cluster.uid && owner.controller == Some(true)).then(|| Action::Delete {
+    let value = serde_json::to_value(budget.as_ref()).ok()?;
+    (is_ours(cluster, &value) || owners::is_orphan(cluster, &value)).then(|| Action::Delete {
         target: Target::namespaced(Kind::PodDisruptionBudget, &cluster.namespace, name),
         uid: budget.uid().unwrap_or_default(),
         dry_run: false,
@@ -105,6 +105,9 @@ pub(crate) fn reconcile(
 ) -> Option<Action> {
     let Some(mut found) = found else { return Some(Action::Create(wanted)) };
     let target = wanted.target();
+    if let Some(adoption) = owners::adopt(cluster, wanted.kind, &found) {
+        return Some(adoption);
+    }
     if !is_ours(cluster, &found) {
         problems.push(Problem::new(
             PoolsReason::ConfigurationInvalid,

@@ -110,6 +110,11 @@ impl Record {
         Refill::deserialize(&self.value["status"]["refill"]).ok()
     }
 
+    /// Whether a process has reported an identity for this GarageNode. Until then, `status.nodeId` is only inferred.
+    pub(crate) fn was_observed(&self) -> bool {
+        self.text("status", "observedPodUid").is_some()
+    }
+
     /// `status.inLayout`.
     pub fn in_layout(&self) -> bool {
         self.value["status"]["inLayout"].as_bool().unwrap_or(false)

@@ -8,13 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_crds::names::{self, ClusterId, StaticCredential, annotation, label};
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::api::core::v1::{Pod, Secret};
 use serde_json::{Map, Value, json};
 
 use super::model::{Pool, SecretKey, Site};
+use super::pods;
 use super::render::config::{self, PoolConfig};
 use super::render::{garage_toml, labels};
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
+use crate::observe::KubernetesView;
 
 /// One file of a Secret in a Pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -104,6 +106,29 @@ pub fn to_read(site: &Site, have: &BTreeMap<String, Arc<Secret>>) -> BTreeSet<St
     all
 }
 
+/// N125: why no RPC secret is generated for a new GarageCluster, if a Pod of the earlier one still runs with its own.
+pub(crate) fn outlived(site: &Site, view: &KubernetesView) -> Option<String> {
+    let name = site.id.rpc_secret();
+    let is_new = view.cluster.annotation(annotation::cluster::RPC_IDENTITY_SHA256).is_none();
+    if site.secrets.rpc.is_some() || !is_new || view.secrets.contains_key(&name) {
+        return None;
+    }
+    let mounts_it = |pod: &Pod| {
+        let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
+        volumes.filter_map(|volume| volume.secret.as_ref()?.secret_name.as_ref()).any(|it| *it == name)
+    };
+    let is_running = |pod: &Pod| pod.metadata.deletion_timestamp.is_none() && pods::ran_on(pod).is_some();
+    let pod = view.pods.iter().find(|pod| is_running(pod) && mounts_it(pod))?;
+    Some(format!(
+        "Secret {name} is gone, but Pod {} still runs with it, and members with a new one could not reach that Pod. Follow 'The RPC \
+         Secret was deleted' in the manual, or restart all members together with `kubectl delete pods -n {} -l {}={}`",
+        pod.metadata.name.as_deref().unwrap_or_default(),
+        site.id.namespace,
+        label::CLUSTER,
+        site.id.name,
+    ))
+}
+
 /// What is to be done about the secrets. `annotations` and `resource_version` are the GarageCluster's;
 /// `entropy` is fresh randomness, used only where a secret is generated.
 pub fn plan(
@@ -150,8 +175,8 @@ pub fn plan(
     let fingerprint = names::rpc_fingerprint(&rpc);
     if recorded.is_none() && secrets.get(&rpc_name).is_some_and(|secret| is_of_another(&site.id, secret)) {
         return Plan::Refused(format!(
-            "Secret {rpc_name} belongs to a deleted GarageCluster of the same name; the operator creates a \
-             new one after Kubernetes removes it"
+            "Secret {rpc_name} belongs to a deleted GarageCluster of the same name; the operator continues when \
+             Kubernetes has removed the Secret or that owner"
         ));
     }
     match recorded {

@@ -159,11 +159,7 @@ fn an_uninstall_that_could_delete_the_crds_is_never_suggested() {
 #[test]
 fn unfinished_operations_and_fields_that_could_break_a_site_forbid_a_migration() {
     type Change = fn(&mut Inventory);
-    let cases: [(&str, Change); 13] = [
-        ("spec.storage.data.dataSourceRef", |it| {
-            it.clusters[0]["spec"]["storage"]["data"]["dataSourceRef"] =
-                json!({"kind": "Restore", "name": "r"});
-        }),
+    let cases: [(&str, Change); 12] = [
         ("GarageReplication garage/offsite", |it| {
             it.unknown.push(of_site("GarageReplication", "garage", "offsite", json!({})));
         }),

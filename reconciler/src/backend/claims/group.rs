@@ -21,9 +21,9 @@ use crate::site::condition::Problem;
 use crate::site::model::Site;
 use crate::site::objects::is_ours;
 use crate::site::record::Record;
-use crate::site::removed;
 use crate::site::render::labels;
 use crate::site::start::waits;
+use crate::site::{owners, removed};
 
 /// The most members of a default group.
 pub(super) const LIMIT: usize = 50;
@@ -117,6 +117,10 @@ pub(crate) fn plan(
         actions.extend(generated().filter(|_| may_change).map(|record| hand_over(site, record)));
         return;
     }
+    let orphans = orphans(site, &on_claims);
+    actions.extend(
+        orphans.iter().filter(|_| may_change).filter_map(|it| owners::adopt_garage_node(&site.id, it)),
+    );
     let replicas = group_size(&cluster.spec);
     if replicas > LIMIT {
         let message = format!("spec.storage.replicas is {replicas}, but the limit is {LIMIT}: lower it");
@@ -164,8 +168,11 @@ pub(crate) fn plan(
             continue;
         }
         let filled = generated().find(|record| slot(record) == place);
-        let Some(record) = filled.or_else(|| on_claims.iter().copied().find(|record| record.name == name))
-        else {
+        let unowned = || {
+            let named = on_claims.iter().find(|record| record.name == name);
+            named.or_else(|| orphans.iter().find(|record| slot(record) == place)).copied()
+        };
+        let Some(record) = filled.or_else(unowned) else {
             problems.push(waits(format!("{name} waits for its GarageNode")));
             if may_change && forbidden.is_none() {
                 let mut spec = wanted.spec(site, tier, ordinal, name);
@@ -189,6 +196,19 @@ pub(crate) fn plan(
         }
         actions.extend(record.update(&node_labels(site, place), &json!({}), &spec.into(), &OPTIONAL));
     }
+}
+
+/// N124: the generated GarageNodes that lost their owner, at most one for each free slot. A copy of one counts as hand-written.
+fn orphans<'r>(site: &Site, on_claims: &[&'r Record]) -> Vec<&'r Record> {
+    let has_slot = |record: &Record| record.value["metadata"]["labels"][label::AUTO_NODE_SLOT].is_string();
+    let is_first = |record: &&Record| {
+        let mut rivals =
+            on_claims.iter().filter(|other| other.name != record.name && slot(other) == slot(record));
+        rivals.all(|other| record.name == slot(record) && !is_ours(&site.id, &other.value))
+    };
+    let ownerless =
+        on_claims.iter().copied().filter(|it| has_slot(it) && owners::is_orphan(&site.id, &it.value));
+    ownerless.filter(is_first).collect()
 }
 
 /// What all GarageNodes of the group have in common.

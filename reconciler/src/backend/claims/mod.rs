@@ -9,6 +9,7 @@ pub(crate) mod opt_in;
 mod render;
 pub(crate) mod retention;
 pub(crate) mod roster;
+mod source;
 pub(crate) mod spec;
 pub(crate) mod switch;
 #[cfg(test)]

@@ -136,9 +136,18 @@ impl Workload<'_> {
     }
 }
 
-/// A claim of the member.
-pub(super) fn claim(site: &Site, member: &OnClaims, name: &str, wanted: &ClaimSpec) -> Object {
+/// A claim of the member. It is empty unless it starts `from_backup`.
+pub(super) fn claim(
+    site: &Site,
+    member: &OnClaims,
+    name: &str,
+    wanted: &ClaimSpec,
+    from_backup: bool,
+) -> Object {
     let mut value = claim_body(site, member, name, wanted);
+    if let Some(source) = wanted.data_source_ref.as_ref().filter(|_| from_backup) {
+        value["spec"]["dataSourceRef"] = source.clone();
+    }
     value["metadata"]["namespace"] = site.id.namespace.clone().into();
     Object::new(Kind::PersistentVolumeClaim, value)
 }

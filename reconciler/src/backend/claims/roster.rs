@@ -19,6 +19,7 @@ use crate::site::condition::Problem;
 use crate::site::member::{self, Member, Process, Recorded, Roster};
 use crate::site::model::{OnClaims, Site};
 use crate::site::record::Record;
+use crate::site::recovery::Lineage;
 use crate::site::start::{self, NotRunning, waits};
 use crate::site::{Input, identity, pods};
 
@@ -127,7 +128,8 @@ fn role(site: &Site, spec: &OnClaims, node: Option<&Node>) -> Result<Role, Strin
     Ok(Role { zone, capacity: Some(capacity), tags })
 }
 
-/// Everything that says which identity the member has (N69). The role of a generated member has the name of its Pod as a tag.
+/// Everything that says which identity the member has (N69). The role of a generated member has the name of its Pod as a tag, and
+/// the ledger names the others.
 fn known(
     site: &Site,
     spec: &OnClaims,
@@ -135,15 +137,23 @@ fn known(
     input: &Input<'_>,
 ) -> Vec<(&'static str, NodeId)> {
     let declared = member.record.and_then(Record::declared_id);
-    let observed = member.record.filter(|record| record.in_layout()).and_then(Record::node_id);
+    let reported = member.process.as_ref().and_then(|process| process.id);
+    let is_here = |id: &NodeId| !identity::is_elsewhere(*id, reported, input);
+    let observed = member
+        .record
+        .filter(|record| record.in_layout())
+        .and_then(|record| record.node_id().filter(|id| record.was_observed() || is_here(id)));
     let records = [("spec.nodeId", declared), ("status.nodeId", observed)];
     let mut all: Vec<_> = records.into_iter().filter_map(|(what, id)| Some((what, id?))).collect();
     if all.is_empty() {
         let zone = member.role.as_ref().ok().map(|role| role.zone.as_str());
-        all.extend(
-            identity::by_tags(site, input, zone, &[format!("{}-0", spec.name())])
-                .map(|id| ("layout role", id)),
-        );
+        let in_ledger = || {
+            let core = input.observation.garage.core.as_ref().ok()?;
+            Lineage::read(&site.id, input).identity_of(&spec.pair, core)
+        };
+        let inferred =
+            identity::by_tags(site, input, zone, &[format!("{}-0", spec.name())]).or_else(in_ledger);
+        all.extend(inferred.filter(is_here).map(|id| ("layout role", id)));
     }
     all
 }
@@ -157,10 +167,8 @@ fn without_garage_node(
 ) -> Vec<Problem> {
     let Ok(core) = &input.observation.garage.core else { return Vec::new() };
     let mut nodes = input.observation.kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
-    let is_unknown =
-        |member: &Member<'_>| member.replacing || member.recorded.is_none() && member.identity().is_none();
     if site.claims.is_empty()
-        || roster.all.values().any(is_unknown)
+        || roster.all.values().any(|member| member.replacing)
         || nodes.any(|node| node.member().is_none())
     {
         return Vec::new();
@@ -169,21 +177,40 @@ fn without_garage_node(
         roster.all.values().any(|member| member.recorded.or(member.identity()) == Some(id))
             || records.values().any(|record| record.is_deleted() && record.node_id() == Some(id))
     };
+    let unclaimed: Vec<(&NodeId, &Role)> =
+        core.layout.roles.iter().filter(|(id, _)| !is_claimed(**id)).collect();
+    if unclaimed.is_empty() {
+        return Vec::new();
+    }
+    let lineage = Lineage::read(&site.id, input);
     let is_on_claims = |role: &Role| {
         role.is_storage()
-            && role.tags.contains(&site.id.cluster_uid_tag())
+            && lineage.has(role)
             && !role.tags.iter().any(|have| have.starts_with(tag::NODE_LOCAL_POOL))
     };
-    let orphans = core.layout.roles.iter().filter(|(id, role)| is_on_claims(role) && !is_claimed(**id));
-    let report = |(id, _): (&NodeId, _)| {
-        let message = format!(
-            "storage node {} has a role but no GarageNode. Create its GarageNode again with spec.nodeId {id}, so that it starts on \
-             its old claims",
-            id.short()
-        );
-        Problem::new(PoolsReason::RemovalNotManaged, message)
+    let lacks_role = |member: &&Member<'_>| {
+        member.pair.garage_node().is_some()
+            && member.recorded.is_none()
+            && member.identity().is_none_or(|id| !core.layout.roles.contains_key(&id))
     };
-    orphans.map(report).collect()
+    let candidate = roster.all.values().find(lacks_role);
+    let report = |(id, _): (&NodeId, _)| {
+        let Some(Member { pair, .. }) = candidate else {
+            let message = format!(
+                "storage node {} has a role but no GarageNode. Create its GarageNode again with spec.nodeId {id}, so that it starts on \
+                 its old claims",
+                id.short()
+            );
+            return Problem::new(PoolsReason::RemovalNotManaged, message);
+        };
+        waits(format!(
+            "storage node {} has a role, but nothing shows which member had it. If that was {pair} and its volumes are lost, run \
+             `kubectl patch garagenode -n {} {pair} --type=merge -p '{{\"spec\":{{\"nodeId\":\"{id}\"}}}}'`, then replace the member",
+            id.short(),
+            site.id.namespace,
+        ))
+    };
+    unclaimed.into_iter().filter(|(_, role)| is_on_claims(role)).map(report).collect()
 }
 
 /// Records what the member lacks until its process runs and has reported its identity.

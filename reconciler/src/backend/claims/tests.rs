@@ -8,6 +8,7 @@ mod guards;
 mod restart;
 mod retention;
 mod sizes;
+mod source;
 mod written;
 
 use serde_json::Value;

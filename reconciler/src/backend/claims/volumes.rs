@@ -13,9 +13,10 @@ use serde::Deserialize as _;
 use serde_json::json;
 
 use super::render;
+use super::source::{self, Start};
 use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::observe::KubernetesView;
-use crate::site::condition::Condition;
+use crate::site::condition::{Condition, Problem};
 use crate::site::model::{OnClaims, Site};
 use crate::site::record::Record;
 use crate::site::{Expansion, Input, PoolStep};
@@ -117,6 +118,7 @@ pub(super) fn of_stateful_set(set: &StatefulSet, wanted: &Volumes) -> Option<Vol
                 selector: None,
                 labels: std::collections::BTreeMap::new(),
                 annotations: std::collections::BTreeMap::new(),
+                data_source_ref: None,
             })));
         }
         let (_, claim) = named_claims(set).find(|(volume, _)| *volume == name)?;
@@ -171,19 +173,36 @@ pub(super) fn templates_contradict(set: &StatefulSet, wanted: &Volumes, has_data
     templates(set).any(|template| {
         let volume = wanted.all().find(|volume| volume.name == template.name_any());
         let class = template.spec.as_ref().and_then(|spec| spec.storage_class_name.as_ref());
-        volume.and_then(Volume::managed).is_none_or(|spec| {
-            !has_data && (differs(template, spec) || class != spec.storage_class_name.as_ref())
-        })
+        // N126: Kubernetes would create a missing claim from the backup that the template names.
+        source::of(template).is_some()
+            || volume.and_then(Volume::managed).is_none_or(|spec| {
+                let is_other = differs(template, spec) || class != spec.storage_class_name.as_ref();
+                !has_data && (is_other || spec.data_source_ref.is_some())
+            })
     })
 }
 
 /// Creates the missing claims of a member that is about to run, and expands those that are smaller than the spec.
-pub(super) fn plan(site: &Site, member: &OnClaims, input: &Input<'_>, now: Timestamp, step: &mut PoolStep) {
+pub(super) fn plan(
+    site: &Site,
+    member: &OnClaims,
+    input: &Input<'_>,
+    now: Timestamp,
+    step: &mut PoolStep,
+    problems: &mut Vec<Problem>,
+) {
     for volume in member.volumes.iter().flat_map(Volumes::all) {
         let Some(wanted) = volume.managed() else { continue };
         let name = volume.claim_name(member.name());
         let Some(claim) = input.observation.kubernetes.claims.get(&name) else {
-            step.actions.push(Action::Create(render::claim(site, member, &name, wanted)));
+            match wanted.data_source_ref.as_ref().map(|_| source::start(site, &input.observation.kubernetes))
+            {
+                Some(Start::Undecided(leftover)) => problems.push(source::undecided(&name, &leftover)),
+                start => {
+                    let claim = render::claim(site, member, &name, wanted, start == Some(Start::Backup));
+                    step.actions.push(Action::Create(claim));
+                }
+            }
             continue;
         };
         let asked = wanted.size.as_str();

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::render::{self, Workload};
 use super::switch::{self, RUNNING};
-use super::{retention, volumes};
+use super::{retention, source, volumes};
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
 use crate::observe::KubernetesView;
 use crate::site::compare::same_map;
@@ -104,7 +104,7 @@ impl Planner<'_> {
             create_config(&config.object, self.view(), &mut step.actions);
         }
         if starts {
-            volumes::plan(self.site, spec, self.input, self.now, step);
+            volumes::plan(self.site, spec, self.input, self.now, step, problems);
         }
         // A StatefulSet that was created without an affinity gets none, so that its Pod does not become outdated.
         let spreads = found.is_none_or(|set| {
@@ -121,8 +121,9 @@ impl Planner<'_> {
         let Some(found) = found else {
             // A Pod that an earlier StatefulSet left running would be stopped by one without replicas.
             let replicas = if starts || member.pod.is_some() && !member.held { RUNNING } else { 0 };
-            step.actions
-                .push(Action::Create(workload.stateful_set(replicas, |volume| volume.managed().is_some())));
+            // N126: from a claim template, Kubernetes could create an empty claim before the operator creates the restored one.
+            let templated = |volume: &Volume| volume.managed().is_some_and(|it| it.data_source_ref.is_none());
+            step.actions.push(Action::Create(workload.stateful_set(replicas, templated)));
             return false;
         };
         // Only a hold stops a member, after its own checks.
@@ -173,7 +174,9 @@ impl Planner<'_> {
             let is_ours = claim.annotations().get(GARAGE_NODE_UID) == Some(&spec.uid);
             let is_wrong =
                 if found.is_none() && !has_data { volumes::differs } else { volumes::asks_too_much };
-            (is_ours && !volumes::is_bound(claim) && is_wrong(claim, volume.managed()?)).then_some(claim)
+            let wanted = volume.managed().filter(|_| is_ours && !volumes::is_bound(claim))?;
+            (is_wrong(claim, wanted) || source::is_mistaken(self.site, self.view(), claim, wanted))
+                .then_some(claim)
         };
         let mistaken: Vec<_> = wanted.all().filter_map(mistaken).collect();
         let remaining = mistaken.iter().filter(|claim| claim.metadata.deletion_timestamp.is_none());

@@ -10,7 +10,7 @@ use crate::observe::Role;
 use crate::site::model::Site;
 use crate::site::record::Record;
 use crate::site::render::labels;
-use crate::site::{Input, identity};
+use crate::site::{Input, identity, owners};
 
 /// Everything that says which identity the pair has, and what says so (N9).
 pub fn known(site: &Site, member: &Member<'_>, input: &Input<'_>) -> Vec<(&'static str, NodeId)> {
@@ -34,7 +34,9 @@ pub fn known(site: &Site, member: &Member<'_>, input: &Input<'_>) -> Vec<(&'stat
 fn role_of_pair(site: &Site, member: &Member<'_>, input: &Input<'_>) -> Option<NodeId> {
     let Pair { pool, node } = &member.pair;
     let tags = [format!("{}{pool}", tag::NODE_LOCAL_POOL), format!("{}{node}", tag::KUBERNETES_NODE)];
-    identity::by_tags(site, input, zone(site, member).as_deref(), &tags)
+    let reported = member.process.as_ref().and_then(|process| process.id);
+    let tagged = identity::by_tags(site, input, zone(site, member).as_deref(), &tags);
+    tagged.filter(|id| !identity::is_elsewhere(*id, reported, input))
 }
 
 /// The member's zone: the Node's label where the spec names one, else `spec.zone`, else `default`.
@@ -71,7 +73,10 @@ pub fn plan_record(site: &Site, member: &Member<'_>) -> Vec<Action> {
     let mut annotations = Map::new();
     annotations.insert(annotation::node::KUBERNETES_NODE.into(), member.pair.node.as_str().into());
     let claimed = member.claim.as_ref().and_then(|claim| claim.garage_node_id);
-    if let Some(id) = member.identity_annotation.filter(|id| claimed == Some(*id)) {
+    // Admission keeps a pinned status.nodeId, so one that only an empty disk reported is corrected first.
+    let is_settled =
+        |id| member.record.is_none_or(|it| it.in_layout() || it.node_id().is_none_or(|own| own == id));
+    if let Some(id) = member.identity_annotation.filter(|id| claimed == Some(*id) && is_settled(*id)) {
         annotations.insert(annotation::node::RECOVERY_PIN.into(), id.to_string().into());
     }
     let Some(zone) = zone(site, member) else { return Vec::new() };
@@ -101,7 +106,8 @@ pub fn plan_record(site: &Site, member: &Member<'_>) -> Vec<Action> {
     if record.is_deleted() {
         return Vec::new();
     }
-    record.update(&labels, &annotations.into(), &spec, &["tags", "zoneFrom", "network"]).into_iter().collect()
+    let update = || record.update(&labels, &annotations.into(), &spec, &["tags", "zoneFrom", "network"]);
+    owners::adopt_garage_node(&site.id, record).or_else(update).into_iter().collect()
 }
 
 fn spec(site: &Site, member: &Member<'_>, zone: &str) -> Value {

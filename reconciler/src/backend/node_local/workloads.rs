@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::ids::Pair;
 use holdfast_crds::names::{self, annotation, fence, label};
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::Pod;
@@ -18,7 +19,8 @@ use crate::site::model::{Pool, Site};
 use crate::site::objects::{create_config, is_ours, merge, stripped};
 use crate::site::render::config::PoolConfig;
 use crate::site::secrets::{Ready, pool_config};
-use crate::site::template;
+use crate::site::start::waits;
+use crate::site::{owners, pods, removed, template};
 
 /// Plans the DaemonSets and their configuration. Adds the names of the configurations in use to `current`, and returns whether
 /// every Pod runs with its own.
@@ -26,6 +28,7 @@ pub(crate) fn plan(
     site: &Site,
     ready: &Ready,
     kubernetes: &KubernetesView,
+    held: Option<&Pair>,
     current: &mut BTreeSet<String>,
     actions: &mut Vec<Action>,
     problems: &mut Vec<Problem>,
@@ -39,9 +42,45 @@ pub(crate) fn plan(
         let config = pool_config(site, pool, ready);
         create_config(&config.object, kubernetes, actions);
         current.insert(config.name.clone());
+        if let Some(problem) = awaits_activation(site, pool, kubernetes, held) {
+            problems.push(problem);
+            rolled_out = false;
+            continue;
+        }
         rolled_out &= daemon_set(site, pool, &config, ready, kubernetes, actions, problems);
     }
     rolled_out
+}
+
+/// N124: the key of the activation label depends on the UID of the GarageCluster. A DaemonSet that was taken back keeps its template
+/// until the Nodes of its Pods have the new label, or Kubernetes would delete all those Pods at once.
+fn awaits_activation(
+    site: &Site,
+    pool: &Pool,
+    view: &KubernetesView,
+    held: Option<&Pair>,
+) -> Option<Problem> {
+    let set = view.daemon_sets.get(&names::daemon_set_name(&site.id.name, &pool.name))?;
+    let key = site.id.activation_label(&pool.name);
+    let selector = set.spec.as_ref()?.template.spec.as_ref()?.node_selector.as_ref()?;
+    if selector.contains_key(&key) || !set.owner_references().iter().any(|owner| owner.uid == site.id.uid) {
+        return None;
+    }
+    let excluded = removed::excluded(view);
+    let live = view
+        .pods
+        .iter()
+        .filter(|pod| pod.metadata.deletion_timestamp.is_none() && gate::is_owned_by(pod, set));
+    let mut members = live.filter(|pod| pods::ran_on(pod).is_some()).filter_map(|pod| pods::member_of(pod));
+    let member = members.find(|member| {
+        let is_active =
+            view.nodes.get(member.node.as_str()).is_none_or(|node| node.labels().contains_key(&key));
+        !is_active && held != Some(member) && !excluded.contains(member)
+    })?;
+    Some(waits(format!(
+        "DaemonSet {} keeps its template until {member} is selected and active",
+        set.name_any()
+    )))
 }
 
 /// One pool's DaemonSet. Answers whether every Pod of the pool runs the current configuration.
@@ -73,6 +112,10 @@ fn daemon_set(
         return false;
     };
     let Ok(value) = serde_json::to_value(found.as_ref()) else { return false };
+    if let Some(adoption) = owners::adopt(&site.id, Kind::DaemonSet, &value) {
+        actions.push(adoption);
+        return false;
+    }
     if !is_ours(&site.id, &value) {
         problems.push(Problem::new(
             PoolsReason::ConfigurationInvalid,

@@ -30,6 +30,8 @@ pub(super) struct Memory {
     pub pruned: Option<(Vec<String>, i64)>,
     /// Copies of metadata that a roll asked for.
     pub copies: rollout_pass::Copies,
+    /// When the ledger in Garage is read again.
+    pub ledger_due: Option<Timestamp>,
     pub monitoring: super::monitoring_pass::Memory,
 }
 

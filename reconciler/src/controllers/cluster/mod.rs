@@ -26,6 +26,7 @@ use crate::{proof, site, spans};
 
 mod disruption_pass;
 mod figures;
+mod ledger_pass;
 #[cfg(feature = "simulation")]
 mod measured;
 mod memory;

@@ -13,7 +13,9 @@ use super::memory::Memory;
 use super::observation::{observe, pairs};
 use super::read::{self, Live, Stored};
 use super::status_write::{unwatched, write};
-use super::{Error, Shared, disruption_pass, monitoring_pass, removal_pass, rollout_pass, service_pass};
+use super::{
+    Error, Shared, disruption_pass, ledger_pass, monitoring_pass, removal_pass, rollout_pass, service_pass,
+};
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
 use crate::backend::claims::retention;
 use crate::finalizers::waits_for;
@@ -76,6 +78,7 @@ pub(super) async fn run(
     let live = service_pass::protect_from_flux(shared, live).await?;
     let observation = observe(shared, live.cluster.clone(), clock, now, memory).await;
     shared.metrics.observed(&namespace, &name, &observation.garage);
+    ledger_pass::read(shared, &observation, memory, now).await;
     let mut decided = decide(shared, &live, &observation, memory, now).await?;
     report_unsupported(shared, &live, &observation.kubernetes, &mut decided.parts);
     let monitor = monitoring_pass::plan(shared, &live, &mut memory.monitoring, &mut decided.parts).await;
@@ -251,6 +254,7 @@ async fn decide(
     disruption_pass::add_to_status(disruption.as_ref(), &mut parts)?;
     rollout_pass::add_to_status(live, rollout.as_ref(), &mut parts)?;
     removal_pass::add_to_status(&removal, &mut parts)?;
+    parts.recover(&pools.recovered, &live.raw["status"]);
     memory.add_to_status(&mut parts, now);
     let places = Places::read(observation, &memory.pool);
     parts.name_places(&places);
@@ -280,7 +284,7 @@ async fn carry_out(
         let clients = clients(shared, &observation.kubernetes, memory);
         acted = service_pass::act(shared, live, service, &clients).await?;
     }
-    if is_stored && decided.removal.condition.is_some() {
+    if is_stored && (decided.removal.condition.is_some() || !decided.removal.actions.is_empty()) {
         let clients = clients(shared, &observation.kubernetes, memory);
         acted |= removal_pass::act(shared, live, &decided.removal, &clients, places).await?;
     }
@@ -290,7 +294,8 @@ async fn carry_out(
     }
     let launches = if is_stored { proof.actions.as_slice() } else { &[] };
     acted |= act(shared, observation, live, pools, launches, proof.redundancy.as_ref(), memory).await?;
-    Ok(acted)
+    ledger_pass::write(shared, observation, &pools.ledger, memory).await?;
+    Ok(acted || !pools.recovered.is_empty())
 }
 
 impl Decided {

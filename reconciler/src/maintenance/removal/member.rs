@@ -127,6 +127,33 @@ pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode
     }
 }
 
+/// N122: stops a removed member that a new GarageCluster started before it could read the ledger. Its claims stay.
+pub(super) fn stop_again(input: &Input<'_>, pair: &Pair) -> Vec<Action> {
+    let kubernetes = &input.observation.kubernetes;
+    let (Ok(core), Some(id)) = (&input.observation.garage.core, kubernetes.cluster.id()) else {
+        return Vec::new();
+    };
+    let mut nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    let own = nodes.find(|node| node.member().as_ref() == Some(pair)).map(AsRef::as_ref);
+    let pods = pods(kubernetes, pair);
+    let reported =
+        pods.iter().filter_map(|pod| input.memory.identities.get(&site::identity::incarnation(pod)?));
+    if reported.copied().any(|id| core.layout.roles.contains_key(&id)) {
+        return Vec::new();
+    }
+    let first: Vec<Action> = match pair.garage_node() {
+        Some(name) => {
+            let set = kubernetes.stateful_sets.get(name).filter(|set| switch::replicas(set) != 0);
+            let stop = set.map(|set| switch::stop(&id.namespace, name, &set.uid().unwrap_or_default()));
+            stop.into_iter().chain(retention::release(kubernetes, name)).collect()
+        }
+        None => in_a_pool(kubernetes, pair, &id).1,
+    };
+    let is_generated = |node: &&GarageNode| node.owner_references().iter().any(|owner| owner.uid == id.uid);
+    let last = own.filter(is_generated).and_then(|own| delete(Kind::GarageNode, own));
+    if first.is_empty() { last.into_iter().collect() } else { first }
+}
+
 /// What stops a pool member, and what removes its records from its Node.
 fn in_a_pool(kubernetes: &KubernetesView, pair: &Pair, id: &ClusterId) -> (Option<Action>, Vec<Action>) {
     let Some(node) = kubernetes.nodes.get(pair.node.as_str()) else { return (None, Vec::new()) };

@@ -3,7 +3,9 @@
 use holdfast_crds::conditions::RemovalReason as Reason;
 use holdfast_crds::names::annotation::node::DRAIN;
 use holdfast_crds::node::GarageNode;
-use holdfast_crds::removal::{self, MemberRemoval, Removal, RemovalPhase as Phase, RemovedMember};
+use holdfast_crds::removal::{
+    self, MAX_REMOVED, MemberRemoval, Removal, RemovalPhase as Phase, RemovedMember,
+};
 use holdfast_crds::spec::ZoneRedundancyMode;
 use holdfast_crds::status::Time;
 use kube::ResourceExt as _;
@@ -14,9 +16,6 @@ use crate::cluster_facts;
 use crate::maintenance::Input;
 use crate::observe::{KubernetesView, Observation, ZoneRedundancy};
 use crate::proof::Busy;
-
-/// The most removed members that the status keeps.
-const MAX_REMOVED: usize = 256;
 
 /// What [`plan`] decided.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -160,7 +159,9 @@ fn at_rest(input: &Input<'_>, mut record: MemberRemoval) -> Outcome {
         _ => end::abandoned(it),
     });
     record.current = current;
-    Outcome { condition: condition.or_else(|| ignored(&record)), record: Some(record), actions: Vec::new() }
+    let excluded = record.removed.iter().filter(|removed| removed.excluded).filter_map(RemovedMember::pair);
+    let actions = excluded.flat_map(|pair| member::stop_again(input, &pair)).collect();
+    Outcome { condition: condition.or_else(|| ignored(&record)), record: Some(record), actions }
 }
 
 fn ignored(record: &MemberRemoval) -> Option<Condition> {

@@ -287,6 +287,27 @@ async fn an_endpoint_that_answers_from_an_older_layout_is_not_believed() {
     assert!(view.workers.is_empty() && view.block_errors.is_empty());
 }
 
+/// The first process runs on the disk of a removed member, and no version is on record.
+#[tokio::test]
+async fn among_members_that_have_not_met_the_newest_layout_is_believed() {
+    for nodes in [2, 4] {
+        let (removed, current) = (Fake::start(1, nodes).await, Fake::start(2, nodes).await);
+        current
+            .edit("GetClusterStatus", |v| v["layoutVersion"] = json!(2))
+            .edit("GetClusterLayout", |v| v["version"] = json!(2))
+            .edit("GetClusterLayoutHistory", |v| v["currentVersion"] = json!(2));
+        for (fake, own) in [(&removed, 0), (&current, 1)] {
+            fake.edit("GetClusterHealth", |v| v["storageNodesUp"] = json!(1)).edit("GetClusterStatus", |v| {
+                for (index, node) in v["nodes"].as_array_mut().unwrap().iter_mut().enumerate() {
+                    node["isUp"] = json!(index == own);
+                }
+            });
+        }
+        let view = observe(&[&removed, &current], None, Ask { peer_views: true, ..Ask::default() }).await;
+        assert_eq!(view.core.unwrap().answering, Some(node(2)), "of {nodes}");
+    }
+}
+
 #[tokio::test]
 async fn an_endpoint_without_any_layout_is_believed_only_when_no_other_knows_one() {
     let (blank, good) = (Fake::start(1, 3).await, Fake::start(2, 3).await);

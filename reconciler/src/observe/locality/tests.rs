@@ -82,6 +82,18 @@ fn a_recreated_cluster_is_no_federation_and_keeps_its_members() {
 }
 
 #[test]
+fn a_dead_member_of_a_recreated_cluster_is_no_other_site() {
+    let (old_uid, name) = (format!("cluster-uid:{OTHER}"), "cluster:site-a/objects");
+    let mut roles: Vec<(u8, &[&str])> = Vec::new();
+    let (own, foreign) = ([old_uid.as_str(), name], ["cluster-uid:third", name]);
+    roles.extend([(1, &own[..]), (2, &own[..])]);
+    let found = find(&layout(&roles), false, &[member(1)]);
+    assert_eq!((found.federated, found.local), (false, ids(&[1, 2])));
+    roles.push((3, &foreign));
+    assert!(find(&layout(&roles), false, &[member(1)]).federated, "another site has the same name");
+}
+
+#[test]
 fn external_and_gateway_members_are_never_local() {
     let own_uid = format!("cluster-uid:{UID}");
     let layout = layout(&[(1, &[&own_uid]), (2, &[&own_uid]), (3, &[&own_uid])]);

@@ -12,13 +12,14 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::act::{self, Action, Kind, Object, Target};
+use crate::garage::ledger::{Entry, Stored};
 use crate::observe::{
     Core, GarageView, Health, History, HistoryStatus, HistoryVersion, KubernetesView, Layout,
     LayoutParameters, NodeState, NotObserved, Observation, Partition, PeerView, Requests, Role, StagedChange,
     Worker, WorkerState, ZoneRedundancy,
 };
 use crate::operate::step;
-use crate::site::{Input, Memory, PoolStep, Settings, identity, speed};
+use crate::site::{Input, Memory, PoolStep, Settings, identity, recovery, speed};
 use crate::status::{Parts, plan as plan_status};
 
 pub const NAMESPACE: &str = "objects";
@@ -93,6 +94,10 @@ pub struct World {
     /// What clients asked of each node.
     pub requests: BTreeMap<NodeId, Requests>,
     pub writes: u32,
+    /// The ledger in Garage.
+    pub ledger: Vec<Stored>,
+    /// Identities whose own layout still gives them the role that they lost.
+    pub missed_removal: BTreeSet<NodeId>,
     typed: Typed,
 }
 
@@ -161,6 +166,8 @@ impl World {
             queues: BTreeMap::new(),
             requests: BTreeMap::new(),
             writes: 0,
+            ledger: Vec::new(),
+            missed_removal: BTreeSet::new(),
             typed: Typed::default(),
         };
         world.put(Kind::GarageCluster, cluster);
@@ -366,6 +373,10 @@ impl World {
             memory
                 .variables
                 .insert(run, set.map(|((_, name), value)| (name.clone(), value.clone())).collect());
+            memory.evidence.missed_removal.insert(id, self.missed_removal.contains(&id));
+        }
+        if observation.garage.core.as_ref().is_ok_and(recovery::has_quorum) {
+            memory.evidence.ledger = Some(Ok(self.ledger.clone()));
         }
         memory
     }
@@ -401,6 +412,9 @@ impl World {
         let typed: Arc<holdfast_crds::v1beta2::GarageCluster> =
             typed(self.get(Kind::GarageCluster, &self.name).unwrap());
         let status = serde_json::to_value(&typed.status).unwrap();
+        parts.recover(&step.recovered, &status);
+        let stored = |entry: &Entry| Stored { token: String::new(), created: now(), entry: entry.clone() };
+        self.ledger.extend(step.ledger.iter().map(stored));
         let Some(write) = plan_status(&status, &parts, Some(1), now()) else { return false };
         let version = self.get(Kind::GarageCluster, &self.name).unwrap()["metadata"]["resourceVersion"]
             .as_str()

@@ -1,0 +1,93 @@
+//! The I/O of a site's entries in the ledger: reads the evidence before the decisions, and writes new entries after them.
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::memory::Memory;
+use super::{Error, Shared};
+use crate::garage::Client;
+use crate::garage::ledger::Entry;
+use crate::load;
+use crate::observe::Observation;
+use crate::site::{self, recovery};
+
+/// How long the ledger is used before it is read again. Only an administrator or a restored database removes entries.
+const REUSE: SignedDuration = SignedDuration::from_hours(1);
+/// How long after a failed call the next one is made.
+const RETRY: SignedDuration = SignedDuration::from_secs(15);
+/// The most entries that one reconcile writes.
+const AT_ONCE: usize = 8;
+
+/// A member with a role that the observation shows up, preferably the one that answered it.
+fn member(shared: &Shared, observation: &Observation, memory: &Memory) -> Option<Client> {
+    let core = observation.garage.core.as_ref().ok().filter(|core| recovery::has_quorum(core))?;
+    let is_up =
+        |id| core.layout.roles.contains_key(&id) && core.nodes.get(&id).is_some_and(|node| node.is_up);
+    let mut endpoints = load::endpoints(&observation.kubernetes, &memory.pool);
+    endpoints.retain(|endpoint| endpoint.node.is_some_and(is_up));
+    let first = endpoints.iter().min_by_key(|endpoint| endpoint.node != core.answering)?;
+    Some(shared.context.http.client(first))
+}
+
+/// Brings `memory.pool.evidence` up to date.
+pub(super) async fn read(shared: &Shared, observation: &Observation, memory: &mut Memory, now: Timestamp) {
+    let settings = &shared.settings.pools;
+    let Some(cluster) = observation.kubernetes.cluster.id().filter(|_| settings.manage) else { return };
+    if memory.ledger_due.is_none_or(|due| due <= now)
+        && let Some(client) = member(shared, observation, memory)
+    {
+        let ledger = client.ledger().await.map_err(|error| error.to_string());
+        memory.ledger_due = Some(now + if ledger.is_ok() { REUSE } else { RETRY });
+        let name = format!("{}/{}", cluster.namespace, cluster.name);
+        let is_about_members = |entry: &Entry| entry.cluster == name && recovery::is_about_members(entry);
+        let own = ledger.map(|all| all.into_iter().filter(|it| is_about_members(&it.entry)).collect());
+        memory.pool.evidence.ledger = Some(own);
+    }
+    let input = site::Input { observation, memory: &memory.pool, held: None, settings, entropy: &[0; 32] };
+    let asked = recovery::to_ask(&cluster, &input);
+    for endpoint in
+        load::endpoints(&observation.kubernetes, &memory.pool).iter().filter(|_| !asked.is_empty())
+    {
+        let Some(id) = endpoint.node.filter(|id| asked.contains(id)) else { continue };
+        match (shared.context.http.client(endpoint).layout().await, &observation.garage.core) {
+            (Ok(own), Ok(core)) if own.version <= core.layout.version => {
+                memory.pool.evidence.missed_removal.insert(id, own.roles.contains_key(&id));
+            }
+            // The next observation starts from this newer layout.
+            (Ok(_), _) => {}
+            (Err(error), _) => {
+                tracing::debug!(%error, node = id.short(), "the layout of a member without a role")
+            }
+        }
+    }
+}
+
+/// Writes the first of these entries. The next reconcile plans the rest again.
+pub(super) async fn write(
+    shared: &Shared,
+    observation: &Observation,
+    entries: &[Entry],
+    memory: &mut Memory,
+) -> Result<(), Error> {
+    let Some(client) = entries.first().and_then(|_| member(shared, observation, memory)) else {
+        return Ok(());
+    };
+    for entry in entries.iter().take(AT_ONCE) {
+        shared.context.may_write()?;
+        match (client.add_to_ledger(entry).await, &mut memory.pool.evidence.ledger) {
+            (Ok(stored), Some(Ok(ledger))) => {
+                shared.context.actions.count("CreateAdminToken", "executed");
+                ledger.push(stored);
+            }
+            (outcome, ledger) => {
+                // It may have been stored, so the ledger is read again first.
+                let why = outcome.err().map(|error| error.to_string()).unwrap_or_default();
+                tracing::warn!(why, "could not write to the ledger in Garage; retrying");
+                shared.context.actions.count("CreateAdminToken", "unknown");
+                *ledger = Some(Err(why));
+                memory.ledger_due = Some(Timestamp::now() + RETRY);
+                break;
+            }
+        }
+    }
+    Ok(())
+}

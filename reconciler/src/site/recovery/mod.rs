@@ -1,0 +1,306 @@
+//! Restores what a lost status knew, and keeps it where it outlives the GarageCluster (N120 to N123).
+//!
+//! There are two copies. The ledger in Garage survives the loss of Kubernetes, but can be read only once members run. A ConfigMap
+//! without an owner can be read before any member starts, but survives only as long as its namespace or a backup of it.
+
+mod facts;
+mod saved;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_crds::claims::GroupMember;
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::names::{ClusterId, tag};
+use holdfast_crds::removal::RemovedMember;
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::facts::is_about_members;
+use self::facts::{Fact, Statement};
+pub(crate) use self::saved::has_pool_disks;
+use super::condition::Problem;
+use super::member::Roster;
+use super::{Input, PoolStep, identity, pods};
+use crate::garage::ledger::{Entry, Stored};
+use crate::observe::{Core, KubernetesView, Role};
+
+/// What the operator has read from Garage about the site's past.
+#[derive(Debug, Clone, Default)]
+pub struct Evidence {
+    /// The entries of the ledger, or why they could not be read. `None` until a member could be asked.
+    pub(crate) ledger: Option<Result<Vec<Stored>, String>>,
+    /// For each running identity without a role that was asked: whether its own, older layout still gives it one.
+    pub(crate) missed_removal: BTreeMap<NodeId, bool>,
+}
+
+/// The parts of the status that cannot be observed again.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Past {
+    /// `status.memberRemoval.removed`.
+    pub(crate) removed: Vec<RemovedMember>,
+    /// `status.spentRequests.replacedIdentities`.
+    pub(crate) replaced_identities: Vec<NodeId>,
+    /// `status.groupMembers`.
+    pub(crate) group_members: Vec<GroupMember>,
+}
+
+impl Past {
+    fn in_status(view: &KubernetesView) -> Self {
+        let cluster = &view.cluster;
+        Self {
+            removed: cluster.member_removal().map(|record| record.removed.clone()).unwrap_or_default(),
+            replaced_identities: cluster.replaced_identities(),
+            group_members: cluster.status.as_ref().map(|it| it.group_members.clone()).unwrap_or_default(),
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    fn knows(&self, id: NodeId) -> bool {
+        self.replaced_identities.contains(&id) || self.removed.iter().any(|it| it.node_id == Some(id))
+    }
+}
+
+/// The UIDs that the site's GarageCluster has had (N121). Another site of a federation can have the same namespace and name.
+pub(crate) struct Lineage<'a> {
+    cluster: &'a ClusterId,
+    uids: BTreeSet<String>,
+    /// The statements of the ledger that were written under one of them, oldest first.
+    facts: Vec<Fact>,
+}
+
+impl<'a> Lineage<'a> {
+    pub(crate) fn read(cluster: &'a ClusterId, input: &Input<'_>) -> Self {
+        let here = identities(input);
+        let mut facts = facts::read(cluster, &input.memory.evidence);
+        let roles = input.observation.garage.core.iter().flat_map(|core| &core.layout.roles);
+        let own = roles.filter(|(id, role)| here.contains(id) && role.tags.contains(&cluster.cluster_tag()));
+        let mut uids: BTreeSet<String> =
+            own.filter_map(|(_, role)| uid_of(role)).map(str::to_owned).collect();
+        uids.extend(facts.iter().filter(|fact| here.contains(&fact.id)).map(|fact| fact.uid.clone()));
+        uids.insert(cluster.uid.clone());
+        facts.retain(|fact| uids.contains(&fact.uid));
+        Self { cluster, uids, facts }
+    }
+
+    /// Whether the role has the tag of one of these UIDs.
+    pub(crate) fn has(&self, role: &Role) -> bool {
+        uid_of(role).is_some_and(|uid| self.uids.contains(uid))
+    }
+
+    /// Whether a role still has the tag of an earlier GarageCluster.
+    fn is_recreated(&self, core: &Core) -> bool {
+        core.layout.roles.values().any(|role| self.has(role) && uid_of(role) != Some(&self.cluster.uid))
+    }
+
+    /// The statement that last named the member of each identity.
+    fn members(&self) -> BTreeMap<NodeId, (&str, &Fact)> {
+        let named = self.facts.iter().filter_map(|fact| match &fact.statement {
+            Statement::Member(name) => Some((fact.id, (name.as_str(), fact))),
+            _ => None,
+        });
+        named.collect()
+    }
+
+    /// The identity with a role that the ledger has for this member.
+    pub(crate) fn identity_of(&self, member: &Pair, core: &Core) -> Option<NodeId> {
+        let (wanted, members) = (member.to_string(), self.members());
+        let mut own =
+            members.iter().filter(|(id, (name, _))| *name == wanted && core.layout.roles.contains_key(id));
+        own.next().filter(|_| own.next().is_none()).map(|(id, _)| *id)
+    }
+}
+
+fn uid_of(role: &Role) -> Option<&str> {
+    role.tags.iter().find_map(|have| have.strip_prefix(tag::CLUSTER_UID))
+}
+
+/// The identities that run in the site's Pods or are on record in its GarageNodes.
+fn identities(input: &Input<'_>) -> BTreeSet<NodeId> {
+    let nodes = input.observation.kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    let recorded = nodes.filter(|node| node.member().is_some()).filter_map(|node| node.node_id());
+    input.memory.identities.values().copied().chain(recorded).collect()
+}
+
+/// The identity that each member's process reports.
+fn running(input: &Input<'_>) -> BTreeMap<Pair, NodeId> {
+    let pods = input.observation.kubernetes.pods.iter();
+    let reported =
+        |pod| Some((pods::member_of(pod)?, *input.memory.identities.get(&identity::incarnation(pod)?)?));
+    pods.map(AsRef::as_ref).filter_map(reported).collect()
+}
+
+/// Whether Garage's answers can speak for the ledger: at least half of the storage nodes are up, as its reads require.
+pub(crate) fn has_quorum(core: &Core) -> bool {
+    core.layout.roles.values().any(Role::is_storage)
+        && core.health.storage_nodes_up >= core.health.storage_nodes.div_ceil(2)
+}
+
+/// The running identities without a role whose own layout has yet to be read.
+pub(crate) fn to_ask(cluster: &ClusterId, input: &Input<'_>) -> Vec<NodeId> {
+    let Ok(core) = &input.observation.garage.core else { return Vec::new() };
+    let is_open = |id: &NodeId| {
+        !core.layout.roles.contains_key(id) && !input.memory.evidence.missed_removal.contains_key(id)
+    };
+    let open: Vec<NodeId> = input.memory.identities.values().copied().filter(is_open).collect();
+    let is_due = !open.is_empty() && has_quorum(core) && Lineage::read(cluster, input).is_recreated(core);
+    if is_due { open } else { Vec::new() }
+}
+
+/// Where the recovery of a site is in one reconcile.
+pub(crate) struct Recovery<'a> {
+    lineage: Lineage<'a>,
+    /// What the status lacks.
+    lacking: Past,
+    /// The ConfigMap is that of an earlier site whose disks are gone.
+    is_obsolete: bool,
+    is_recreated: bool,
+}
+
+impl<'a> Recovery<'a> {
+    pub(crate) fn read(cluster: &'a ClusterId, input: &Input<'_>) -> Self {
+        let view = &input.observation.kubernetes;
+        let (lineage, core) = (Lineage::read(cluster, input), input.observation.garage.core.as_ref().ok());
+        let earlier = saved::of_earlier_cluster(cluster, view);
+        let is_obsolete = earlier.is_some() && !saved::has_disks(cluster, view);
+        let known = Past::in_status(view);
+        let mut lacking = saved::lacking(earlier.filter(|_| !is_obsolete).unwrap_or_default(), &known, input);
+        // The ConfigMap goes first, because only it says which removed members the spec still describes.
+        if let Some(core) = core.filter(|_| lacking.is_empty()) {
+            lacking = lacking_of_garage(&lineage, &known, core, input);
+        }
+        let is_recreated = core.is_some_and(|core| lineage.is_recreated(core));
+        Self { lineage, lacking, is_obsolete, is_recreated }
+    }
+
+    /// Why no member may be started and the layout may not be changed in this reconcile.
+    pub(crate) fn pause(&self) -> Option<Problem> {
+        let message = "the operator is restoring its records from before this GarageCluster was created";
+        (self.is_obsolete || !self.lacking.is_empty())
+            .then(|| Problem::new(PoolsReason::WaitingForMembers, message.to_owned()))
+    }
+
+    /// Why it is not known yet which identities must stay out of the site.
+    pub(crate) fn doubt(&self, input: &Input<'_>) -> Option<Problem> {
+        let why = match &input.memory.evidence.ledger {
+            _ if !self.is_recreated => return None,
+            Some(Ok(_)) => return None,
+            Some(Err(why)) => format!("a call for its admin tokens failed ({why})"),
+            None => "fewer than half of the storage nodes are up; start them".to_owned(),
+        };
+        let message = format!("no member joins until the operator has read its ledger in Garage: {why}");
+        Some(Problem::new(PoolsReason::WaitingForMembers, message))
+    }
+
+    /// N122: whether an identity may meet the others. It would send them its tables, however old they are.
+    pub(crate) fn may_connect(&self, id: NodeId, core: &Core, input: &Input<'_>) -> bool {
+        let cluster = &input.observation.kubernetes.cluster;
+        if core.layout.roles.contains_key(&id) {
+            return !cluster.has_removed(id);
+        }
+        let is_cleared =
+            || self.doubt(input).is_none() && input.memory.evidence.missed_removal.get(&id) == Some(&false);
+        !cluster.has_removed(id)
+            && !cluster.replaced_identities().contains(&id)
+            && self.lacking.is_empty()
+            && (!self.is_recreated || is_cleared())
+    }
+
+    /// Adds what the status lacks to it. Once it lacks nothing, brings both copies up to date.
+    pub(crate) fn plan(self, members: &Roster<'_>, input: &Input<'_>, step: &mut PoolStep) {
+        let (cluster, view) = (self.lineage.cluster, &input.observation.kubernetes);
+        if !self.lacking.is_empty() {
+            step.recovered = self.lacking;
+            return;
+        }
+        let past = Past::in_status(view);
+        step.actions.extend(saved::plan(cluster, &past, view));
+        if let (Ok(core), Some(Ok(_))) = (&input.observation.garage.core, &input.memory.evidence.ledger)
+            && !members.stopped
+            && core.health.storage_nodes_up * 2 > core.health.storage_nodes
+        {
+            step.ledger = unwritten(&self.lineage, &past, members, core);
+        }
+    }
+}
+
+/// What Garage knows and the status does not. An identity that has a role is never taken for an outdated one.
+fn lacking_of_garage(lineage: &Lineage<'_>, known: &Past, core: &Core, input: &Input<'_>) -> Past {
+    let mut lacking = Past::default();
+    let is_news =
+        |id, lacking: &Past| !core.layout.roles.contains_key(&id) && !known.knows(id) && !lacking.knows(id);
+    for fact in &lineage.facts {
+        if let Statement::Removed(name, stopped_at) = &fact.statement
+            && is_news(fact.id, &lacking)
+            && known.removed.len() + lacking.removed.len() < holdfast_crds::removal::MAX_REMOVED
+        {
+            let (member, excluded) = holder(name, fact.id, lineage, core, input);
+            lacking.removed.push(RemovedMember {
+                member,
+                node_id: Some(fact.id),
+                stopped_at: *stopped_at,
+                excluded,
+            });
+        }
+    }
+    let members = lineage.members();
+    let has_role =
+        |name: &str| members.iter().any(|(id, (it, _))| *it == name && core.layout.roles.contains_key(id));
+    let superseded =
+        members.iter().filter(|(_, (name, fact))| fact.uid != lineage.cluster.uid && has_role(name));
+    let replaced =
+        lineage.facts.iter().filter(|fact| fact.statement == Statement::Replaced).map(|fact| fact.id);
+    let asked = input.memory.evidence.missed_removal.iter().filter(|_| lineage.is_recreated(core));
+    let unaware = asked.filter(|(_, missed)| **missed).map(|(id, _)| *id);
+    for id in replaced.chain(superseded.map(|(id, _)| *id)).chain(unaware) {
+        if is_news(id, &lacking) && !is_in_layout_on_record(id, input) {
+            lacking.replaced_identities.push(id);
+        }
+    }
+    lacking
+}
+
+/// The member that has the disks of a removed identity, and whether it must not run. Its name may have a new member by now.
+fn holder(name: &str, id: NodeId, lineage: &Lineage<'_>, core: &Core, input: &Input<'_>) -> (String, bool) {
+    let running = running(input);
+    if let Some((member, _)) = running.iter().find(|(_, reported)| **reported == id) {
+        let has_other_disks = member.to_string() == name && lineage.identity_of(member, core).is_some();
+        return (member.to_string(), !has_other_disks);
+    }
+    let has_role = |id: &NodeId| core.layout.roles.contains_key(id);
+    let is_back = running.iter().any(|(member, id)| member.to_string() == name && has_role(id))
+        || lineage.members().iter().any(|(id, (it, _))| *it == name && has_role(id));
+    (name.to_owned(), !is_back)
+}
+
+/// The status forgets a replaced identity that a GarageNode shows in the layout, so adding it would have no effect.
+fn is_in_layout_on_record(id: NodeId, input: &Input<'_>) -> bool {
+    let mut nodes = input.observation.kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    nodes
+        .any(|node| node.node_id() == Some(id) && node.status.as_ref().is_some_and(|status| status.in_layout))
+}
+
+/// The entries that the ledger lacks under the current UID. None is ever deleted, because an old disk can return at any time.
+fn unwritten(lineage: &Lineage<'_>, past: &Past, members: &Roster<'_>, core: &Core) -> Vec<Entry> {
+    let fact = |id, statement| Fact { id, uid: lineage.cluster.uid.clone(), statement };
+    let removed = past
+        .removed
+        .iter()
+        .filter_map(|it| Some(fact(it.node_id?, Statement::Removed(it.member.clone(), it.stopped_at))));
+    let replaced = past.replaced_identities.iter().map(|id| fact(*id, Statement::Replaced));
+    let mut all: Vec<Fact> = removed.chain(replaced).filter(|fact| !lineage.facts.contains(fact)).collect();
+    let written = lineage.members();
+    for member in members.all.values().filter(|member| !member.skipped) {
+        let Some(id) = member.identity().filter(|id| core.layout.roles.contains_key(id)) else { continue };
+        let wanted = fact(id, Statement::Member(member.pair.to_string()));
+        if written.get(&id).is_none_or(|(_, last)| **last != wanted) {
+            all.push(wanted);
+        }
+    }
+    all.iter().map(|fact| fact.entry(lineage.cluster)).collect()
+}

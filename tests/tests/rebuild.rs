@@ -1,0 +1,70 @@
+//! A site comes back from its disks and its manifests after its Kubernetes objects were lost. The tests run the commands of the page
+//! "Back up and restore", and read every object back with the credentials from before.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+#[path = "rebuild/losses.rs"]
+mod losses;
+#[path = "rebuild/scene.rs"]
+mod scene;
+#[path = "claims/steps.rs"]
+#[allow(dead_code, reason = "other suites use the rest")]
+mod steps;
+
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use holdfast_tests::bed::{self, Bed};
+use holdfast_tests::suite::{self, TestResult};
+use holdfast_tests::test;
+use losses::{Disaster, Loss};
+use scene::{Kind, Scene};
+
+fn main() -> ExitCode {
+    suite::run_side_by_side(
+        "rebuild",
+        &bed::Options::default(),
+        3,
+        // `make test` runs the first.
+        vec![
+            test!(a_site_with_a_dead_member_comes_back_on_a_new_kubernetes),
+            test!(the_default_group_survives_each_loss_of_its_objects),
+            test!(hand_written_members_survive_each_loss_of_their_objects),
+            test!(a_pool_survives_each_loss_of_its_objects),
+        ],
+    )
+}
+
+async fn a_site_with_a_dead_member_comes_back_on_a_new_kubernetes(bed: Arc<Bed>) -> TestResult {
+    let mut scene = Scene::begin(bed, "objects", Kind::Group, 3).await?;
+    scene.survive(Disaster::NewKubernetes, Some(Loss::Dead)).await?;
+    scene.end().await
+}
+
+/// Each disaster, first with all members and then with a lost one. The disks of a removed member are present throughout.
+async fn each_disaster(bed: Arc<Bed>, namespace: &str, kind: Kind, losses: [Loss; 2]) -> TestResult {
+    let mut scene = Scene::begin(bed, namespace, kind, 4).await?;
+    scene.remove_a_dead_member().await?;
+    let all = [Disaster::Prune, Disaster::Orphan, Disaster::NewKubernetes, Disaster::BackupTool];
+    for disaster in all {
+        scene.survive(disaster, None).await?;
+    }
+    for (disaster, loss) in all.into_iter().zip(losses.into_iter().cycle()) {
+        scene.survive(disaster, Some(loss)).await?;
+    }
+    if kind != Kind::Pool {
+        scene.start_from_volume_backups().await?;
+    }
+    scene.end().await
+}
+
+async fn the_default_group_survives_each_loss_of_its_objects(bed: Arc<Bed>) -> TestResult {
+    each_disaster(bed, "group", Kind::Group, [Loss::Empty, Loss::Dead]).await
+}
+
+async fn hand_written_members_survive_each_loss_of_their_objects(bed: Arc<Bed>) -> TestResult {
+    each_disaster(bed, "written", Kind::Written, [Loss::Dead, Loss::Empty]).await
+}
+
+async fn a_pool_survives_each_loss_of_its_objects(bed: Arc<Bed>) -> TestResult {
+    each_disaster(bed, "pool", Kind::Pool, [Loss::Empty, Loss::Dead]).await
+}
