@@ -246,7 +246,7 @@ async fn first_believed(
                 if known.is_some_and(|known| version < known) {
                     refusals.push(Refusal::OldLayout(version));
                 } else if speaks_for_all(&answers.core)
-                    && (known.is_some() || !is_outdated(&answers.core, sites, last_start).await)
+                    && !is_outdated(&answers.core, sites, last_start).await
                 {
                     return Ok(answers);
                 } else if alone.as_ref().is_none_or(|other| reach(&other.core) < reach(&answers.core)) {
@@ -265,8 +265,8 @@ fn speaks_for_all(core: &Core) -> bool {
     lowest_version(core) > LayoutVersion(0) && health.storage_nodes_up >= health.storage_nodes.div_ceil(2)
 }
 
-/// N122: whether a process that this view does not see up has a newer layout. Without a recorded version, nothing else rules out the
-/// disks of removed members.
+/// N122: whether a process that this view does not see up has a newer layout. The recorded version does not rule out the
+/// disk of a removed member, because a new GarageCluster records that of the first member that answers.
 async fn is_outdated(core: &Core, sites: &[Site<'_>], end: Instant) -> bool {
     let is_unseen = |id: NodeId| !core.nodes.get(&id).is_some_and(|node| node.is_up);
     let unseen: Vec<_> =

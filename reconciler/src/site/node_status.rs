@@ -70,6 +70,9 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
     let is_superseded = record.node_id().is_some() && !record.in_layout() && record.pin().is_none();
     if !refilling && id.is_none() && (record.node_id().is_none() && is_pinned || is_superseded) {
         status.extend(member.recorded.map(|id| ("nodeId".to_owned(), id.to_string().into())));
+        if member.recorded.is_some_and(|inferred| Some(inferred) != record.node_id()) {
+            status.insert("observedPodUid".into(), Value::Null);
+        }
     }
     let is_misplaced = |inferred| super::identity::is_elsewhere(inferred, None, input);
     if id.or(member.recorded).is_none()

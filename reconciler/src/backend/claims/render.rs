@@ -136,17 +136,17 @@ impl Workload<'_> {
     }
 }
 
-/// A claim of the member. It is empty unless it starts `from_backup`.
+/// A claim of the member. It is empty unless it has a `source`.
 pub(super) fn claim(
     site: &Site,
     member: &OnClaims,
     name: &str,
     wanted: &ClaimSpec,
-    from_backup: bool,
+    source: Option<Value>,
 ) -> Object {
     let mut value = claim_body(site, member, name, wanted);
-    if let Some(source) = wanted.data_source_ref.as_ref().filter(|_| from_backup) {
-        value["spec"]["dataSourceRef"] = source.clone();
+    if let Some(source) = source {
+        value["spec"]["dataSourceRef"] = source;
     }
     value["metadata"]["namespace"] = site.id.namespace.clone().into();
     Object::new(Kind::PersistentVolumeClaim, value)

@@ -12,8 +12,7 @@ use kube::ResourceExt as _;
 use serde::Deserialize as _;
 use serde_json::json;
 
-use super::render;
-use super::source::{self, Start};
+use super::{render, source};
 use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::observe::KubernetesView;
 use crate::site::condition::{Condition, Problem};
@@ -195,13 +194,11 @@ pub(super) fn plan(
         let Some(wanted) = volume.managed() else { continue };
         let name = volume.claim_name(member.name());
         let Some(claim) = input.observation.kubernetes.claims.get(&name) else {
-            match wanted.data_source_ref.as_ref().map(|_| source::start(site, &input.observation.kubernetes))
-            {
-                Some(Start::Undecided(leftover)) => problems.push(source::undecided(&name, &leftover)),
-                start => {
-                    let claim = render::claim(site, member, &name, wanted, start == Some(Start::Backup));
-                    step.actions.push(Action::Create(claim));
+            match source::for_new(site, &input.observation.kubernetes, &name, wanted) {
+                Ok(source) => {
+                    step.actions.push(Action::Create(render::claim(site, member, &name, wanted, source)))
                 }
+                Err(problem) => problems.push(problem),
             }
             continue;
         };

@@ -94,8 +94,10 @@ impl Planner<'_> {
             step.actions.extend(found.filter(|set| starts && switch::replicas(set) != RUNNING).map(start));
             return false;
         };
-        let has_data =
-            member.recorded.is_some() || member.record.is_some_and(Record::has_data) || has_run(member);
+        let has_data = member.recorded.is_some()
+            || member.record.is_some_and(Record::has_data)
+            || has_run(member)
+            || self.has_earlier_claim(spec, volumes);
         if self.start_over(spec, volumes, found, has_data, &mut step.actions) {
             return false;
         }
@@ -140,6 +142,16 @@ impl Planner<'_> {
                 false
             }
         }
+    }
+
+    /// Whether a bound claim was created for an earlier GarageNode. A backup tool may still be filling it through the member's Pod.
+    fn has_earlier_claim(&self, spec: &OnClaims, volumes: &Volumes) -> bool {
+        let mut claims =
+            volumes.all().filter_map(|volume| self.view().claims.get(&volume.claim_name(spec.name())));
+        claims.any(|claim| {
+            volumes::is_bound(claim)
+                && claim.annotations().get(GARAGE_NODE_UID).is_some_and(|uid| *uid != spec.uid)
+        })
     }
 
     /// N68: removes what cannot be changed in place and holds no data, so that it is created again from the spec. That corrects

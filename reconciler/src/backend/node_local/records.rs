@@ -54,7 +54,15 @@ pub fn public_address(site: &Site, member: &Member<'_>) -> Option<String> {
 /// The identity that the Node's records should name: what is recorded, else what holds the member's role.
 pub fn to_record(member: &Member<'_>, input: &Input<'_>) -> Option<NodeId> {
     let core = input.observation.garage.core.as_ref().ok();
-    member.recorded.or_else(|| {
+    // N123: on a new Kubernetes, the tags of a role say only where its disk was before.
+    let is_of_this_cluster = |id: &NodeId| {
+        let role = core.and_then(|core| core.layout.roles.get(id));
+        let uid = role.and_then(|role| role.tags.iter().find_map(|have| have.strip_prefix(tag::CLUSTER_UID)));
+        uid.is_none() || uid == input.observation.kubernetes.cluster.metadata.uid.as_deref()
+    };
+    let is_known = member.process.as_ref().is_some_and(|process| process.id.is_some())
+        || member.record.is_some_and(|record| record.pin().is_some());
+    member.recorded.filter(|id| is_known || is_of_this_cluster(id)).or_else(|| {
         let id = member.record?.node_id()?;
         (Some(id) == member.identity() && core?.layout.roles.contains_key(&id)).then_some(id)
     })

@@ -32,6 +32,11 @@ fn member(shared: &Shared, observation: &Observation, memory: &Memory) -> Option
 pub(super) async fn read(shared: &Shared, observation: &Observation, memory: &mut Memory, now: Timestamp) {
     let settings = &shared.settings.pools;
     let Some(cluster) = observation.kubernetes.cluster.id().filter(|_| settings.manage) else { return };
+    // What was read under an older layout may have come from an outdated disk.
+    let version = observation.garage.core.as_ref().ok().map(|core| core.layout.version);
+    if version > memory.ledger_layout {
+        (memory.ledger_layout, memory.ledger_due, memory.pool.evidence.ledger) = (version, None, None);
+    }
     if memory.ledger_due.is_none_or(|due| due <= now)
         && let Some(client) = member(shared, observation, memory)
     {

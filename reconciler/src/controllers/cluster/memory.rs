@@ -32,6 +32,8 @@ pub(super) struct Memory {
     pub copies: rollout_pass::Copies,
     /// When the ledger in Garage is read again.
     pub ledger_due: Option<Timestamp>,
+    /// The newest layout version under which it was read.
+    pub ledger_layout: Option<holdfast_crds::ids::LayoutVersion>,
     pub monitoring: super::monitoring_pass::Memory,
 }
 

@@ -113,7 +113,9 @@ fn of_pair(
     let Some(member) = seen.members.all.get(who) else { return };
     let live = input.live.filter(|live| live.pair == *who);
     let kubernetes = &input.observation.kubernetes;
-    let replaced = kubernetes.cluster.replaced_identities();
+    let mut replaced = kubernetes.cluster.replaced_identities();
+    let removed = kubernetes.cluster.member_removal().into_iter().flat_map(|record| &record.removed);
+    replaced.extend(removed.filter_map(|member| member.node_id));
     facts.process = if live.is_none() && facts.successor.is_some() {
         Err(format!("{who} will replace it, and the operator checks that member next"))
     } else {

@@ -5,7 +5,7 @@ use holdfast_crds::ids::{NodeId, Pair};
 use holdfast_crds::names::ClusterId;
 use holdfast_crds::names::annotation::node::ACKNOWLEDGE_LOST_SOURCE;
 use holdfast_crds::node::GarageNode;
-use holdfast_crds::removal::{self, Removal};
+use holdfast_crds::removal::{self, Removal, RemovedMember};
 use holdfast_crds::spec::PvcRetention;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -127,6 +127,21 @@ pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode
     }
 }
 
+/// The identities that the processes of a member report.
+fn reported(input: &Input<'_>, pair: &Pair) -> Vec<NodeId> {
+    let runs = pods(&input.observation.kubernetes, pair).into_iter().filter_map(site::identity::incarnation);
+    runs.filter_map(|run| input.memory.identities.get(&run).copied()).collect()
+}
+
+/// Whether a member on claims that has no role runs with the identity that it had when it was removed.
+pub(super) fn runs_again(input: &Input<'_>, removed: &RemovedMember) -> bool {
+    let Some((pair, id)) = removed.pair().zip(removed.node_id) else { return false };
+    let nodes = input.observation.kubernetes.garage_nodes.as_ref();
+    let own = pair.garage_node().and_then(|name| nodes?.get(name));
+    own.and_then(|node| node.status.as_ref()).is_some_and(|status| !status.in_layout)
+        && reported(input, &pair).contains(&id)
+}
+
 /// N122: stops a removed member that a new GarageCluster started before it could read the ledger. Its claims stay.
 pub(super) fn stop_again(input: &Input<'_>, pair: &Pair) -> Vec<Action> {
     let kubernetes = &input.observation.kubernetes;
@@ -135,10 +150,7 @@ pub(super) fn stop_again(input: &Input<'_>, pair: &Pair) -> Vec<Action> {
     };
     let mut nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
     let own = nodes.find(|node| node.member().as_ref() == Some(pair)).map(AsRef::as_ref);
-    let pods = pods(kubernetes, pair);
-    let reported =
-        pods.iter().filter_map(|pod| input.memory.identities.get(&site::identity::incarnation(pod)?));
-    if reported.copied().any(|id| core.layout.roles.contains_key(&id)) {
+    if reported(input, pair).iter().any(|id| core.layout.roles.contains_key(id)) {
         return Vec::new();
     }
     let first: Vec<Action> = match pair.garage_node() {

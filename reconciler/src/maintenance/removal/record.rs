@@ -84,7 +84,7 @@ pub(crate) fn plan(input: &Input<'_>, context: &Context<'_>, now: Time) -> Outco
     record.ignored_requests.retain(|request| written.contains(request));
     record.min_zones = min_zones(input.observation, record.min_zones);
     let Some(current) = current(kubernetes, &record, now) else {
-        return at_rest(input, record);
+        return at_rest(input, record, now);
     };
     let step = super::step(&facts::read(input, context, &record, &current, now), &current);
     if current.phase == Phase::Stopping && step.removal.as_ref().is_some_and(|it| it.phase == Phase::Cleaning)
@@ -128,11 +128,15 @@ fn current(kubernetes: &KubernetesView, record: &MemberRemoval, now: Time) -> Op
 }
 
 /// No removal is requested or in progress. The result of the last one is shown for as long as it is true.
-fn at_rest(input: &Input<'_>, mut record: MemberRemoval) -> Outcome {
+fn at_rest(input: &Input<'_>, mut record: MemberRemoval, now: Time) -> Outcome {
     let Observation { kubernetes, garage } = input.observation;
     for removed in record.removed.iter_mut().filter(|removed| removed.excluded) {
         removed.excluded =
             removed.pair().is_some_and(|pair| member::stays_excluded(kubernetes, &pair, removed.node_id));
+    }
+    // Restored claims are younger than the removal, so only their process shows whose they are.
+    for removed in record.removed.iter_mut().filter(|it| !it.excluded && member::runs_again(input, it)) {
+        (removed.excluded, removed.stopped_at) = (true, now);
     }
     let exists = |it: &Removal| nodes(kubernetes).any(|node| node.name_any() == it.garage_node);
     let is_proven =

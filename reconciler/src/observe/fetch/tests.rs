@@ -287,10 +287,10 @@ async fn an_endpoint_that_answers_from_an_older_layout_is_not_believed() {
     assert!(view.workers.is_empty() && view.block_errors.is_empty());
 }
 
-/// The first process runs on the disk of a removed member, and no version is on record.
+/// The first process runs on the disk of a removed member, and its version may already be on record.
 #[tokio::test]
 async fn among_members_that_have_not_met_the_newest_layout_is_believed() {
-    for nodes in [2, 4] {
+    for (nodes, known) in [(2, None), (2, Some(1)), (4, None)] {
         let (removed, current) = (Fake::start(1, nodes).await, Fake::start(2, nodes).await);
         current
             .edit("GetClusterStatus", |v| v["layoutVersion"] = json!(2))
@@ -303,7 +303,7 @@ async fn among_members_that_have_not_met_the_newest_layout_is_believed() {
                 }
             });
         }
-        let view = observe(&[&removed, &current], None, Ask { peer_views: true, ..Ask::default() }).await;
+        let view = observe(&[&removed, &current], known, Ask { peer_views: true, ..Ask::default() }).await;
         assert_eq!(view.core.unwrap().answering, Some(node(2)), "of {nodes}");
     }
 }

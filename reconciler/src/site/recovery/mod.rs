@@ -14,7 +14,7 @@ use holdfast_crds::claims::GroupMember;
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::{NodeId, Pair};
 use holdfast_crds::names::{ClusterId, tag};
-use holdfast_crds::removal::RemovedMember;
+use holdfast_crds::removal::{MAX_REMOVED, RemovedMember};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::facts::is_about_members;
@@ -167,7 +167,7 @@ impl<'a> Recovery<'a> {
         let view = &input.observation.kubernetes;
         let (lineage, core) = (Lineage::read(cluster, input), input.observation.garage.core.as_ref().ok());
         let earlier = saved::of_earlier_cluster(cluster, view);
-        let is_obsolete = earlier.is_some() && !saved::has_disks(cluster, view);
+        let is_obsolete = earlier.as_ref().is_some_and(|past| !saved::has_disks(cluster, past, view));
         let known = Past::in_status(view);
         let mut lacking = saved::lacking(earlier.filter(|_| !is_obsolete).unwrap_or_default(), &known, input);
         // The ConfigMap goes first, because only it says which removed members the spec still describes.
@@ -232,20 +232,24 @@ impl<'a> Recovery<'a> {
 /// What Garage knows and the status does not. An identity that has a role is never taken for an outdated one.
 fn lacking_of_garage(lineage: &Lineage<'_>, known: &Past, core: &Core, input: &Input<'_>) -> Past {
     let mut lacking = Past::default();
-    let is_news =
-        |id, lacking: &Past| !core.layout.roles.contains_key(&id) && !known.knows(id) && !lacking.knows(id);
-    for fact in &lineage.facts {
-        if let Statement::Removed(name, stopped_at) = &fact.statement
-            && is_news(fact.id, &lacking)
-            && known.removed.len() + lacking.removed.len() < holdfast_crds::removal::MAX_REMOVED
-        {
-            let (member, excluded) = holder(name, fact.id, lineage, core, input);
-            lacking.removed.push(RemovedMember {
-                member,
-                node_id: Some(fact.id),
-                stopped_at: *stopped_at,
-                excluded,
-            });
+    let is_out = |id: &NodeId| !core.layout.roles.contains_key(id);
+    let mut undecided = Vec::new();
+    for fact in lineage.facts.iter().filter(|fact| is_out(&fact.id)) {
+        let Statement::Removed(name, stopped_at) = &fact.statement else { continue };
+        let mut listed = known.removed.iter().chain(&lacking.removed);
+        if listed.any(|it| it.node_id == Some(fact.id)) {
+            continue;
+        }
+        match holder(name, fact.id, lineage, core, input) {
+            Some((member, excluded)) if known.removed.len() + lacking.removed.len() < MAX_REMOVED => {
+                lacking.removed.push(RemovedMember {
+                    member,
+                    node_id: Some(fact.id),
+                    stopped_at: *stopped_at,
+                    excluded,
+                });
+            }
+            _ => undecided.push(fact.id),
         }
     }
     let members = lineage.members();
@@ -257,25 +261,38 @@ fn lacking_of_garage(lineage: &Lineage<'_>, known: &Past, core: &Core, input: &I
         lineage.facts.iter().filter(|fact| fact.statement == Statement::Replaced).map(|fact| fact.id);
     let asked = input.memory.evidence.missed_removal.iter().filter(|_| lineage.is_recreated(core));
     let unaware = asked.filter(|(_, missed)| **missed).map(|(id, _)| *id);
-    for id in replaced.chain(superseded.map(|(id, _)| *id)).chain(unaware) {
-        if is_news(id, &lacking) && !is_in_layout_on_record(id, input) {
+    for id in replaced.chain(superseded.map(|(id, _)| *id)).chain(unaware).chain(undecided) {
+        if is_out(&id) && !known.knows(id) && !lacking.knows(id) && !is_in_layout_on_record(id, input) {
             lacking.replaced_identities.push(id);
         }
     }
     lacking
 }
 
-/// The member that has the disks of a removed identity, and whether it must not run. Its name may have a new member by now.
-fn holder(name: &str, id: NodeId, lineage: &Lineage<'_>, core: &Core, input: &Input<'_>) -> (String, bool) {
+/// The member that stands for a removed identity, and whether it must not run. Any member can have any disk by now, so this is `None`
+/// while the member may have the disk of a role that is down.
+fn holder(
+    name: &str,
+    id: NodeId,
+    lineage: &Lineage<'_>,
+    core: &Core,
+    input: &Input<'_>,
+) -> Option<(String, bool)> {
     let running = running(input);
+    let is_up = |id: &NodeId| core.nodes.get(id).is_some_and(|node| node.is_up);
     if let Some((member, _)) = running.iter().find(|(_, reported)| **reported == id) {
-        let has_other_disks = member.to_string() == name && lineage.identity_of(member, core).is_some();
-        return (member.to_string(), !has_other_disks);
+        let lacks_its_disk = lineage.identity_of(member, core).is_some_and(|own| !is_up(&own));
+        return (!lacks_its_disk).then(|| (member.to_string(), true));
     }
-    let has_role = |id: &NodeId| core.layout.roles.contains_key(id);
-    let is_back = running.iter().any(|(member, id)| member.to_string() == name && has_role(id))
-        || lineage.members().iter().any(|(id, (it, _))| *it == name && has_role(id));
-    (name.to_owned(), !is_back)
+    let is_back =
+        running.iter().any(|(member, id)| member.to_string() == name && core.layout.roles.contains_key(id));
+    let is_whole = core
+        .layout
+        .roles
+        .iter()
+        .filter(|(_, role)| lineage.has(role))
+        .all(|(id, _)| is_up(id) && running.values().any(|reported| reported == id));
+    (is_back || is_whole).then(|| (name.to_owned(), !is_back))
 }
 
 /// The status forgets a replaced identity that a GarageNode shows in the layout, so adding it would have no effect.

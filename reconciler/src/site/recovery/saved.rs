@@ -32,9 +32,13 @@ pub(super) fn of_earlier_cluster(cluster: &ClusterId, view: &KubernetesView) -> 
     find(cluster, view).filter(|(_, uid, _)| *uid != cluster.uid).map(|(_, _, past)| past)
 }
 
-/// Whether a claim or a Node shows that the site has had members. Without any, this is a new site under an old name.
-pub(super) fn has_disks(cluster: &ClusterId, view: &KubernetesView) -> bool {
-    !view.claims.is_empty() || has_pool_disks(cluster, view)
+/// Whether anything shows that the site has had members. Otherwise, this is a new site under an old name. An `existingClaim` is not
+/// read before its GarageNode exists, so it counts as present.
+pub(super) fn has_disks(cluster: &ClusterId, saved: &Past, view: &KubernetesView) -> bool {
+    !view.claims.is_empty()
+        || !view.daemon_sets.is_empty()
+        || has_pool_disks(cluster, view)
+        || saved.group_members.iter().any(|member| !member.existing_claims.is_empty())
 }
 
 /// Whether a Node has the identity of a pool member on record.

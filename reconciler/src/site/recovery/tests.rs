@@ -209,7 +209,7 @@ fn without_a_ledger_the_command_that_names_a_lost_member_is_printed_and_works() 
 
 #[test]
 fn members_that_got_each_others_volumes_keep_their_roles() {
-    for members in [Members::Group, Members::Written] {
+    for members in ALL {
         let mut world = members.settled();
         let before = roles(&world);
         members.new_kubernetes(&mut world);
@@ -373,4 +373,62 @@ fn no_second_rpc_secret_is_generated_while_a_pod_runs_with_the_first() {
     world.objects.retain(|target, _| target.kind != Kind::Pod);
     world.settle();
     assert!(said(&world).starts_with("Converged"), "{}", said(&world));
+}
+
+#[test]
+fn a_live_disk_under_the_name_of_a_removed_member_is_not_excluded_because_it_starts_late() {
+    let mut world = Members::Group.without_the_first();
+    let before = roles(&world);
+    Members::Group.new_kubernetes(&mut world);
+    world.edit(Kind::GarageCluster, NAME, |cluster| cluster["spec"]["storage"]["replicas"] = json!(3));
+    let disk = world.disks.get_mut("kn-1").unwrap();
+    (disk.id, disk.mounted) = (id(0x44), false);
+    world.settle();
+    world.disks.get_mut("kn-1").unwrap().mounted = true;
+    world.connected.insert(SECOND);
+    world.settle();
+    assert!(
+        said(&world).starts_with("Converged") && !said(&world).contains("was removed"),
+        "{}",
+        said(&world)
+    );
+    assert_eq!(roles(&world), before);
+}
+
+#[test]
+fn a_removed_disk_under_the_name_of_a_live_member_does_not_exclude_that_member() {
+    let mut world = Members::Group.without_the_first();
+    Members::Group.new_kubernetes(&mut world);
+    world.disks.get_mut("kn-1").unwrap().mounted = false;
+    world.disks.get_mut("kn-4").unwrap().id = FIRST;
+    settle_without(&mut world, FIRST);
+    assert_eq!(world.kubernetes().cluster.excluded_members(), []);
+}
+
+#[test]
+fn a_guess_for_an_empty_member_gives_way_to_the_member_that_reports_that_identity() {
+    let mut world = Members::Group.settled();
+    let layout = world.layout.clone();
+    Members::Group.new_kubernetes(&mut world);
+    (world.layout.version.0, world.layout.roles) = (0, std::collections::BTreeMap::new());
+    world.disks.get_mut("kn-2").unwrap().id = id(0xee);
+    world.disks.get_mut("kn-4").unwrap().id = SECOND;
+    for started in [&["kn-2"][..], &["kn-1", "kn-2", "kn-3"], &NODES] {
+        world.disks.iter_mut().for_each(|(node, disk)| disk.mounted = started.contains(&node.as_str()));
+        world.settle();
+        world.layout = layout.clone();
+    }
+    assert!(said(&world).contains(&format!(r#""nodeId":"{}""#, id(0x44))), "{}", said(&world));
+}
+
+#[test]
+fn a_group_on_existing_claims_only_is_not_taken_for_a_new_site() {
+    let mut world = Members::Group.settled();
+    world.edit(Kind::GarageNode, "site-a-storage-0", |node| {
+        node["spec"]["storage"]["data"] = json!({ "existingClaim": "own" });
+    });
+    world.settle();
+    prune(&mut world);
+    world.objects.retain(|target, _| target.kind != Kind::PersistentVolumeClaim);
+    assert_eq!(world.plan().recovered.group_members.len(), 1);
 }

@@ -1,9 +1,11 @@
 //! Claims that start from a backup.
 
 use holdfast_crds::ids::Pair;
+use holdfast_crds::names::annotation::workload::GARAGE_NODE_UID;
 use serde_json::json;
 
 use super::*;
+use crate::act::Action;
 
 const CLAIM: &str = "data-site-a-storage-0-0";
 
@@ -70,4 +72,46 @@ fn a_claim_template_with_a_backup_is_dropped_when_its_member_is_held() {
     world.edit(Kind::StatefulSet, FIRST, |set| set["spec"]["replicas"] = json!(0));
     world.settle();
     assert!(!has_source(&world));
+}
+
+#[test]
+fn a_backup_in_another_namespace_is_refused_and_the_own_namespace_is_left_out() {
+    let mut world = World::on_claims(&NODES);
+    set_source(&mut world, "night");
+    edit(&mut world, |spec| spec["storage"]["data"]["dataSourceRef"]["namespace"] = json!("elsewhere"));
+    world.settle();
+    assert_eq!(
+        (said(&world).0, world.get(Kind::PersistentVolumeClaim, CLAIM)),
+        ("ConfigurationInvalid", None)
+    );
+    edit(&mut world, |spec| spec["storage"]["data"]["dataSourceRef"]["namespace"] = json!("objects"));
+    world.settle();
+    let source = &world.get(Kind::PersistentVolumeClaim, CLAIM).unwrap()["spec"]["dataSourceRef"];
+    assert_eq!((&source["name"], &source["namespace"]), (&json!("night"), &Value::Null));
+}
+
+#[test]
+fn a_backup_that_a_policy_added_to_a_claim_is_left_alone() {
+    let mut world = World::on_claims(&[]);
+    world.settle();
+    world.edit(Kind::PersistentVolumeClaim, CLAIM, |claim| {
+        claim["spec"]["dataSourceRef"] = json!({ "kind": "Restore", "name": "injected" });
+    });
+    assert_eq!(world.plan().actions, []);
+}
+
+#[test]
+fn the_stateful_set_of_a_member_that_a_backup_tool_is_still_filling_stays() {
+    let mut world = settled();
+    world.edit(Kind::GarageNode, FIRST, |node| node["status"] = Value::Null);
+    world.edit(Kind::PersistentVolumeClaim, CLAIM, |claim| {
+        claim["metadata"]["annotations"][GARAGE_NODE_UID] = json!("earlier");
+    });
+    for pod in ["site-a-storage-0-0", "site-a-storage-1-0", "site-a-storage-2-0"] {
+        world.edit(Kind::Pod, pod, |pod| pod["status"] = json!({ "phase": "Pending" }));
+    }
+    world.edit(Kind::StatefulSet, FIRST, |set| {
+        set["spec"]["volumeClaimTemplates"][1]["spec"]["resources"]["requests"]["storage"] = json!("2Gi");
+    });
+    assert!(!world.plan().actions.iter().any(|action| matches!(action, Action::Delete { .. })));
 }

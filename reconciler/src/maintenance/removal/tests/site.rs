@@ -366,3 +366,29 @@ fn a_removed_member_with_another_name_keeps_its_slot_closed_only_while_the_spec_
         assert_eq!(member::stays_excluded(&world.kubernetes(), &cycled, None), is_excluded);
     }
 }
+
+#[test]
+fn a_removed_member_that_starts_on_restored_claims_is_stopped_again() {
+    let (member, mut world) = ("site-a-storage-3", World::on_claims(&["kn-1", "kn-2", "kn-3", "kn-4"]));
+    world.settle();
+    world.edit(Kind::GarageCluster, NAME, |cluster| {
+        cluster["spec"]["storage"]["replicas"] = 4.into();
+        let removed =
+            json!({ "member": member, "nodeId": id(0x44), "stoppedAt": at(-60), "excluded": false });
+        cluster["status"]["memberRemoval"] = json!({ "acceptsRequests": true, "removed": [removed] });
+    });
+    for volume in ["metadata", "data"] {
+        let metadata = json!({ "name": format!("{volume}-{member}-0"), "namespace": "objects", "creationTimestamp": at(-30),
+            "labels": { "garage.rajsingh.info/node": member } });
+        let spec = json!({ "storageClassName": "local", "volumeName": "kn-4" });
+        world.put(Kind::PersistentVolumeClaim, json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec }));
+    }
+    world.settle();
+    assert_eq!(world.running().len(), 4);
+    for _ in 0..3 {
+        reconcile(&mut world);
+        world.settle();
+    }
+    assert_eq!((world.running().len(), world.of(Kind::PersistentVolumeClaim).len()), (3, 8));
+    assert_eq!(world.get(Kind::GarageNode, member), None);
+}
