@@ -176,6 +176,8 @@ reasons! {
         PermissionsConfigured,
         /// False means that the credentials of a GarageKey need attention, although they work.
         CredentialsCurrent,
+        /// Whether Garage has the evidence by which a GarageBucket or GarageKey without a status finds its bucket or key.
+        Recoverable,
         /// Whether an object in another namespace uses this GarageReferenceGrant.
         InUse,
         /// Whether the operator can manage buckets and keys through a GarageCluster that has only `spec.connectTo`.
@@ -210,10 +212,30 @@ reasons! {
         AdoptionPending,
         /// False: Another object still manages the bucket or key that this one takes over.
         WaitingForHandover,
+        /// False: Garage has a bucket or key of this name, but no evidence that it belongs to this object.
+        EvidenceMissing,
+        /// False: Known buckets or keys have vanished, and nobody has confirmed that they are to be created again.
+        LossUnconfirmed,
         /// False: This bucket or key is being deleted.
         DeletionPending,
         /// False: the message shows the error.
         ReconcileFailed,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::Recoverable`].
+    RecoveryReason {
+        /// True: Garage's ledger says that the bucket or key belongs to this namespace and name.
+        EvidenceStored,
+        /// False: The admin token may not list or create admin tokens.
+        EvidenceNotAllowed,
+        /// False: The evidence is missing or out of date, and the message says why.
+        EvidenceNotStored,
+        /// False: Garage has lost buckets or keys that it had.
+        Vanished,
+        /// False: Garage does not have the recorded bucket or key, and the operator may replace it.
+        NotInGarage,
     }
 }
 

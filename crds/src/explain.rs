@@ -122,6 +122,9 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::CredentialsCurrent => {
             "False means that the credentials of a GarageKey need attention, although they work. The condition is not set otherwise."
         }
+        ConditionType::Recoverable => {
+            "Whether Garage has the evidence by which a GarageBucket or GarageKey without a status finds its bucket or key. It does not affect `Ready`."
+        }
         ConditionType::InUse => "Whether an object in another namespace uses this GarageReferenceGrant.",
         ConditionType::ManagementHandleReady => {
             "Whether the operator can manage buckets and keys through a GarageCluster that has only `spec.connectTo`."
@@ -468,6 +471,12 @@ table! {
         WaitingForHandover False Waiting
             "Another object still manages the bucket or key that this one takes over. Applications keep their access."
             "Delete the previous object. If it is in another namespace, add the grant that the message names first.";
+        EvidenceMissing False Act
+            "Garage has a bucket or key of this name, but no evidence that it belongs to this object. Nothing was changed."
+            "Run the command in the message to adopt it, or ask for a new one as the message says.";
+        LossUnconfirmed False Act
+            "Known buckets or keys have vanished, so this Garage may be empty, outdated or another one. Nothing is created."
+            "Restore Garage's metadata or correct the handle's address. To start over, run the command in the message.";
         DeletionPending False Waiting
             "This bucket or key is being deleted. The operator first waits briefly for an object that takes over from it."
             "Nothing.";
@@ -517,6 +526,23 @@ table! {
         PreviousKeyValid False Waiting
             "A rotation has replaced the key, and the previous credentials still work."
             "Restart the applications before the time in the message.";
+    }
+    Recoverable {
+        EvidenceStored True Good
+            "Garage's ledger says that the bucket or key belongs to this namespace and name."
+            "Nothing.";
+        EvidenceNotAllowed False Act
+            "The admin token may not list or create admin tokens. The object works, but needs a confirmation after a rebuild."
+            "Add ListAdminTokens, CreateAdminToken and DeleteAdminToken to the token's scope, or accept that.";
+        EvidenceNotStored False Waiting
+            "The evidence is missing or out of date, and the message says why. The object works."
+            "Resolve what the message says. The operator retries automatically.";
+        Vanished False Act
+            "Garage has lost buckets or keys that it had."
+            "Restore Garage's metadata or correct the handle's address. To start over, run the command in the message.";
+        NotInGarage False Waiting
+            "Garage does not have the recorded bucket or key, and the operator may replace it."
+            "See the Ready condition.";
     }
     InUse {
         ActiveReferences True Good
@@ -660,7 +686,7 @@ mod tests {
     use super::*;
     use crate::conditions::{
         AccessReason, AdoptionReason, CredentialsReason, DeletionReason, HandleReason, InUseReason,
-        LifecycleReason, PermissionsReason,
+        LifecycleReason, PermissionsReason, RecoveryReason,
     };
     use crate::conditions::{
         AnotherControllerReason, DisruptionReason, FullyReplicatedReason, IdentityReplacedReason,
@@ -690,6 +716,7 @@ mod tests {
             LifecycleConfigured: LifecycleReason;
             PermissionsConfigured: PermissionsReason;
             CredentialsCurrent: CredentialsReason;
+            Recoverable: RecoveryReason;
             InUse: InUseReason;
             ManagementHandleReady: HandleReason;
             QuorumAtRisk: QuorumReason;

@@ -80,6 +80,21 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
         "GarageBucket, GarageKey. Applies the spec of an object that another operator left, although Garage differs from it.",
     ),
     (
+        buckets::ADOPT,
+        "`NAMESPACE/NAME`",
+        "GarageCluster. The key ends with the first 32 characters of an ID. Lets that GarageBucket or GarageKey adopt this bucket or key without evidence. The operator then removes the annotation.",
+    ),
+    (
+        buckets::RECREATE_MISSING,
+        "the code in the message",
+        "GarageCluster. Creates the buckets and keys again that have vanished from Garage. A code is valid for one incident.",
+    ),
+    (
+        buckets::NEW_KEY,
+        "`true`",
+        "GarageKey. Creates a key although Garage has an unmanaged one of the same name. It has no effect on a key with evidence.",
+    ),
+    (
         buckets::CLEANUP_UPLOADS,
         "any value",
         "GarageBucket. Removes incomplete multipart uploads once. The operator then removes the annotation.",

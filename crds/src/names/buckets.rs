@@ -7,6 +7,12 @@ pub const KEY_FINALIZER: &str = "garagekey.garage.rajsingh.info/finalizer";
 
 /// Annotation: `true` applies the spec of an object that another operator left, although Garage differs.
 pub const ACCEPT_DRIFT: &str = "garage.rajsingh.info/accept-drift";
+/// Annotation of a GarageCluster, followed by the start of an ID: the object that may adopt this bucket or key.
+pub const ADOPT: &str = "garage.rajsingh.info/adopt-";
+/// Annotation of a GarageCluster: the code of the incident after which missing buckets and keys are created again.
+pub const RECREATE_MISSING: &str = "garage.rajsingh.info/recreate-missing";
+/// Annotation: `true` creates a key although Garage has an unmanaged one of the same name.
+pub const NEW_KEY: &str = "garage.rajsingh.info/new-key";
 /// Annotation: removes the incomplete uploads of a bucket once.
 pub const CLEANUP_UPLOADS: &str = "garage.rajsingh.info/cleanup-mpu";
 /// Annotation: the minimum age of those uploads.
