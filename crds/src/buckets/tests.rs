@@ -137,6 +137,16 @@ fn an_object_keeps_its_cluster_its_bucket_and_its_credentials() {
 }
 
 #[test]
+fn a_bucket_that_garage_has_lost_can_be_replaced_by_its_id() {
+    for (reason, wanted) in [("EvidenceStored", &["B2"][..]), ("Vanished", &[]), ("NotInGarage", &[])] {
+        let condition = json!({"type": "Recoverable", "status": "False", "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let status = json!({"bucketId": ID, "conditions": [condition]});
+        let old = object("GarageBucket", "garage", "data", json!({}), status);
+        assert_eq!(rules(&bucket("garage", json!({"bucketId": "0".repeat(64)})), Some(&old), None), wanted);
+    }
+}
+
+#[test]
 fn a_reference_to_another_namespace_needs_a_grant_for_its_kind_and_name() {
     let reader = key(
         "apps",

@@ -12,6 +12,7 @@ use super::{
     BucketScope, Catalog, FromKind, GarageBucket, GarageKey, GarageReferenceGrant, GrantFrom, ImportKey,
     LifecycleRule, Name, SecretTemplate, ToKind, namespace_of, set,
 };
+use crate::conditions::{ConditionType, RecoveryReason};
 use crate::ids::{Quoted, is_dns_label, is_dns_subdomain};
 use crate::names::PREFIX;
 
@@ -171,12 +172,21 @@ fn check_unpinning(old: &Object, new: &Object, catalog: &Catalog) -> Result<(), 
     }
 }
 
+/// Whether the operator has found that the recorded bucket is missing, or the stored object already has this `bucketId`.
+fn may_rebind(old: &GarageBucket, new: &GarageBucket) -> bool {
+    let missing = [RecoveryReason::Vanished, RecoveryReason::NotInGarage].map(RecoveryReason::as_str);
+    let mut conditions = old.status.iter().flat_map(|status| &status.conditions);
+    old.pinned_id() == new.pinned_id()
+        || conditions
+            .any(|one| one.type_ == ConditionType::Recoverable.as_str() && missing.contains(&&*one.reason))
+}
+
 fn changes(old: &Object, new: &Object) -> Vec<Problem> {
     let changed: [(bool, &'static str); 2] = match (old, new) {
         (Object::Bucket(old), Object::Bucket(new)) => {
             let rebinds = match new.pinned_id() {
                 // Until the bucket is found, a mistyped ID can be corrected.
-                Some(id) => old.id().is_some_and(|managed| managed != id),
+                Some(id) => old.id().is_some_and(|managed| managed != id) && !may_rebind(old, new),
                 None => false,
             };
             [(old.cluster() != new.cluster(), "clusterRef"), (rebinds, "bucketId")]

@@ -4,13 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::Arc;
 
+use holdfast_crds::buckets::names::{ADOPT, RECREATE_MISSING};
 use holdfast_crds::buckets::{
     BucketTarget, Catalog, GarageBucket, GarageKey, GarageReferenceGrant, Name, Referrer, ToKind,
     oldest_owner,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::Resource;
 
 use super::import::MASK;
+use super::loss::State;
 use super::record::Record;
 
 /// Something by which an object is found.
@@ -36,6 +39,10 @@ pub(crate) enum Link {
     Arriving(Name),
     /// A key of this cluster is being deleted.
     Deleting(Name),
+    /// Garage is expected to have its bucket or key in this cluster.
+    Known(Name),
+    /// It waits for the confirmation of a loss in this cluster.
+    Vanished(Name),
 }
 
 #[derive(Debug, Default)]
@@ -85,12 +92,17 @@ pub(crate) trait Indexed: Referrer + Resource<DynamicType = ()> + Clone + 'stati
     fn of(directory: &Directory) -> (&BTreeMap<Name, Arc<Self>>, &Section<Self>);
     fn of_mut(directory: &mut Directory) -> (&mut BTreeMap<Name, Arc<Self>>, &mut Section<Self>);
     fn links(&self) -> Vec<Link>;
+    fn conditions(&self) -> &[Condition];
 }
 
-fn common_links(object: &impl Referrer) -> impl Iterator<Item = Link> {
+fn common_links(object: &impl Indexed) -> impl Iterator<Item = Link> {
     let ids = object.garage_ids().into_iter().map(|id| Link::Id(id.to_owned()));
     let named = object.references().into_iter().filter(|(kind, _)| *kind != ToKind::GarageCluster);
+    let (state, is_live) = (State::of(object.conditions()), object.meta().deletion_timestamp.is_none());
+    let is_known = is_live && object.garage_id().is_some() && state != State::WrittenOff;
     ids.chain(named.map(|(_, name)| Link::Refers(name)))
+        .chain(is_known.then(|| Link::Known(object.cluster_name())))
+        .chain((is_live && state.code().is_some()).then(|| Link::Vanished(object.cluster_name())))
 }
 
 impl Indexed for GarageBucket {
@@ -100,6 +112,10 @@ impl Indexed for GarageBucket {
 
     fn of_mut(directory: &mut Directory) -> (&mut BTreeMap<Name, Arc<Self>>, &mut Section<Self>) {
         (&mut directory.catalog.buckets, &mut directory.buckets)
+    }
+
+    fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |status| &status.conditions)
     }
 
     fn links(&self) -> Vec<Link> {
@@ -120,6 +136,10 @@ impl Indexed for GarageKey {
 
     fn of_mut(directory: &mut Directory) -> (&mut BTreeMap<Name, Arc<Self>>, &mut Section<Self>) {
         (&mut directory.catalog.keys, &mut directory.keys)
+    }
+
+    fn conditions(&self) -> &[Condition] {
+        self.status.as_ref().map_or(&[], |status| &status.conditions)
     }
 
     fn links(&self) -> Vec<Link> {
@@ -159,6 +179,8 @@ pub(crate) struct Directory {
     keys: Section<GarageKey>,
     /// The namespaces that are being deleted.
     terminating: BTreeSet<String>,
+    /// The annotations of each GarageCluster that confirm an adoption or a loss.
+    confirmations: BTreeMap<Name, BTreeMap<String, String>>,
 }
 
 impl Deref for Directory {
@@ -221,6 +243,18 @@ impl Directory {
             None => self.catalog.namespaces.remove(name),
         };
         is_changed
+    }
+
+    /// Keeps the confirmations among the annotations of a GarageCluster, and returns whether one is new.
+    pub(crate) fn set_confirmations(&mut self, cluster: &Name, mut all: BTreeMap<String, String>) -> bool {
+        all.retain(|key, _| key.starts_with(ADOPT) || key == RECREATE_MISSING);
+        let is_new = all.iter().any(|(key, value)| self.confirmation(cluster, key) != Some(value));
+        set(&mut self.confirmations, cluster, Some(all).filter(|all| !all.is_empty()));
+        is_new
+    }
+
+    pub(crate) fn confirmation(&self, cluster: &Name, key: &str) -> Option<&str> {
+        self.confirmations.get(cluster)?.get(key).map(String::as_str)
     }
 
     pub(crate) fn set_terminating(&mut self, namespace: &str, is_terminating: bool) {

@@ -21,7 +21,7 @@ pub(crate) fn mask(id: &str) -> String {
 }
 
 /// Whether a value has the form of the IDs that Garage or AWS generate.
-fn is_generated_id(value: &str) -> bool {
+pub(super) fn is_generated_id(value: &str) -> bool {
     let has_form = |prefix: &str, length: usize, is_allowed: fn(&u8) -> bool| {
         value
             .strip_prefix(prefix)

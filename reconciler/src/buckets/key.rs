@@ -106,6 +106,12 @@ impl Plan {
         super::differences(&self.changes, alias, skipped, self.unreadable.as_ref())
     }
 
+    /// Leaves out the revocations on these buckets.
+    pub(crate) fn spare(&mut self, buckets: &BTreeSet<String>) {
+        self.changes
+            .retain(|change| !matches!(&change.call, Call::Deny { bucket, .. } if buckets.contains(bucket)));
+    }
+
     /// The changes that remove permissions.
     pub(crate) fn revocations(self) -> impl Iterator<Item = Call> {
         self.changes.into_iter().map(|change| change.call).filter(|call| matches!(call, Call::Deny { .. }))
@@ -211,6 +217,26 @@ pub(crate) fn plan(
     let denied = directory.check_all_buckets(key).err().or_else(|| entries::first_denied(&entries));
     let unresolved = entries::first_unresolved(&entries, "on bucket", |id| may_keep(key, id, directory, now));
     Plan { before, changes, after, denied, unresolved, unreadable, aliases }
+}
+
+/// The buckets without an object on which a GarageKey that was never edited would lose part of its access. After a restore, a
+/// GarageBucket that is not there yet may declare that part (B19).
+pub(crate) fn undecided(
+    key: &GarageKey,
+    plan: &Plan,
+    directory: &Directory,
+    now: Timestamp,
+) -> BTreeSet<String> {
+    let revoked = plan.changes.iter().filter_map(|change| match &change.call {
+        Call::Deny { bucket, .. } if key.metadata.generation == Some(1) => Some(bucket),
+        _ => None,
+    });
+    revoked
+        .filter(|id| plan.after.cluster_wide || plan.after.managed_bucket_grants.contains(id))
+        .filter(|id| directory.last_owner::<GarageBucket>(&key.cluster(), id).is_none())
+        .filter(|id| may_keep(key, id, directory, now))
+        .cloned()
+        .collect()
 }
 
 /// Whether a key may have permissions that no grant allows. Only then is Garage asked.

@@ -6,9 +6,11 @@
 pub(crate) mod bucket;
 pub(crate) mod directory;
 mod entries;
+pub(crate) mod evidence;
 pub(crate) mod handover;
 pub(crate) mod import;
 pub(crate) mod key;
+pub(crate) mod loss;
 pub(crate) mod pace;
 mod permissions;
 pub(crate) mod record;
@@ -23,6 +25,7 @@ use std::collections::BTreeMap;
 use holdfast_crds::buckets::names::{ACCEPT_DRIFT, COSI_MANAGED};
 use holdfast_crds::buckets::{Name, Problem, Referrer};
 use holdfast_crds::conditions::{AccessReason, Condition, ConditionType};
+use holdfast_crds::names::HAND_FIELD_MANAGER;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition as Stored;
 use kube::ResourceExt as _;
@@ -32,7 +35,7 @@ use serde_json::json;
 use crate::garage::buckets::Call;
 use crate::status_merge::merge_conditions;
 
-/// The global aliases of every bucket in Garage, by bucket ID.
+/// The global aliases of every bucket in Garage, by bucket ID. In a list of keys, each has its name instead.
 pub(crate) type Listing = BTreeMap<String, Vec<String>>;
 
 /// How many keys or buckets a status lists. Without a limit, each new one would rewrite all others.
@@ -44,6 +47,7 @@ fn with_alias<'a>(listing: &'a Listing, alias: &str) -> Option<&'a str> {
 
 /// Why an object is not ready. The message contains no secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools)] // They are independent.
 pub(crate) struct Failure {
     pub reason: AccessReason,
     pub message: String,
@@ -53,6 +57,8 @@ pub(crate) struct Failure {
     pub is_api_error: bool,
     /// The API server refused to create an object, because its namespace is being deleted or is gone.
     pub is_namespace_gone: bool,
+    /// The scope of the admin token does not include the call.
+    pub is_denied: bool,
 }
 
 impl Failure {
@@ -63,6 +69,7 @@ impl Failure {
             is_waiting: false,
             is_api_error: false,
             is_namespace_gone: false,
+            is_denied: false,
         }
     }
 
@@ -149,6 +156,14 @@ pub(crate) fn check_namespace(cluster: &Name, directory: &directory::Directory) 
 pub(crate) fn may_clean_up(object: &ObjectMeta, cluster: &ObjectMeta) -> bool {
     let mut owners = object.owner_references.iter().flatten().filter(|owner| owner.kind == "GarageCluster");
     cluster.deletion_timestamp.is_none() && owners.all(|owner| Some(&owner.uid) == cluster.uid.as_ref())
+}
+
+/// The command that annotates a GarageCluster. Flux does not remove what this field manager wrote.
+fn annotate(cluster: &Name, key: &str, value: &str) -> String {
+    let Name { namespace, name } = cluster;
+    format!(
+        "kubectl annotate garagecluster {name} -n {namespace} --overwrite --field-manager={HAND_FIELD_MANAGER} {key}={value}"
+    )
 }
 
 pub(crate) fn condition(conditions: &[Stored], kind: ConditionType) -> Option<&Stored> {

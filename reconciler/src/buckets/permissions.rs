@@ -29,7 +29,12 @@ pub(super) fn may_keep(key: &GarageKey, id: &str, directory: &Directory, now: Ti
             .into_iter()
             .flat_map(|status| &status.resolutions)
             .filter(|seen| seen.id.as_deref() == Some(id));
-        return seen.filter_map(|seen| seen.object.as_ref()).any(|object| may_name(object.resolve(key)));
+        // After a restore, a GarageBucket that names the bucket has no status yet.
+        let mut arriving = directory.linked::<GarageBucket>(&Link::Id(id.to_owned())).filter(|bucket| {
+            bucket.id().is_none() && bucket.cluster() == cluster && directory.may_pin(bucket, id)
+        });
+        return seen.filter_map(|seen| seen.object.as_ref()).any(|object| may_name(object.resolve(key)))
+            || arriving.any(|bucket| may_name(Name::of(bucket)));
     }
     holders(key, id, directory).any(|holder| {
         let moved = holder.status.as_ref().and_then(|status| status.moved_from.as_ref());

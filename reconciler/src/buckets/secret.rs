@@ -44,6 +44,11 @@ pub(crate) fn contains(secret: &Secret, value: &str) -> bool {
     secret.data.iter().flatten().any(|(_, entry)| entry.0 == value.as_bytes())
 }
 
+/// Whether this is a copy of imported credentials that has lost its owner, as after a restore.
+pub(crate) fn is_left_snapshot(secret: &Secret) -> bool {
+    secret.owner_references().is_empty() && secret.labels().contains_key(names::IMPORT_SNAPSHOT)
+}
+
 /// A key writes a Secret that it controls, or a generated one without an owner that already has its credentials.
 pub(crate) fn check_owner(
     secret: &Secret,

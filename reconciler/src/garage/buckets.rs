@@ -96,6 +96,8 @@ pub(crate) struct Listed {
     pub id: String,
     #[serde(default)]
     pub global_aliases: Vec<String>,
+    /// Only a key has one.
+    pub name: Option<String>,
 }
 
 /// A change to a bucket or a key. An alias with a `key` is local to that key.

@@ -84,6 +84,16 @@ pub async fn lost_responses_and_crashes_leave_no_duplicate_and_no_orphan(bed: Ar
             .ok_or_else(|| "none yet".into())
     })
     .await?;
+    // A kill within the call can leave a bucket without a name (B8).
+    eventually("the end of the call", || async {
+        let listed = world.ask("ListBuckets").await?.to_string();
+        if ["garage-rsv-", "fragile"].iter().any(|alias| listed.contains(alias)) {
+            Ok(())
+        } else {
+            Err(listed.into())
+        }
+    })
+    .await?;
     bed.kill_leaders(mark, 1).await?;
     let bucket = world.ready(BUCKET, "fragile").await?;
     world.ready(KEY, "fragile").await?;

@@ -4,6 +4,7 @@
 mod bench;
 mod faults;
 mod handles;
+mod recovery;
 mod support;
 
 use std::process::ExitCode;
@@ -22,12 +23,17 @@ use handles::{
 };
 use holdfast_tests::bed::tools::workspace;
 use holdfast_tests::bed::{self, Bed};
+use holdfast_tests::proxy::AdminProxy;
 use holdfast_tests::site::{condition, yaml};
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::{secrets, test};
 use kube::ResourceExt as _;
+use recovery::{
+    a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command, an_empty_garage_is_not_covered_up,
+    buckets_and_keys_come_back_from_their_manifests_alone,
+};
 use serde_json::json;
-use support::{BUCKET, GRANT, KEY, World, changes, eventually, object, text, writer_of};
+use support::{BUCKET, GRANT, KEY, World, eventually, object, text, writer_of};
 
 fn main() -> ExitCode {
     let is_benchmark = std::env::var_os(bench::SIZES).is_some();
@@ -41,6 +47,9 @@ fn main() -> ExitCode {
             test!(no_namespace_reaches_the_buckets_keys_or_secrets_of_another),
             test!(a_handle_manages_buckets_and_keys_over_http_and_https),
             test!(inherited_objects_change_nothing_until_their_differences_are_accepted),
+            test!(buckets_and_keys_come_back_from_their_manifests_alone),
+            test!(a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command),
+            test!(an_empty_garage_is_not_covered_up),
             test!(a_malformed_object_does_not_stop_the_others),
             test!(failing_and_empty_members_cause_no_second_bucket_and_no_revocation),
             test!(lost_responses_and_crashes_leave_no_duplicate_and_no_orphan),
@@ -169,11 +178,11 @@ async fn a_settled_object_causes_no_write_and_foreign_labels_stay(bed: Arc<Bed>)
             && !write.ends_with(" photos")
     });
     assert!(writes.is_empty(), "{writes:?}");
-    assert!(
-        changes(&proxies)
-            .iter()
-            .all(|call| world.site.image.contains("2.0.") && call.contains("UpdateBucket"))
-    );
+    let calls = proxies.iter().flat_map(AdminProxy::take_calls).filter(|call| call.method == "POST");
+    for call in calls.filter(|call| ["Bucket", "Key", "Token"].iter().any(|word| call.path.contains(word))) {
+        let is_repeated = world.site.image.contains("2.0.") && call.path.contains("UpdateBucket");
+        assert!(is_repeated, "{}", call.path);
+    }
 
     world
         .patch(KEY, "templated", json!({"spec": {"secretTemplate": {"labels": {"team": null, "tier": "1"}}}}))

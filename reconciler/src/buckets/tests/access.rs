@@ -14,7 +14,7 @@ const REVOKED: [&str; 1] = ["revoke read on bucket B from key K"];
 const NOTHING: [&str; 0] = [];
 
 /// An object `namespace/name` of the cluster in the namespace `garage`.
-fn placed<K: DeserializeOwned>(name: &str, mut spec: Value, mut status: Value) -> K {
+pub(super) fn placed<K: DeserializeOwned>(name: &str, mut spec: Value, mut status: Value) -> K {
     let (namespace, short) = name.split_once('/').unwrap();
     spec["clusterRef"] = json!({"name": "garage", "namespace": "garage"});
     if status.is_object() {
@@ -25,7 +25,7 @@ fn placed<K: DeserializeOwned>(name: &str, mut spec: Value, mut status: Value) -
     )
 }
 
-fn bucket_b(name: &str, spec: Value) -> GarageBucket {
+pub(super) fn bucket_b(name: &str, spec: Value) -> GarageBucket {
     placed(name, spec, json!({"bucketId": "B", "managedGlobalAlias": "data"}))
 }
 
@@ -35,15 +35,19 @@ fn reader(bucket: &str) -> Value {
 }
 
 #[derive(Default)]
-struct World(Directory);
+pub(super) struct World(pub Directory);
 
 impl World {
-    fn with<K: directory::Indexed>(mut self, object: &K) -> Self {
+    pub(super) fn with<K: directory::Indexed>(mut self, object: &K) -> Self {
         self.0.set(&Name::of(object), Some(Arc::new(object.clone())));
         self
     }
 
-    fn recorded<K: record::Recorded + std::fmt::Debug>(mut self, object: &K, is_deleted: bool) -> Self {
+    pub(super) fn recorded<K: record::Recorded + std::fmt::Debug>(
+        mut self,
+        object: &K,
+        is_deleted: bool,
+    ) -> Self {
         let record = Record { is_deleted, ..Record::of(object, &self.0) };
         let parsed = Record::<K>::parse(&record.render().unwrap());
         assert_eq!(parsed.as_ref(), Some(&record));
@@ -51,7 +55,7 @@ impl World {
         self
     }
 
-    fn granting(mut self, place: &str, from: &str, to: Value) -> Self {
+    pub(super) fn granting(mut self, place: &str, from: &str, to: Value) -> Self {
         let spec = json!({"from": [{"kind": "GarageKey", "namespace": from}, {"kind": "GarageBucket", "namespace": from}], "to": to});
         let grant: GarageReferenceGrant =
             placed(&format!("{place}/{}", self.0.grants.len()), spec, Value::Null);
@@ -60,7 +64,7 @@ impl World {
     }
 
     /// The namespaces `a` and `b` may use the cluster.
-    fn tenants() -> Self {
+    pub(super) fn tenants() -> Self {
         ["a", "b"].into_iter().fold(Self::default(), |world, name| {
             world.granting("garage", name, json!([{"kind": "GarageCluster"}]))
         })
@@ -76,7 +80,7 @@ impl World {
     }
 }
 
-fn key_k(name: &str, spec: Value) -> GarageKey {
+pub(super) fn key_k(name: &str, spec: Value) -> GarageKey {
     placed(name, spec, json!({"accessKeyId": "K"}))
 }
 

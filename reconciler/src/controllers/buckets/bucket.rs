@@ -11,7 +11,9 @@ use serde_json::json;
 use super::connect::Connection;
 use super::memory::BUCKETS;
 use super::object::{Common, Managed, Run};
+use super::{loss, recovery};
 use crate::buckets::directory::Directory;
+use crate::buckets::evidence::{self, Evidence, Unstored};
 use crate::buckets::pace::{self, Priority};
 use crate::buckets::{Failure, bucket, handover, import};
 use crate::garage::StatusKind;
@@ -48,6 +50,10 @@ impl Managed for GarageBucket {
         false
     }
 
+    fn evidence(run: &Run<'_, Self>) -> Result<Evidence, Unstored> {
+        Ok(Evidence::of_bucket(&run.object, &run.status))
+    }
+
     async fn prepare(run: &mut Run<'_, Self>) -> Result<(), Failure> {
         let masked = run.shared.decide(Directory::masked_ids);
         if masked.is_empty() || run.object.status.is_none() {
@@ -67,6 +73,7 @@ impl Managed for GarageBucket {
             run.report(&["create the bucket again, because Garage no longer has it".to_owned()]).await;
             return Err(Failure::new("Garage no longer has the bucket; see the Adopted condition"));
         };
+        run.is_found = true;
         let web_domain = connection.addresses.web_domain.as_deref();
         let plan =
             run.shared.decide(|directory| bucket::plan(&run.object, &info, directory, Timestamp::now()));
@@ -146,6 +153,9 @@ impl Managed for GarageBucket {
             return Ok(None);
         }
         if !run.shared.decide(|directory| bucket::may_delete(&run.object, directory)) {
+            if let Some(id) = run.object.id().map(str::to_owned) {
+                run.disown(&id);
+            }
             run.event(false, "Retained", "The bucket stays in Garage").await;
             return Ok(None);
         }
@@ -162,6 +172,7 @@ impl Managed for GarageBucket {
             seen = run.session.bucket_everywhere(&connection, id).await?;
             if seen.is_empty() {
                 run.session.confirm_missing(&connection, "bucket", id)?;
+                run.disown(id);
             }
         }
         if seen.is_empty() {
@@ -244,25 +255,38 @@ async fn find_or_create(
     if run.object.id().is_none() {
         take_up(run, connection).await?;
     }
-    if let Some(id) = bucket::known_id(&run.object)?.map(str::to_owned) {
-        if let Some(info) = run.session.bucket(connection, &id).await? {
-            return Ok(Some(info));
+    let (recorded, pinned) = (run.object.id().map(str::to_owned), run.object.pinned_id().map(str::to_owned));
+    if let Some(id) = &recorded {
+        if let Some(info) = run.session.bucket(connection, id).await? {
+            return bucket::known_id(&run.object).map(|_| Some(info));
         }
-        if run.object.pinned_id().is_some() {
-            return Err(Failure::new(format!(
-                "Garage has no bucket {id}; correct spec.bucketId, or remove it to create a bucket"
-            )));
-        }
-        run.session.confirm_missing(connection, "bucket", &id)?;
-        if run.is_inherited() {
-            return Ok(None);
-        }
+        run.session.confirm_missing(connection, "bucket", id)?;
+    }
+    if let Some(id) = &pinned {
+        return recovery::pinned_bucket(run, connection, id).await.map(Some);
+    }
+    if run.is_inherited() {
+        return Ok(None);
+    }
+    if let Some(info) = recovery::bucket(run, connection).await? {
+        return Ok(Some(info));
+    }
+    if let Some(id) = &recorded {
+        loss::check_missing(run, connection, id).await?;
     }
     let listing = run.session.list(connection, BUCKETS).await?;
     let info = if let Some(id) = bucket::reserved(&run.object, listing).map(str::to_owned) {
         run.session.bucket(connection, &id).await?
     } else {
-        let creation = run.shared.decide(|directory| bucket::creation(&run.object, listing, directory))?;
+        let ledger = run.session.ledger(connection).await?.unwrap_or_default();
+        let listing = run.session.list(connection, BUCKETS).await?;
+        let creation = run.shared.decide(|directory| {
+            evidence::check_alias(&run.object, listing, &ledger, directory)?;
+            bucket::creation(&run.object, listing, directory)
+        })?;
+        if recorded.is_none() {
+            loss::check_new(run, connection).await?;
+        }
         let reply = match run.session.change(connection, &creation).await {
             Err(refused) if refused.kind.is_some() => {
                 // An earlier call may have stored the alias without adding it to the bucket. Adding it again does both.
@@ -278,8 +302,9 @@ async fn find_or_create(
         }
     };
     let info = info.ok_or_else(|| Failure::waiting("the new bucket was not found"))?;
-    if run.object.id().is_some() {
-        run.repaired("create the bucket again, empty, because it was deleted in Garage".to_owned());
+    if let Some(id) = &recorded {
+        run.disown(id);
+        run.repaired(format!("create the bucket again, empty, because Garage no longer has bucket {id}"));
     }
     run.event(false, "Created", &format!("Created bucket {}", info.id)).await;
     Ok(Some(info))

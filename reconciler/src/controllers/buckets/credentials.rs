@@ -34,7 +34,30 @@ async fn own_snapshot(shared: &Shared, key: &GarageKey) -> Result<Option<Secret>
     Ok(shared
         .secret(&snapshot_name(key))
         .await?
-        .filter(|stored| secret::is_controlled_by(&stored.metadata, key)))
+        .filter(|stored| secret::is_controlled_by(&stored.metadata, key) || secret::is_left_snapshot(stored)))
+}
+
+/// Becomes the owner of a restored copy of the key's credentials.
+pub(super) async fn claim_snapshot(run: &KeyRun<'_>) -> Result<(), Failure> {
+    if source(&run.object).is_none() || run.status.observed_generation.is_some() {
+        return Ok(());
+    }
+    let Some(mut stored) = own_snapshot(run.shared, &run.object).await?.filter(secret::is_left_snapshot)
+    else {
+        return Ok(());
+    };
+    let Some(copied) =
+        secret::credentials(&stored, None).ok().filter(|copied| run.object.id() == Some(&copied.id))
+    else {
+        return Ok(());
+    };
+    stored.metadata.owner_references = secret::snapshot(&run.object, &copied).metadata.owner_references;
+    let name = Name::of(&stored);
+    let api = run.shared.secrets(&name.namespace);
+    run.shared
+        .write(&format!("write Secret {name}"), api.replace(&name.name, &post(), &stored))
+        .await
+        .map(drop)
 }
 
 /// The credentials of a key, as a client needs them.
@@ -95,7 +118,13 @@ pub(super) async fn candidates(run: &mut KeyRun<'_>, connection: &Connection) ->
     };
     let copy = snapshot_name(key);
     if let Some(stored) = shared.secret(&copy).await? {
-        if !secret::is_controlled_by(&stored.metadata, key) {
+        let left = secret::credentials(&stored, None).ok().filter(|_| secret::is_left_snapshot(&stored));
+        let is_own = match left {
+            Some(left) if key.id() == Some(&left.id) => true,
+            Some(left) => left == read_source(shared, connection, import, &name).await?,
+            None => secret::is_controlled_by(&stored.metadata, key),
+        };
+        if !is_own {
             return Err(Failure::new(format!(
                 "Secret {copy} exists and does not belong to this GarageKey; delete it"
             )));
@@ -153,38 +182,50 @@ pub(super) async fn existing(
     Ok(info.filter(|info| info.secret_access_key.as_ref() == Some(&credentials.secret)))
 }
 
-/// Adopts the key that has the object's credentials, or creates it. A new object also looks for those of its earlier names.
+/// Accepts a key whose credentials the object has shown.
+fn accept(run: &mut KeyRun<'_>, info: KeyInfo) -> Result<KeyInfo, Failure> {
+    if run.object.spec.import_key.is_some() {
+        run.shared.decide(|directory| import::check_existing(&run.object, &info, directory))?;
+    }
+    run.is_verified = true;
+    Ok(info)
+}
+
+/// The key that has the credentials of a new object, or those of one of its earlier names.
+pub(super) async fn adopt(run: &mut KeyRun<'_>, connection: &Connection) -> Result<Option<KeyInfo>, Failure> {
+    let candidates = candidates(run, connection).await?;
+    for credentials in candidates.iter() {
+        if let Some(info) = existing(run, connection, credentials).await? {
+            return accept(run, info).map(Some);
+        }
+    }
+    Ok(None)
+}
+
+/// A derived key with `renamedFrom` gets no new credentials.
+pub(super) fn check_predecessor(key: &GarageKey) -> Result<(), Failure> {
+    renamed_from(key).filter(|_| key.spec.import_key.is_none()).map_or(Ok(()), |named| {
+        Err(Failure::handover(format!(
+            "spec.renamedFrom names GarageKey {named}, but neither that object nor its key was found; correct the name, or \
+             remove the field to get new credentials"
+        )))
+    })
+}
+
+/// Adopts the key that has the object's current credentials, or creates it.
 pub(super) async fn adopt_or_create(
     run: &mut KeyRun<'_>,
     connection: &Connection,
-    is_new: bool,
 ) -> Result<KeyInfo, Failure> {
     // The second round follows a new nonce.
     for _ in 0..2 {
-        let candidates = candidates(run, connection).await?;
-        let mut found = None;
-        for credentials in candidates.iter().filter(|one| is_new || **one == candidates.current) {
-            if found.is_none() {
-                found = existing(run, connection, credentials).await?;
-            }
-        }
+        let credentials = candidates(run, connection).await?.current;
+        let mut found = existing(run, connection, &credentials).await?;
         if found.is_none() {
-            if let Some(named) =
-                renamed_from(&run.object).filter(|_| is_new && run.object.spec.import_key.is_none())
-            {
-                return Err(Failure::handover(format!(
-                    "spec.renamedFrom names GarageKey {named}, but neither that object nor its key was found; correct the name, or \
-                     remove the field to get new credentials"
-                )));
-            }
-            found = create(run, connection, &candidates.current).await?;
+            found = create(run, connection, &credentials).await?;
         }
         if let Some(info) = found {
-            if run.object.spec.import_key.is_some() {
-                run.shared.decide(|directory| import::check_existing(&run.object, &info, directory))?;
-            }
-            run.is_verified = true;
-            return Ok(info);
+            return accept(run, info);
         }
         run.patch_metadata(json!({"annotations": {REPLACEMENT_NONCE: uuid(rand::random())}})).await?;
     }

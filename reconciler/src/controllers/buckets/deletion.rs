@@ -5,6 +5,7 @@ use holdfast_crds::buckets::{GarageBucket, GarageKey};
 use super::connect::Connection;
 use super::session::Session;
 use super::{Kind, handover};
+use crate::buckets::evidence::Subject;
 use crate::buckets::handover::Heir;
 use crate::buckets::{Failure, key};
 use crate::garage::StatusKind;
@@ -72,6 +73,7 @@ pub(super) async fn finish(session: &mut Session<'_>, key: &GarageKey) -> Result
         missing.into_iter().map(|id| session.confirm_missing(&connection, "key", id)).collect();
     confirmed.into_iter().collect::<Result<(), _>>()?;
     for id in key.ids() {
+        session.memory.obsolete.insert((Subject::Key, id.to_owned()));
         shared.remove_record::<GarageKey>(&key.cluster(), id).await?;
     }
     Ok(None)

@@ -19,26 +19,30 @@ pub(super) struct Gate {
 /// The exclusive use of a cluster.
 pub(super) struct Turn {
     pub memory: OwnedMutexGuard<Memory>,
-    _places: Vec<OwnedMutexGuard<()>>,
+    /// While this is held, no other routine work begins.
+    pub routine: Option<OwnedMutexGuard<()>>,
+    _edits: Option<OwnedMutexGuard<()>>,
 }
 
 impl Gate {
     /// Waits for a turn. `priority` is asked again whenever `changed` is notified.
     pub(super) async fn enter(&self, priority: impl Fn() -> Priority, changed: &Notify) -> Turn {
-        let mut places = Vec::new();
-        for (line, level) in [(&self.routine, Priority::Routine), (&self.edits, Priority::Edit)] {
+        let (mut routine, mut edits) = (None, None);
+        for (line, level, held) in
+            [(&self.routine, Priority::Routine, &mut routine), (&self.edits, Priority::Edit, &mut edits)]
+        {
             let mut place = std::pin::pin!(line.clone().lock_owned());
             while priority() <= level {
                 tokio::select! {
                     place = &mut place => {
-                        places.push(place);
+                        *held = Some(place);
                         break;
                     }
                     () = changed.notified() => {}
                 }
             }
         }
-        Turn { memory: self.memory.clone().lock_owned().await, _places: places }
+        Turn { memory: self.memory.clone().lock_owned().await, routine, _edits: edits }
     }
 }
 

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::connect::Connection;
 use super::object::KeyRun;
-use super::{Shared, credentials, secret};
+use super::{Shared, credentials, loss, secret};
 use crate::buckets::Failure;
 use crate::buckets::handover::{self, Heir, Predecessor};
 use crate::buckets::record::Record;
@@ -67,6 +67,7 @@ pub(super) async fn take_up(run: &mut KeyRun<'_>, connection: &Connection) -> Re
             )));
         }
         run.session.confirm_missing(connection, "key", id)?;
+        loss::check_new(run, connection).await?;
         run.shared.remove_record::<GarageKey>(&found.key.cluster(), id).await?;
         // Another record may have the key.
         run.again_within(Duration::ZERO);

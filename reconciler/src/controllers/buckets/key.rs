@@ -1,5 +1,6 @@
 //! Reconciles a GarageKey.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast_crds::buckets::names::{KEY_FINALIZER, RESOLVED_IMPORT};
@@ -11,8 +12,9 @@ use kube::ResourceExt as _;
 use super::connect::Connection;
 use super::memory::BUCKETS;
 use super::object::{Common, KeyRun, Managed, Run};
-use super::{credentials, deletion, handover, rotation, secret};
+use super::{credentials, deletion, handover, loss, recovery, rotation, secret};
 use crate::buckets::directory::Directory;
+use crate::buckets::evidence::{Evidence, Subject, Unstored};
 use crate::buckets::handover::{Heir, check_renamed};
 use crate::buckets::pace::{self, Priority};
 use crate::buckets::rotation::{is_due, is_preparing};
@@ -47,6 +49,10 @@ impl Managed for GarageKey {
         record::is_needed(self)
     }
 
+    fn evidence(run: &Run<'_, Self>) -> Result<Evidence, Unstored> {
+        run.shared.decide(|directory| Evidence::of_key(&run.object, &run.status, run.is_verified, directory))
+    }
+
     async fn prepare(run: &mut Run<'_, Self>) -> Result<(), Failure> {
         run.session.size = pace::size(&run.object);
         credentials::conceal(run).await
@@ -65,6 +71,7 @@ impl Managed for GarageKey {
             run.report(&["create new credentials, because Garage no longer has the key".to_owned()]).await;
             return Err(Failure::new("Garage no longer has the key; see the Adopted condition"));
         };
+        run.is_found = true;
         // What fails from here on is reported after the revocations.
         let mut postponed = shared.decide(|directory| check_renamed(&run.object, directory)).err();
         if run.object.id() == Some(&info.access_key_id) && is_due(&run.object) && run.is_adopted() {
@@ -89,7 +96,7 @@ impl Managed for GarageKey {
         } else {
             Listing::new()
         };
-        let plan =
+        let mut plan =
             shared.decide(|directory| key::plan(&run.object, &info, &listing, directory, Timestamp::now()));
         if run.is_inherited() {
             postponed.take().map_or(Ok(()), Err)?;
@@ -98,7 +105,9 @@ impl Managed for GarageKey {
             }
         }
 
-        let is_restricted = rotation::restrict(run, &connection, &listing).await;
+        let awaited = awaited(run, &connection, &plan, &mut postponed).await;
+        plan.spare(&awaited);
+        let is_restricted = rotation::restrict(run, &connection, &listing, &awaited).await;
         let is_changed = change(run, &connection, &plan, &mut postponed).await?;
         // An entry that Garage refuses does not hold up a rotation: the new key needs only what the old one has.
         let is_prepared = is_restricted? && rotation::prepare(run, &connection).await?;
@@ -119,6 +128,7 @@ impl Managed for GarageKey {
 
         if is_prepared || !is_preparing(&run.status) {
             secret::publish(run, &connection, &info).await?;
+            credentials::claim_snapshot(run).await?;
             let overlap = rotation::retire(run, &connection).await?;
             credentials::report(run, &connection, &info, overlap.last).await?;
             if let Some(due) = overlap.due {
@@ -184,15 +194,34 @@ impl Managed for GarageKey {
     }
 }
 
+/// The buckets whose GarageBucket is not back yet after a restore. Nothing is revoked on them (B19).
+async fn awaited(
+    run: &mut KeyRun<'_>,
+    connection: &Connection,
+    plan: &key::Plan,
+    postponed: &mut Option<Failure>,
+) -> BTreeSet<String> {
+    let mut all =
+        run.shared.decide(|directory| key::undecided(&run.object, plan, directory, Timestamp::now()));
+    if !all.is_empty() {
+        match run.session.ledger(connection).await {
+            Ok(ledger) => all.retain(|id| ledger.as_ref().is_some_and(|one| one.has(Subject::Bucket, id))),
+            Err(failure) => drop(postponed.get_or_insert(failure)),
+        }
+    }
+    all
+}
+
 /// Whether another object uses the key through a handle. The key then stays in Garage, and needs no record here.
-async fn is_shared(run: &KeyRun<'_>) -> Result<bool, Failure> {
-    let id = run.object.id().unwrap_or_default();
+async fn is_shared(run: &mut KeyRun<'_>) -> Result<bool, Failure> {
+    let id = &run.object.id().unwrap_or_default().to_owned();
     let Some(other) =
         run.shared.decide(|directory| key::shared_with(&run.object, id, run.status.created_at, directory))
     else {
         return Ok(false);
     };
     run.shared.remove_record::<GarageKey>(&run.object.cluster(), id).await?;
+    run.disown(id);
     run.event(true, "Retained", &format!("Key {id} stays in Garage, because GarageKey {other} uses it"))
         .await;
     Ok(true)
@@ -228,11 +257,19 @@ async fn clean_up_unrecorded(run: &mut KeyRun<'_>) -> Result<(), Failure> {
 
 /// The object's key; `None` if an inherited object would need a new one.
 async fn find_or_create(run: &mut KeyRun<'_>, connection: &Connection) -> Result<Option<KeyInfo>, Failure> {
-    if run.object.id().is_none() {
+    if run.object.id().is_none() && recovery::key(run, connection).await?.is_none() {
         handover::take_up(run, connection).await?;
     }
     let Some(id) = run.object.id().map(str::to_owned) else {
-        return credentials::adopt_or_create(run, connection, true).await.map(Some);
+        if let Some(info) = credentials::adopt(run, connection).await? {
+            return Ok(Some(info));
+        }
+        if let Some(info) = recovery::namesake(run, connection).await? {
+            return Ok(Some(info));
+        }
+        credentials::check_predecessor(&run.object)?;
+        loss::check_new(run, connection).await?;
+        return credentials::adopt_or_create(run, connection).await.map(Some);
     };
     run.shared.decide(|directory| run.object.check_owner(directory.owner(&run.object.cluster(), &id)))?;
     if let Some(info) = run.session.key(connection, &id).await? {
@@ -242,9 +279,16 @@ async fn find_or_create(run: &mut KeyRun<'_>, connection: &Connection) -> Result
     if run.is_inherited() {
         return Ok(None);
     }
-    let info = credentials::adopt_or_create(run, connection, false).await?;
+    let info = if let Some(info) = recovery::key(run, connection).await? {
+        info
+    } else {
+        loss::check_missing(run, connection, &id).await?;
+        let info = credentials::adopt_or_create(run, connection).await?;
+        run.repaired(format!("replace key {id}, which Garage no longer has, with {}", info.access_key_id));
+        info
+    };
+    run.disown(&id);
     run.shared.remove_record::<GarageKey>(&run.object.cluster(), &id).await?;
-    run.repaired(format!("replace key {id}, which was deleted in Garage, with {}", info.access_key_id));
     Ok(Some(info))
 }
 

@@ -7,11 +7,15 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::connect::Connection;
+use crate::buckets::evidence::{Ledger, Subject};
 use crate::buckets::{Failure, Listing, import};
+use crate::garage::Error;
 use crate::garage::buckets::{BucketInfo, Call, KeyBucket, KeyInfo, Reply};
 
 pub(super) const BUCKETS: &str = "ListBuckets";
 pub(super) const KEYS: &str = "ListKeys";
+/// Its entry in `lists` is empty, and says when `ledger` was read for a decision.
+pub(super) const LEDGER: &str = "ListAdminTokens";
 
 #[derive(Default)]
 pub(super) struct Memory {
@@ -19,6 +23,16 @@ pub(super) struct Memory {
     pub generation: Option<(Option<String>, Option<i64>)>,
     pub connection: Option<(Instant, Result<Arc<Connection>, Failure>)>,
     pub lists: HashMap<&'static str, (Instant, Listing)>,
+    /// The lists were read from a cluster that was not whole.
+    pub is_doubted: bool,
+    /// `None` inside if the admin token may not read it.
+    pub ledger: Option<(Instant, Option<Arc<Ledger>>)>,
+    /// The last call about the ledger that failed, so that many objects do not each wait for a timeout.
+    pub ledger_error: Option<(Instant, Error)>,
+    /// The buckets and keys whose evidence is to be removed.
+    pub obsolete: BTreeSet<(Subject, String)>,
+    /// The code of the incident in which each bucket or key has vanished, for the objects that have not noticed yet.
+    pub vanished: HashMap<(Subject, String), String>,
     pub buckets: HashMap<String, (Instant, BucketInfo)>,
     pub keys: HashMap<String, (Instant, KeyInfo)>,
     /// Since when each recorded ID has been missing.
@@ -35,6 +49,7 @@ impl Memory {
     /// Forgets every answer.
     pub(super) fn reset(&mut self) {
         self.connection = None;
+        self.ledger = None;
         self.forget_entries();
     }
 
@@ -89,8 +104,9 @@ impl Memory {
 
     pub(super) fn remember_key(&mut self, info: KeyInfo) {
         self.missing.remove(&info.access_key_id);
+        self.vanished.remove(&(Subject::Key, info.access_key_id.clone()));
         if let Some((_, list)) = self.lists.get_mut(KEYS) {
-            list.insert(info.access_key_id.clone(), Vec::new());
+            list.insert(info.access_key_id.clone(), vec![info.name.clone()]);
         }
         self.keys.insert(info.access_key_id.clone(), (Instant::now(), info));
     }
@@ -98,6 +114,7 @@ impl Memory {
     /// A bucket lists its keys, so their entries for it are updated too. `concerned` is a key that it may no longer list.
     pub(super) fn remember_bucket(&mut self, info: BucketInfo, concerned: Option<&str>) {
         self.missing.remove(&info.id);
+        self.vanished.remove(&(Subject::Bucket, info.id.clone()));
         if let Some((_, list)) = self.lists.get_mut(BUCKETS) {
             list.insert(info.id.clone(), info.global_aliases.clone());
         }
@@ -138,11 +155,13 @@ impl Memory {
             (Call::DeleteBucket { bucket }, _) => {
                 self.forget(bucket);
                 self.unlist(BUCKETS, bucket);
+                self.obsolete.insert((Subject::Bucket, bucket.clone()));
                 self.keys.values_mut().for_each(|(_, key)| key.buckets.retain(|one| one.id != *bucket));
             }
             (Call::DeleteKey { key }, _) => {
                 self.forget(key);
                 self.unlist(KEYS, key);
+                self.obsolete.insert((Subject::Key, key.clone()));
                 self.buckets
                     .values_mut()
                     .for_each(|(_, bucket)| bucket.keys.retain(|one| one.access_key_id != *key));

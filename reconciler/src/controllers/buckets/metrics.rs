@@ -9,6 +9,7 @@ use prometheus_client::registry::Registry;
 
 use super::Kind;
 use crate::buckets::condition;
+use crate::buckets::loss::State;
 
 type Labels<const N: usize> = [(&'static str, &'static str); N];
 
@@ -19,6 +20,7 @@ const PHASES: [&str; 6] = ["Pending", "Creating", "Ready", "Expired", "Deleting"
 pub struct Metrics {
     objects: Family<Labels<2>, Gauge>,
     unadopted: Family<Labels<1>, Gauge>,
+    vanished: Family<Labels<1>, Gauge>,
     reconciles: Family<Labels<2>, Counter>,
     drift: Family<Labels<1>, Counter>,
     calls: Family<Labels<1>, Counter>,
@@ -37,6 +39,11 @@ impl Metrics {
             "buckets_unadopted",
             "Objects whose differences wait for acceptance, by kind",
             all.unadopted.clone(),
+        );
+        registry.register(
+            "buckets_vanished",
+            "Objects that wait because Garage has lost buckets or keys, by kind",
+            all.vanished.clone(),
         );
         registry.register(
             "buckets_reconciles",
@@ -77,6 +84,9 @@ impl Metrics {
                     phases.filter(|one| *one == phase).count(),
                 );
             }
+            let vanished =
+                statuses.iter().flatten().filter(|(_, conditions)| State::of(conditions).code().is_some());
+            set(&self.vanished.get_or_create(&[("kind", kind.name())]), vanished.count());
             let adopted = statuses
                 .iter()
                 .flatten()

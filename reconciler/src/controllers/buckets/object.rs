@@ -16,8 +16,9 @@ use serde_json::{Value, json};
 use super::connect::{Connection, leaving};
 use super::filing::{Cataloged, Source, face, file};
 use super::session::{Refused, Session};
-use super::{Shared, lock};
+use super::{Shared, ledger, lock};
 use crate::buckets::directory::Directory;
+use crate::buckets::evidence::{self, Evidence, Subject, Unstored};
 use crate::buckets::handover::Sighting;
 use crate::buckets::pace::{self, Priority};
 use crate::buckets::record::{Record, Recorded};
@@ -51,6 +52,8 @@ pub(super) trait Managed: Cataloged + Recorded {
     fn is_retained(&self) -> bool;
     /// Whether it has a record while it exists.
     fn needs_record(&self) -> bool;
+    /// What the ledger must say about it.
+    fn evidence(run: &Run<'_, Self>) -> Result<Evidence, Unstored>;
     /// What comes before anything is shown, whether or not the object is valid or deleted.
     fn prepare(run: &mut Run<'_, Self>) -> impl Future<Output = Result<(), Failure>> + Send;
     /// Makes Garage match the spec.
@@ -71,6 +74,8 @@ pub(super) struct Run<'a, K: Managed> {
     pub status: K::Status,
     /// The object has shown that the credentials are its own.
     pub is_verified: bool,
+    /// Garage has its bucket or key.
+    pub is_found: bool,
     repaired: Vec<String>,
     /// The time within which it must be reconciled again, even after a failure.
     due: Duration,
@@ -100,7 +105,9 @@ pub(super) async fn reconcile<K: Managed>(shared: &Shared, name: &Name) -> Optio
     tracing::debug!(kind = K::QUEUE.name(), object = %name, failure.message, "not ready");
     let retry = match failure.reason {
         AccessReason::ClusterNotReady if shared.decide(priority) > Priority::Routine => CLUSTER_RETRY,
-        AccessReason::ClusterNotReady => CLUSTER_RETRY.max(shared.period() / CLUSTER_RETRIES),
+        AccessReason::ClusterNotReady | AccessReason::LossUnconfirmed => {
+            CLUSTER_RETRY.max(shared.period() / CLUSTER_RETRIES)
+        }
         _ => FIRST_RETRY.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))).min(LONGEST_RETRY),
     };
     Some(retry.min(due))
@@ -118,8 +125,16 @@ async fn reconcile_live<K: Managed>(
         return Ok(());
     };
     let status = object.stored_status().cloned().unwrap_or_default();
-    let mut run =
-        Run { shared, session, object, status, is_verified: false, repaired: Vec::new(), due: Duration::MAX };
+    let mut run = Run {
+        shared,
+        session,
+        object,
+        status,
+        is_verified: false,
+        is_found: false,
+        repaired: Vec::new(),
+        due: Duration::MAX,
+    };
     if is_released(&run.object) || (is_for_cosi(&run.object) && !run.is_adopted()) {
         return Ok(());
     }
@@ -161,7 +176,11 @@ async fn reconcile_live<K: Managed>(
     if let Err(failure) = &result {
         run.fail(failure, is_deleting).await?;
     }
-    if is_deleting { result } else { result.and(run.sync_record().await) }
+    let result = if is_deleting { result } else { result.and(run.sync_record().await) };
+    if result.is_ok() {
+        Box::pin(ledger::tidy(&mut run.session)).await;
+    }
+    result
 }
 
 pub(super) fn listed(changes: &[String]) -> String {
@@ -187,11 +206,47 @@ impl<K: Managed> Run<'_, K> {
         self.check_readable()?;
         self.shared
             .decide(|directory| crate::buckets::check_namespace(&self.object.cluster_name(), directory))?;
-        K::apply(self).await?;
+        let applied = K::apply(self).await;
+        // Changes that are left over go first.
+        let is_interrupted = self.due.is_zero()
+            || applied.as_ref().is_err_and(|failure| failure.reason == AccessReason::ClusterNotReady);
+        if self.is_found && !is_interrupted {
+            Box::pin(self.keep_evidence()).await;
+        }
+        applied?;
         self.store().await?;
         let age = self.object.garage_id().map(|id| self.session.memory.age(id)).unwrap_or_default();
         self.again_within(pace::next_check(self.shared.period(), age, rand::random()));
         Ok(())
+    }
+
+    /// Makes the ledger match the status, and reports that (B19). A failure holds up nothing else.
+    async fn keep_evidence(&mut self) {
+        if !self.is_adopted() || !self.shared.decide(|directory| directory.is_owner(&self.object)) {
+            return self.set(ConditionType::Recoverable, None);
+        }
+        let result = match K::evidence(self) {
+            Ok(wanted) if self.object.garage_id() != Some(&wanted.id) => return,
+            Ok(wanted) => {
+                let stored = evidence::stored(&wanted);
+                let known = condition(self.object.conditions(), ConditionType::Recoverable);
+                let was_stored = known.is_some_and(|known| known.message == stored.message);
+                match ledger::keep(&mut self.session, &wanted).await {
+                    Err(Unstored::Unread(_)) if was_stored => Ok(stored),
+                    result => result.map(|()| stored),
+                }
+            }
+            Err(why) => Err(why),
+        };
+        if matches!(result, Err(Unstored::Unread(_) | Unstored::Unwritten(_))) {
+            self.again_within(ledger::RETRY.max(self.shared.period() / CLUSTER_RETRIES));
+        }
+        self.set(ConditionType::Recoverable, Some(result.unwrap_or_else(Unstored::condition)));
+    }
+
+    /// Has the evidence for a bucket or key removed, once no object has its ID.
+    pub(super) fn disown(&mut self, id: &str) {
+        self.session.memory.obsolete.insert((Subject::of::<K>(), id.to_owned()));
     }
 
     async fn finalize(&mut self) -> Result<(), Failure> {

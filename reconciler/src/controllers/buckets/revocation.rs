@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::connect::leaving;
 use super::session::Session;
-use super::{Kind, Shared, deletion, handover, lock};
+use super::{Kind, Shared, deletion, handover, ledger, lock};
 use crate::buckets::directory::Directory;
 use crate::buckets::handover::{Heir, MOVE};
 use crate::buckets::pace::{self, Priority};
@@ -57,6 +57,9 @@ pub(super) async fn reconcile(shared: &Shared, name: &Name) -> Option<Duration> 
     })
     .await;
     let result = Box::pin(act(&mut session, &current()?)).await;
+    if matches!(result, Ok(None)) {
+        Box::pin(ledger::tidy(&mut session)).await;
+    }
     let mut attempts = lock(&shared.attempts);
     let Err(failure) = result else {
         attempts.remove(&(Kind::Record, name.clone()));

@@ -1,5 +1,6 @@
 //! Carries out the rotation of a key (B18).
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast_crds::buckets::PreviousKey;
@@ -23,7 +24,7 @@ pub(super) async fn begin(
     old: &KeyInfo,
 ) -> Result<KeyInfo, Failure> {
     credentials::read_source_again(run, connection).await?;
-    let new = credentials::adopt_or_create(run, connection, false).await?;
+    let new = credentials::adopt_or_create(run, connection).await?;
     if new.access_key_id == old.access_key_id {
         // The status had lost its revision.
         run.status.revision = rotation::revision(&run.object);
@@ -39,11 +40,13 @@ pub(super) async fn restrict(
     run: &mut KeyRun<'_>,
     connection: &Connection,
     listing: &Listing,
+    awaited: &BTreeSet<String>,
 ) -> Result<bool, Failure> {
     for PreviousKey { access_key_id: id, .. } in run.status.previous_keys.clone() {
         let Some(old) = run.session.key(connection, &id).await? else { continue };
-        let plan =
+        let mut plan =
             run.shared.decide(|directory| key::plan(&run.object, &old, listing, directory, Timestamp::now()));
+        plan.spare(awaited);
         let expiry = run.object.spec.expires_at.filter(|at| old.expiration.is_none_or(|old| *at < old));
         let calls: Vec<Call> =
             expiry.map(|at| Call::ExpireKey { key: id, at }).into_iter().chain(plan.revocations()).collect();
@@ -122,6 +125,7 @@ pub(super) async fn retire(run: &mut KeyRun<'_>, connection: &Connection) -> Res
             wait(RETRY);
             continue;
         }
+        run.disown(&id);
         run.status.previous_keys.retain(|previous| previous.access_key_id != id);
     }
     Ok(overlap)

@@ -10,6 +10,7 @@ use super::connect::Connection;
 use super::credentials;
 use super::kubernetes::{post, read};
 use super::object::KeyRun;
+use crate::buckets::evidence::Subject;
 use crate::buckets::record::Record;
 use crate::buckets::{Failure, secret};
 use crate::garage::buckets::KeyInfo;
@@ -36,6 +37,9 @@ pub(super) async fn wanted(
     run.is_verified |=
         is_recorded || stored.is_some_and(|stored| secret::contains(stored, &credentials.secret.0));
     if !is_trusted && !run.is_verified {
+        run.is_verified = was_given(run, connection, info, &credentials.secret.0).await?;
+    }
+    if !is_trusted && !run.is_verified {
         run.is_verified =
             credentials::candidates(run, connection).await?.iter().any(|one| *one == credentials);
         if !run.is_verified {
@@ -48,6 +52,24 @@ pub(super) async fn wanted(
     run.shared.decide(|directory| {
         secret::render(&run.object, &credentials, &connection.addresses, stored, directory)
     })
+}
+
+/// Whether the object's previous Secret has this secret key, or the ledger says that the key is its own.
+async fn was_given(
+    run: &mut KeyRun<'_>,
+    connection: &Connection,
+    info: &KeyInfo,
+    value: &str,
+) -> Result<bool, Failure> {
+    let own = Name::of(&run.object);
+    if let Some(previous) = &run.status.secret_ref
+        && let Some(previous) = run.shared.secret(&Name::new(&own.namespace, &previous.name)).await?
+        && secret::contains(&previous, value)
+    {
+        return Ok(true);
+    }
+    let ledger = run.session.ledger(connection).await?.unwrap_or_default();
+    Ok(ledger.latest(Subject::Key, &info.access_key_id).is_some_and(|evidence| evidence.owner == own))
 }
 
 /// Makes the Secret contain the credentials of this key.

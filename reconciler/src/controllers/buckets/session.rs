@@ -9,16 +9,17 @@ use tokio::time::Instant;
 
 use super::connect::{Connection, connect};
 use super::gate::{Gate, Turn};
-use super::memory::{BUCKETS, KEYS, Memory};
+use super::memory::{BUCKETS, KEYS, LEDGER, Memory};
 use super::{Kind, Shared, lock};
 use crate::buckets::directory::Directory;
+use crate::buckets::evidence::{Ledger, Subject};
 use crate::buckets::pace::{self, Priority};
 use crate::buckets::{Failure, Listing, check_namespace, import, trust};
 use crate::garage::buckets::{BucketInfo, Call, KeyInfo, Reply};
 use crate::garage::{Client, Error, StatusKind};
 
 /// How long the members, their health and the lists of buckets and keys are reused.
-const CONNECTED: Duration = Duration::from_secs(15);
+pub(super) const CONNECTED: Duration = Duration::from_secs(15);
 /// How long a list is reused for the objects that were already waiting when it was read.
 const LISTED: Duration = Duration::from_secs(120);
 /// How long a failed connection is reused, so that many objects do not each wait for a timeout.
@@ -30,7 +31,7 @@ const SHORTEST_SERIES: usize = 10;
 
 pub(super) struct Session<'a> {
     pub shared: &'a Shared,
-    cluster: Name,
+    pub cluster: Name,
     /// The kind of the object.
     by: Kind,
     /// When the object began to wait.
@@ -107,6 +108,24 @@ async fn ask<T, F: Future<Output = Result<T, Error>>>(
     }
 }
 
+/// Whether the admin token may not make a call. A reverse proxy may refuse it too.
+pub(super) const fn is_denied(error: Error) -> bool {
+    matches!(error, Error::Status { code: 403, .. })
+}
+
+/// The entries that any member has for a cluster; `None` if the admin token may not read them.
+pub(super) async fn read_ledger(
+    shared: &Shared,
+    connection: &Connection,
+) -> Result<Option<Arc<Ledger>>, Error> {
+    let request = |client: Client| async move { client.ledger().await };
+    match ask(shared, connection, LEDGER, request, |_| false).await {
+        Ok(lists) => Ok(Some(Arc::new(Ledger::new(&Name::of(&connection.named), lists.concat())))),
+        Err(error) if is_denied(error) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
 impl<'a> Session<'a> {
     /// Waits for the turn of an object.
     pub(super) async fn enter(
@@ -155,6 +174,16 @@ impl<'a> Session<'a> {
         result
     }
 
+    /// Lets edits and revocations go ahead while `work` runs. Routine work keeps waiting, and can use the result.
+    pub(super) async fn in_background<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let routine = self.turn.as_mut().and_then(|turn| turn.routine.take());
+        let result = self.aside(work).await;
+        if let Some(turn) = &mut self.turn {
+            turn.routine = routine;
+        }
+        result
+    }
+
     /// Waits for a call about a key, aside if it may be slow, and counts its timeouts.
     async fn wait<T, F: Future<Output = Result<T, Error>>>(
         &mut self,
@@ -188,6 +217,10 @@ impl<'a> Session<'a> {
         self.memory.generation = Some(generation);
         if is_changed {
             self.memory.reset();
+            // It may be another Garage now.
+            self.memory.obsolete.clear();
+            self.memory.missing.clear();
+            self.memory.ledger_error = None;
         }
         is_changed
     }
@@ -208,7 +241,10 @@ impl<'a> Session<'a> {
         // Until the next check for drift, an answer serves when only another object has changed.
         memory.forget_older_than(self.shared.period() / 2);
         let connection = Box::pin(connect(self.shared, &self.cluster)).await.map(Arc::new);
-        if !connection.as_ref().is_ok_and(|one| trust::doubt(&one.target, &one.health).is_none()) {
+        let is_doubted =
+            !connection.as_ref().is_ok_and(|one| trust::doubt(&one.target, &one.health).is_none());
+        // What a member listed before it had met the others does not count afterwards.
+        if std::mem::replace(&mut memory.is_doubted, is_doubted) || is_doubted {
             memory.missing.clear();
             memory.lists.clear();
         }
@@ -222,7 +258,44 @@ impl<'a> Session<'a> {
 
     fn unanswered(&mut self, call: &str, error: Error) -> Failure {
         self.memory.connection = None;
-        Failure::cluster(format!("{call} failed on a member of GarageCluster {}: {error}", self.cluster))
+        let hint = if error == Error::Malformed && call == LEDGER {
+            ". Garage lists at most 10,000 admin tokens; if it has that many, delete some"
+        } else {
+            ""
+        };
+        let message = format!("{call} failed on a member of GarageCluster {}: {error}{hint}", self.cluster);
+        Failure { is_denied: is_denied(error), ..Failure::cluster(message) }
+    }
+
+    fn has_list(&self, call: &str) -> bool {
+        let is_current = |at: &Instant| at.elapsed() < if *at >= self.asked { LISTED } else { CONNECTED };
+        self.memory.lists.get(call).is_some_and(|(at, _)| is_current(at))
+    }
+
+    /// The ledger, as reliable as a list (B7); `None` if the admin token may not read it.
+    pub(super) async fn ledger(&mut self, connection: &Connection) -> Result<Option<Arc<Ledger>>, Failure> {
+        if let Some((_, ledger)) = self.memory.ledger.as_ref().filter(|_| self.has_list(LEDGER)) {
+            return Ok(ledger.clone());
+        }
+        let at = Instant::now();
+        let ledger =
+            read_ledger(self.shared, connection).await.map_err(|error| self.unanswered(LEDGER, error))?;
+        self.memory.lists.insert(LEDGER, (at, Listing::new()));
+        self.memory.ledger = Some((at, ledger.clone()));
+        Ok(ledger)
+    }
+
+    /// Whether any member finds a bucket or key.
+    pub(super) async fn exists(
+        &mut self,
+        connection: &Connection,
+        subject: Subject,
+        id: &str,
+    ) -> Result<bool, Failure> {
+        Ok(match subject {
+            Subject::Bucket => self.bucket(connection, id).await?.is_some(),
+            Subject::Key => self.key(connection, id).await?.is_some(),
+        })
     }
 
     /// What any member lists for `ListBuckets` or `ListKeys`.
@@ -231,8 +304,7 @@ impl<'a> Session<'a> {
         connection: &Connection,
         call: &'static str,
     ) -> Result<&Listing, Failure> {
-        let is_current = |at: &Instant| at.elapsed() < if *at >= self.asked { LISTED } else { CONNECTED };
-        if !self.memory.lists.get(call).is_some_and(|(at, _)| is_current(at)) {
+        if !self.has_list(call) {
             let at = Instant::now();
             let lists = ask(
                 self.shared,
@@ -248,7 +320,7 @@ impl<'a> Session<'a> {
                     self.memory.mask(&mut listed.id);
                 }
                 let aliases = all.entry(listed.id).or_default();
-                aliases.extend(listed.global_aliases);
+                aliases.extend(listed.global_aliases.into_iter().chain(listed.name));
                 aliases.sort();
                 aliases.dedup();
             }

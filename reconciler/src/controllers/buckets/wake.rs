@@ -7,6 +7,7 @@ use holdfast_crds::buckets::{GarageBucket, GarageKey, Name, Referrer};
 
 use super::{Kind, Shared};
 use crate::buckets::directory::{Directory, Indexed, Link};
+use crate::buckets::loss::State;
 
 /// Grants that are applied together cause one round.
 const GATHER: Duration = Duration::from_millis(500);
@@ -69,6 +70,22 @@ pub(super) fn around_key(shared: &Shared, directory: &Directory, key: &GarageKey
             .for_each(|(record, _)| shared.wake(Kind::Record, record));
     }
     grants_of(shared, directory, key);
+}
+
+/// Wakes the objects of a cluster that may wait for a confirmation.
+pub(super) fn unconfirmed(shared: &Shared, cluster: &Name) {
+    fn of<K: Indexed>(shared: &Shared, directory: &Directory, kind: Kind, cluster: &Name) {
+        for (name, object) in K::of(directory).0 {
+            let is_waiting = object.garage_id().is_none() || State::of(object.conditions()).is_missing();
+            if is_waiting && object.cluster_name() == *cluster {
+                shared.wake(kind, name);
+            }
+        }
+    }
+    shared.decide(|directory| {
+        of::<GarageBucket>(shared, directory, Kind::Bucket, cluster);
+        of::<GarageKey>(shared, directory, Kind::Key, cluster);
+    });
 }
 
 /// Wakes whatever a grant may concern, after each change of who may refer to what.

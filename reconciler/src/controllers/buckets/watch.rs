@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::filing::{Cataloged, Source, file};
-use super::{Kind, Shared, kubernetes, lock, records};
+use super::{Kind, Shared, kubernetes, lock, records, wake};
 
 fn take<K: Cataloged>(shared: &Shared, name: &Name, stored: Option<DynamicObject>) {
     if let Some(stored) = stored {
@@ -101,6 +101,10 @@ pub(super) async fn start(shared: &Arc<Shared>, tasks: &mut JoinSet<&'static str
         let mut generations = BTreeMap::new();
         let take_cluster =
             move |shared: &Shared, name: &Name, stored: Option<PartialObjectMeta<GarageCluster>>| {
+                let annotations = stored.as_ref().map(|cluster| cluster.annotations().clone());
+                if shared.edit().set_confirmations(name, annotations.unwrap_or_default()) {
+                    wake::unconfirmed(shared, name);
+                }
                 let generation = stored.map(|cluster| (cluster.metadata.uid, cluster.metadata.generation));
                 let old = match generation.clone() {
                     Some(generation) => generations.insert(name.clone(), generation),

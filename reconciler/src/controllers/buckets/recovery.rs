@@ -1,0 +1,194 @@
+//! Finds the bucket or key of an object whose status does not name it: by evidence (B19), or by a confirmation (B20).
+
+use holdfast_crds::buckets::{GarageBucket, GarageKey, Name};
+use jiff::Timestamp;
+use serde_json::json;
+
+use super::connect::Connection;
+use super::memory::{BUCKETS, KEYS};
+use super::object::{KeyRun, Managed, Run};
+use super::{Kind, credentials, loss};
+use crate::buckets::Failure;
+use crate::buckets::evidence::{self, Evidence, Subject};
+use crate::buckets::key::suspended;
+use crate::garage::buckets::{BucketInfo, KeyInfo};
+
+/// How many keys of one name a message offers.
+const OFFERED: usize = 5;
+
+const BY_EVIDENCE: &str = "Garage's ledger names it for this object";
+const BY_CONFIRMATION: &str = "an annotation of the GarageCluster confirms that";
+
+/// Stores a status with the ID. That comes before any plan, so that the entries of other objects resolve and nothing is revoked.
+async fn adopt<K: Managed>(run: &mut Run<'_, K>, status: K::Status, why: &str) -> Result<(), Failure> {
+    let old = run.object.garage_id().map(str::to_owned);
+    run.manage(status);
+    run.store().await?;
+    let (word, id) = (Subject::of::<K>().word(), run.object.garage_id().unwrap_or_default());
+    let instead = old.as_ref().map(|old| format!(" in place of {word} {old}, which Garage does not have,"));
+    let note = format!("Adopted {word} {id}{} because {why}", instead.as_deref().unwrap_or(","));
+    run.event(old.is_some(), "Adopted", &note).await;
+    if run.shared.decide(|directory| evidence::is_confirmed(&run.object, id, directory)) {
+        let patch = json!({"metadata": {"annotations": {evidence::annotation(id): null}}});
+        if let Err(failure) = run.shared.patch(Kind::Handle, &run.object.cluster_name(), patch).await {
+            tracing::info!(failure.message, "a confirmation was used, but not removed");
+        }
+    }
+    Ok(())
+}
+
+async fn adopt_bucket(
+    run: &mut Run<'_, GarageBucket>,
+    info: BucketInfo,
+    why: &str,
+) -> Result<BucketInfo, Failure> {
+    let mut status = run.status.clone();
+    if let Some(old) = status.bucket_id.replace(info.id.clone()) {
+        run.disown(&old);
+    }
+    adopt(run, status, why).await.map(|()| info)
+}
+
+/// Succeeds once the buckets or keys that only the ledger still names are missing for certain (B7).
+fn write_off<K: Managed>(
+    run: &mut Run<'_, K>,
+    connection: &Connection,
+    ids: &[String],
+) -> Result<(), Failure> {
+    let subject = Subject::of::<K>();
+    for id in ids {
+        if !run.session.memory.obsolete.contains(&(subject, id.clone())) {
+            run.session.confirm_missing(connection, subject.word(), id)?;
+            run.disown(id);
+        }
+    }
+    Ok(())
+}
+
+/// The bucket that `spec.bucketId` names. The status names none, or one that is missing.
+pub(super) async fn pinned_bucket(
+    run: &mut Run<'_, GarageBucket>,
+    connection: &Connection,
+    id: &str,
+) -> Result<BucketInfo, Failure> {
+    if let Some(info) = run.session.bucket(connection, id).await? {
+        return adopt_bucket(run, info, "spec.bucketId names it").await;
+    }
+    if let Some(recorded) = run.object.id().map(str::to_owned) {
+        loss::check_missing(run, connection, &recorded).await?;
+    }
+    Err(Failure::new(format!(
+        "Garage has no bucket {id}; correct spec.bucketId, or remove it to create a bucket"
+    )))
+}
+
+/// The bucket that has the object's alias, if the ledger or a confirmation says that it is the object's own.
+pub(super) async fn bucket(
+    run: &mut Run<'_, GarageBucket>,
+    connection: &Connection,
+) -> Result<Option<BucketInfo>, Failure> {
+    let (shared, mut missing) = (run.shared, Vec::new());
+    let ledger = run.session.ledger(connection).await?.unwrap_or_default();
+    for id in shared.decide(|directory| evidence::buckets(&run.object, &ledger, directory)) {
+        match run.session.bucket(connection, &id).await? {
+            Some(info) if info.global_aliases.iter().any(|alias| alias == run.object.alias()) => {
+                return adopt_bucket(run, info, BY_EVIDENCE).await.map(Some);
+            }
+            Some(_) => {}
+            None => missing.push(id),
+        }
+    }
+    let listing = run.session.list(connection, BUCKETS).await?;
+    let confirmed = shared.decide(|directory| {
+        let id = evidence::unclaimed(&run.object, listing, directory)?;
+        evidence::is_confirmed(&run.object, id, directory).then(|| id.to_owned())
+    });
+    if let Some(id) = confirmed
+        && let Some(info) = run.session.bucket(connection, &id).await?
+    {
+        return adopt_bucket(run, info, BY_CONFIRMATION).await.map(Some);
+    }
+    write_off(run, connection, &missing).map(|()| None)
+}
+
+async fn adopt_key(run: &mut KeyRun<'_>, evidence: &Evidence, why: &str) -> Result<(), Failure> {
+    // Other objects may have had their turn during a slow call.
+    run.shared.decide(|directory| {
+        run.object.check_owner(directory.owner::<GarageKey>(&run.object.cluster(), &evidence.id))
+    })?;
+    let mut status = run.status.clone();
+    evidence.restore(&run.object, &mut status, Timestamp::now());
+    run.is_verified = true;
+    adopt(run, status, why).await
+}
+
+/// Those of these keys that Garage has, newest first, and the IDs of the others. A key whose deletion has begun is neither.
+async fn look_up(
+    run: &mut KeyRun<'_>,
+    connection: &Connection,
+    all: Vec<Evidence>,
+) -> Result<(Vec<(Evidence, KeyInfo)>, Vec<String>), Failure> {
+    let (mut found, mut missing) = (Vec::new(), Vec::new());
+    for evidence in all {
+        match run.session.key(connection, &evidence.id).await? {
+            Some(info) if info.expiration == Some(suspended()) => {}
+            Some(info) => found.push((evidence, info)),
+            None => missing.push(evidence.id),
+        }
+    }
+    found.sort_by_key(|(_, info)| std::cmp::Reverse(info.created));
+    Ok((found, missing))
+}
+
+async fn evidenced(run: &mut KeyRun<'_>, connection: &Connection) -> Result<Vec<Evidence>, Failure> {
+    let ledger = run.session.ledger(connection).await?.unwrap_or_default();
+    let origin = credentials::origin(run.shared, &run.object).await?;
+    Ok(run.shared.decide(|directory| evidence::keys(&run.object, &origin, &ledger, directory)))
+}
+
+/// The one key that the ledger names for the object.
+pub(super) async fn key(run: &mut KeyRun<'_>, connection: &Connection) -> Result<Option<KeyInfo>, Failure> {
+    let all = evidenced(run, connection).await?;
+    let (mut found, missing) = look_up(run, connection, all).await?;
+    match found.pop() {
+        Some((evidence, info)) if found.is_empty() => {
+            let why = match &evidence.owner {
+                owner if *owner == Name::of(&run.object) => BY_EVIDENCE.to_owned(),
+                owner => format!("Garage's ledger names it for GarageKey {owner}"),
+            };
+            adopt_key(run, &evidence, &why).await.map(|()| Some(info))
+        }
+        Some(_) => Ok(None),
+        None => write_off(run, connection, &missing).map(|()| None),
+    }
+}
+
+/// For a GarageKey that would get new credentials: the key of its name that a confirmation gives to it. Fails if there may be one.
+pub(super) async fn namesake(
+    run: &mut KeyRun<'_>,
+    connection: &Connection,
+) -> Result<Option<KeyInfo>, Failure> {
+    if evidence::wants_new(&run.object) {
+        return Ok(None);
+    }
+    let (shared, mut all) = (run.shared, evidenced(run, connection).await?);
+    let ledger = run.session.ledger(connection).await?.unwrap_or_default();
+    match run.session.list(connection, KEYS).await {
+        Ok(listing) => {
+            let ids =
+                shared.decide(|directory| evidence::namesakes(&run.object, listing, &ledger, directory));
+            all.extend(ids.iter().map(|id| Evidence::confirmed(&run.object, id)));
+        }
+        Err(failure) if failure.is_denied => {}
+        Err(failure) => return Err(failure),
+    }
+    let (found, _) = look_up(run, connection, all).await?;
+    let is_confirmed =
+        |id: &str| shared.decide(|directory| evidence::is_confirmed(&run.object, id, directory));
+    if let Some((evidence, info)) = found.iter().find(|(evidence, _)| is_confirmed(&evidence.id)) {
+        return adopt_key(run, evidence, BY_CONFIRMATION).await.map(|()| Some(info.clone()));
+    }
+    let ids: Vec<&str> = found.iter().take(OFFERED).map(|(evidence, _)| evidence.id.as_str()).collect();
+    ids.split_first()
+        .map_or(Ok(None), |(newest, others)| Err(evidence::ask_for_key(&run.object, newest, others)))
+}

@@ -1,0 +1,330 @@
+//! Kubernetes or Garage loses what it knew.
+
+use std::sync::Arc;
+
+use holdfast_tests::bed::daemon::Daemon;
+use holdfast_tests::bed::{Bed, assets};
+use holdfast_tests::proxy::Fault;
+use holdfast_tests::site::condition;
+use holdfast_tests::suite::TestResult;
+use serde_json::{Value, json};
+
+use crate::support::{BUCKET, GRANT, KEY, Result, World, changes, eventually, object, text, writer_of};
+
+const CLUSTER: &str = "GarageCluster";
+
+fn secret(namespace: &str, name: &str, data: Value) -> Value {
+    let mut secret =
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": namespace}});
+    secret["stringData"] = data;
+    secret
+}
+
+fn namespace(name: &str) -> Value {
+    json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
+}
+
+/// The handle `nas` for the site, with its Secret. Its keys are derived from `seed`.
+fn handle(world: &World, namespace: &str, token: &str, seed: &str) -> Vec<Value> {
+    let entry = |key: &str| json!({"name": "nas-admin", "key": key});
+    let to = json!({
+        "adminApiEndpoint": format!("http://{}", world.members[0].admin()),
+        "adminTokenSecretRef": entry("admin-token"), "rpcSecretRef": entry("rpc-secret"),
+    });
+    vec![
+        secret(namespace, "nas-admin", json!({"admin-token": token, "rpc-secret": seed.repeat(32)})),
+        json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": CLUSTER, "metadata": {"name": "nas", "namespace": namespace}, "spec": {"connectTo": to}}),
+    ]
+}
+
+/// An object of the handle in the namespace `place`.
+fn on(place: &str, kind: &str, name: &str, mut spec: Value) -> Value {
+    spec["clusterRef"] = json!({"name": "nas", "namespace": place});
+    object(kind, name, spec)
+}
+
+fn name(object: &Value) -> String {
+    let part = |field: &str| object["metadata"][field].as_str().unwrap();
+    format!("{}/{}", part("namespace"), part("name"))
+}
+
+/// Waits until these objects are ready and have their evidence, and returns their IDs.
+async fn ids(world: &World, objects: &[Value]) -> Result<Vec<String>> {
+    let mut all = Vec::new();
+    for object in objects {
+        let (kind, name) = (object["kind"].as_str().unwrap(), name(object));
+        world.ready(kind, &name).await?;
+        let found =
+            world.until(kind, &name, |object| condition(object, "Recoverable")["status"] == "True").await?;
+        all.push(text(&found, if kind == KEY { "accessKeyId" } else { "bucketId" }).to_owned());
+    }
+    Ok(all)
+}
+
+/// The entries of the handle in a namespace.
+async fn entries(world: &World, place: &str) -> Result<Vec<String>> {
+    let (tokens, prefix) = (world.ask("ListAdminTokens").await?, format!("garage-holdfast/1 {place}/nas "));
+    let names =
+        tokens.as_array().unwrap().iter().filter_map(|token| token["name"].as_str()?.strip_prefix(&prefix));
+    Ok(names.map(str::to_owned).collect())
+}
+
+/// Waits for this reason, and returns the command at the end of its message.
+async fn command(world: &World, kind: &str, name: &str, reason: &str) -> Result<String> {
+    let found = world.until(kind, name, |object| condition(object, "Ready")["reason"] == reason).await?;
+    Ok(condition(&found, "Ready")["message"].as_str().unwrap().split_once("run: ").unwrap().1.to_owned())
+}
+
+/// Deletes a handle and then its objects, so that Garage keeps everything.
+async fn prune(world: &World, namespaces: &[&str]) -> Result {
+    world.delete(CLUSTER, &format!("{}/nas", namespaces[0])).await?;
+    world.gone(CLUSTER, &format!("{}/nas", namespaces[0])).await?;
+    for namespace in namespaces {
+        world.bed.kubectl(&["-n", namespace, "delete", "gb,gk", "--all"]).await?;
+    }
+    Ok(())
+}
+
+pub async fn buckets_and_keys_come_back_from_their_manifests_alone(bed: Arc<Bed>) -> TestResult {
+    let world = World::new(bed.clone()).await?;
+    let login = |digit: &str| {
+        let data = json!({"access-key-id": format!("GK{}", digit.repeat(24)), "secret-access-key": digit.repeat(64)});
+        secret("shop", "login", data)
+    };
+    let from = json!([{"kind": KEY, "namespace": "shop"}, {"kind": BUCKET, "namespace": "shop"}]);
+    let grant = object(GRANT, "git/shop", json!({"from": from, "to": [{"kind": CLUSTER}]}));
+    let mut imported = writer_of("orders");
+    imported["importKey"] = json!({"secretRef": {"name": "login"}});
+    let mut keys = [
+        on("git", KEY, "shop/till", writer_of("orders")),
+        on("git", KEY, "shop/scanner", imported),
+        on("git", KEY, "git/dumper", json!({"bucketPermissions": [{"globalAlias": "dumps", "read": true}]})),
+    ];
+    let buckets = [
+        on("git", BUCKET, "shop/orders", json!({})),
+        on(
+            "git",
+            BUCKET,
+            "git/dumps",
+            json!({"keyPermissions": [{"keyRef": {"name": "dumper"}, "write": true}]}),
+        ),
+    ];
+    let base = vec![namespace("git"), namespace("shop"), grant, login("7")];
+    world.apply(&[base, handle(&world, "git", &world.site.token, "aa")].concat()).await?;
+    world.apply(&[&buckets[..], &keys].concat()).await?;
+    let replaced = ids(&world, &keys).await?.remove(0);
+    keys[0]["spec"]["rotation"] = json!({"revision": 1});
+    world.apply(&keys[..1]).await?;
+    let all = [&keys[..], &buckets].concat();
+    let before = ids(&world, &all).await?;
+    world.wait_permissions("dumps", &before[2], "rw").await?;
+    let credentials = async || -> Result<_> {
+        Ok([
+            world.data("shop/till").await?,
+            world.data("shop/scanner").await?,
+            world.data("git/dumper").await?,
+        ])
+    };
+    let (secrets, mut ledger) = (credentials().await?, entries(&world, "git").await?);
+    ledger.sort();
+    assert_eq!(ledger.len(), all.len(), "{ledger:?}");
+    assert!(
+        ledger.contains(&format!("key shop/till {} revision=1 previous={replaced}", before[0])),
+        "{ledger:?}"
+    );
+
+    let backup = bed.kubectl(&["-n", "shop", "get", "secrets", "-o", "json"]).await?;
+    let records = bed.kubectl(&["-n", "git", "get", "secrets", "-o", "json"]).await?;
+    // The imported Secret has changed, but no rotation has asked for it.
+    world.apply(&[login("8")]).await?;
+    let proxies = world.proxies()?;
+    for has_backup in [false, true] {
+        prune(&world, &["git", "shop"]).await?;
+        bed.kubectl(&["-n", "git", "delete", "secrets", "--all"]).await?;
+        bed.kubectl(&["-n", "shop", "delete", "secrets", "--field-selector=metadata.name!=login"]).await?;
+        for list in [&backup, &records].into_iter().filter(|_| has_backup) {
+            let mut items = serde_json::from_str::<Value>(list)?["items"].as_array().unwrap().clone();
+            items
+                .retain(|item| !["login", "nas-admin"].contains(&item["metadata"]["name"].as_str().unwrap()));
+            for item in &mut items {
+                let metadata = item["metadata"].as_object_mut().unwrap();
+                metadata.retain(|field, _| ["name", "namespace", "labels"].contains(&field.as_str()));
+            }
+            world.apply(&items).await?;
+        }
+        // The keys come first, and the secret that they were derived from is lost.
+        world.apply(&[&handle(&world, "git", &world.site.token, "bb")[..], &keys].concat()).await?;
+        world.ready(KEY, "git/dumper").await?;
+        world.apply(&buckets).await?;
+        assert_eq!(ids(&world, &all).await?, before);
+        assert_eq!(credentials().await?, secrets);
+        assert_eq!(world.get(KEY, "shop/till").await?["status"]["previousKeys"][0]["accessKeyId"], replaced);
+        assert_eq!(changes(&proxies), [""; 0]);
+    }
+    assert!(world.secret("shop/scanner-import-snapshot").await?.metadata.owner_references.is_some());
+    let mut now = entries(&world, "git").await?;
+    now.sort();
+    assert_eq!(now, ledger);
+    // A later test checks that these deletions have removed their entries, which saves the wait.
+    world.delete(KEY, "shop/till").await?;
+    world.delete(BUCKET, "git/dumps").await
+}
+
+pub async fn a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command(bed: Arc<Bed>) -> TestResult {
+    let world = World::new(bed.clone()).await?;
+    let bucket = world.tell("CreateBucket", json!({"globalAlias": "archive"})).await?;
+    let key = world.tell("CreateKey", json!({"name": "archivist"})).await?;
+    world.tell("CreateKey", json!({"name": "visitor"})).await?;
+    // After a change of the handle, the operator reuses no list from before.
+    world
+        .patch(CLUSTER, "git/nas", json!({"spec": {"s3Api": {"publicEndpoint": "https://s3.nas.example"}}}))
+        .await?;
+    world.until(CLUSTER, "git/nas", |handle| handle["status"]["observedGeneration"] == 2).await?;
+    let objects = [
+        on("git", BUCKET, "shop/archive", json!({})),
+        on("git", KEY, "shop/archivist", json!({})),
+        on("git", KEY, "shop/visitor", json!({})),
+    ];
+    let proxies = world.proxies()?;
+    world.apply(&objects).await?;
+    let mut commands = Vec::new();
+    for object in &objects {
+        commands
+            .push(command(&world, object["kind"].as_str().unwrap(), &name(object), "EvidenceMissing").await?);
+    }
+    assert!(changes(&proxies).iter().all(|call| !call.contains("Create") && !call.contains("Import")));
+    commands[2] = "kubectl annotate garagekey visitor -n shop garage.rajsingh.info/new-key=true".to_owned();
+    world.says(KEY, "shop/visitor", &commands[2]).await?;
+    bed.shell(&commands.join(" && ")).await?;
+    assert_eq!(json!(ids(&world, &objects).await?[..2]), json!([bucket["id"], key["accessKeyId"]]));
+    assert_eq!(world.data("shop/archivist").await?["secret-access-key"], key["secretAccessKey"]);
+    assert!(!world.get(CLUSTER, "git/nas").await?["metadata"]["annotations"].to_string().contains("adopt-"));
+
+    // A token with a limited scope keeps no evidence.
+    proxies[0].inject("AdminToken", None, Fault::Refusal(403, "AccessDenied"));
+    let scoped = [
+        on("scoped", BUCKET, "scoped/unrecorded", json!({})),
+        on("scoped", KEY, "scoped/unrecorded", writer_of("unrecorded")),
+    ];
+    world
+        .apply(
+            &[&[namespace("scoped")], &handle(&world, "scoped", &world.site.token, "cc")[..], &scoped]
+                .concat(),
+        )
+        .await?;
+    for kind in [BUCKET, KEY] {
+        assert_eq!(
+            condition(&world.ready(kind, "scoped/unrecorded").await?, "Recoverable")["reason"],
+            "EvidenceNotAllowed"
+        );
+    }
+    Ok(())
+}
+
+/// A Garage with a layout and nothing else, which accepts the site's token.
+struct Empty {
+    url: String,
+    token: String,
+    _daemon: Daemon,
+    _folder: tempfile::TempDir,
+}
+
+impl Empty {
+    async fn start(world: &World) -> Result<Self> {
+        let (folder, host, token) =
+            (tempfile::tempdir()?, world.bed.control_plane.address, world.site.token.clone());
+        let (path, file) = (folder.path().display(), folder.path().join("garage.toml"));
+        let configuration = format!(
+            "metadata_dir = '{path}/meta'\ndata_dir = '{path}/data'\nreplication_factor = 1\nrpc_bind_addr = '{host}:4901'\n\
+             rpc_public_addr = '{host}:4901'\nrpc_secret = '{}'\n[s3_api]\ns3_region = 'garage'\n\
+             [admin]\napi_bind_addr = '{host}:4903'\nadmin_token = '{token}'\n",
+            "ee".repeat(32)
+        );
+        std::fs::write(&file, configuration)?;
+        let arguments = vec!["-c".to_owned(), file.display().to_string(), "server".to_owned()];
+        let mut daemon =
+            Daemon::new("empty-garage", assets::garage(assets::GARAGE)?, arguments, folder.path());
+        daemon.start()?;
+        let empty = Self { url: format!("http://{host}:4903"), token, _daemon: daemon, _folder: folder };
+        let status = eventually("the empty Garage", || empty.call("GetClusterStatus", None)).await?;
+        let role =
+            json!({"id": status["nodes"][0]["id"], "zone": "here", "capacity": 1_000_000_000, "tags": []});
+        empty.call("UpdateClusterLayout", Some(json!({"roles": [role]}))).await?;
+        empty.call("ApplyClusterLayout", Some(json!({"version": 1}))).await?;
+        Ok(empty)
+    }
+
+    async fn call(&self, call: &str, body: Option<Value>) -> Result<Value> {
+        let (client, url) = (reqwest::Client::new(), format!("{}/v2/{call}", self.url));
+        let request = body.map_or_else(|| client.get(&url), |body| client.post(&url).body(body.to_string()));
+        Ok(serde_json::from_str(
+            &request.bearer_auth(&self.token).send().await?.error_for_status()?.text().await?,
+        )?)
+    }
+}
+
+pub async fn an_empty_garage_is_not_covered_up(bed: Arc<Bed>) -> TestResult {
+    let world = World::new(bed.clone()).await?;
+    let empty = Empty::start(&world).await?;
+    let point = async |place: &str, url: &str| {
+        world
+            .patch(
+                CLUSTER,
+                &format!("{place}/nas"),
+                json!({"spec": {"connectTo": {"adminApiEndpoint": url}}}),
+            )
+            .await
+    };
+    // The handle in `scoped` is pointed back, and the one in `spare` starts over.
+    let lost =
+        [on("spare", BUCKET, "spare/only", json!({})), on("spare", KEY, "spare/only", writer_of("only"))];
+    world
+        .apply(
+            &[&[namespace("spare")], &handle(&world, "spare", &world.site.token, "dd")[..], &lost].concat(),
+        )
+        .await?;
+    let (before, kept) = (ids(&world, &lost).await?, world.get(BUCKET, "scoped/unrecorded").await?);
+    for place in ["scoped", "spare"] {
+        point(place, &empty.url).await?;
+        world
+            .says(
+                BUCKET,
+                &format!("{place}/{}", if place == "spare" { "only" } else { "unrecorded" }),
+                "does not find",
+            )
+            .await?;
+    }
+    let added = [on("scoped", BUCKET, "scoped/added", json!({})), on("spare", KEY, "spare/added", json!({}))];
+    world.apply(&added).await?;
+    let confirmation = command(&world, BUCKET, "spare/only", "LossUnconfirmed").await?;
+    for name in ["spare/only", "spare/added"] {
+        assert_eq!(command(&world, KEY, name, "LossUnconfirmed").await?, confirmation);
+    }
+    command(&world, BUCKET, "scoped/unrecorded", "LossUnconfirmed").await?;
+    for list in ["ListBuckets", "ListKeys"] {
+        assert_eq!(empty.call(list, None).await?, json!([]));
+    }
+    assert!(!empty.call("ListAdminTokens", None).await?.to_string().contains("holdfast"));
+    eventually("the metric", || async {
+        if world.metric("buckets_vanished", BUCKET).await? >= 2 { Ok(()) } else { Err("too low".into()) }
+    })
+    .await?;
+
+    point("scoped", &format!("http://{}", world.members[0].admin())).await?;
+    bed.shell(&confirmation).await?;
+    assert_eq!(
+        world.ready(BUCKET, "scoped/unrecorded").await?["status"]["bucketId"],
+        kept["status"]["bucketId"]
+    );
+    ids(&world, &added).await?;
+    assert_ne!(ids(&world, &lost).await?[0], before[0]);
+    assert!(world.event("only", "DriftRepaired").await?.contains(&before[0]));
+    assert_eq!(empty.call("ListBuckets", None).await?.as_array().unwrap().len(), 1);
+
+    let left = entries(&world, "git").await?;
+    assert!(
+        left.iter().all(|entry| !entry.contains("shop/till") && !entry.contains("git/dumps")),
+        "{left:?}"
+    );
+    prune(&world, &["spare"]).await
+}
