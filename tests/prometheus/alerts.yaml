@@ -355,6 +355,22 @@ tests:
         alertname: GarageHoldfastNoLeader
         exp_alerts: [{ exp_labels: { severity: critical }, exp_annotations: *leaderless }]
 
+  - name: buckets vanish and return
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_buckets_vanished{pod="holdfast-1",kind="GarageBucket"}
+        values: 0x4 3x4 0x4
+    alert_rule_test:
+      - { eval_time: 4m, alertname: GarageBucketsVanished, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: GarageBucketsVanished
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "A Garage has lost buckets or keys that it had, so garage-holdfast creates nothing in it."
+              description: "Run kubectl get garagebuckets,garagekeys -A -o wide, and follow the message of an object with the reason LossUnconfirmed."
+      - { eval_time: 11m, alertname: GarageBucketsVanished, exp_alerts: [] }
+
   - name: the lead moves
     interval: 1m
     input_series:

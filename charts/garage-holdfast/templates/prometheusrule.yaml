@@ -238,6 +238,20 @@ spec:
               garage-holdfast has no leader, so no proof, hold or replacement makes progress and no status is updated.
             description: >-
               Check the operator's Pods and its Lease. The admission webhook keeps working as long as any replica is ready.
+        - alert: GarageBucketsVanished
+          expr: >-
+            sum(garage_holdfast_buckets_vanished) > 0
+          for: 1m
+          labels:
+            severity: critical
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            summary: >-
+              A Garage has lost buckets or keys that it had, so garage-holdfast creates nothing in it.
+            description: >-
+              Run kubectl get garagebuckets,garagekeys -A -o wide, and follow the message of an object with the reason LossUnconfirmed.
         - alert: GarageAnotherController
           expr: >-
             garage_holdfast_condition{type=~"AnotherController|StatusPruned",status="True"} == 1
