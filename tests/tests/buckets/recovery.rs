@@ -193,7 +193,8 @@ pub async fn a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command(
             .push(command(&world, object["kind"].as_str().unwrap(), &name(object), "EvidenceMissing").await?);
     }
     assert!(changes(&proxies).iter().all(|call| !call.contains("Create") && !call.contains("Import")));
-    commands[2] = "kubectl annotate garagekey visitor -n shop garage.rajsingh.info/new-key=true".to_owned();
+    "kubectl annotate garagekey visitor -n shop garage.rajsingh.info/new-key=true"
+        .clone_into(&mut commands[2]);
     world.says(KEY, "shop/visitor", &commands[2]).await?;
     bed.shell(&commands.join(" && ")).await?;
     assert_eq!(json!(ids(&world, &objects).await?[..2]), json!([bucket["id"], key["accessKeyId"]]));

@@ -91,7 +91,9 @@ fn a_key_is_recognized_after_rotations_renames_and_changed_imports() {
     assert_eq!(found(&world, json!({"importKey": {"accessKeyId": "L"}}), other(), &["key a/app K"]), NONE);
 
     for is_deleted in [false, true] {
-        let recorded = World::tenants().recorded(&key_k("a/app", json!({})), is_deleted);
+        let mut earlier = key_k("a/app", json!({}));
+        earlier.metadata.uid = Some("earlier".into());
+        let recorded = World::tenants().recorded(&earlier, is_deleted);
         assert_eq!(derived(&recorded, json!({}), &["key a/app K"]), NONE, "the record decides");
         assert_eq!(
             derived(&recorded, json!({}), &["key a/app L revision=1"]),
