@@ -130,7 +130,7 @@ soak-disruptions:
 # This includes every suite on the simulated kubelet of which tests/run.sh runs only a part.
 soak-suites:
 	HOLDFAST_POOL=1 cargo test --locked --workspace --no-fail-fast --test bed --test soak --test federation --test rolls --test broken \
-	  --test claims --test removal --test night --test service --test service_faults --test traffic --test clients --test refill
+	  --test claims --test snapshots --test removal --test night --test service --test service_faults --test traffic --test clients --test refill
 	cargo test --locked --workspace --test alone --test outside -- --include-ignored --skip a_queue_of_millions --skip three_sizes
 	cargo test --locked --workspace --test alone -- --ignored a_queue_of_millions
 	cargo test --locked --workspace --test alone -- --ignored three_sizes

@@ -17,6 +17,7 @@ spec:
   storage:
     replicas: 3
     # You can raise a size later, but you cannot lower it or change the class.
+    # The metadata volume needs space for the database and three snapshots of it.
     metadata:
       size: 1Gi
       storageClassName: local

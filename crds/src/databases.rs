@@ -6,20 +6,24 @@ use serde::{Deserialize, Serialize};
 use crate::ids::NodeId;
 use crate::status::Time;
 
-/// One local storage node's metadata database when it was last known to be intact. The counts are approximate.
+/// One local storage node's metadata database.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DatabaseRecord {
     /// The node's identity.
     pub node_id: NodeId,
-    /// The last intact state of the database. Unset if it was never observed intact.
+    /// Its last intact state, with approximate counts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub intact: Option<DatabaseState>,
-    /// Bytes in use on its data file system when `intact.blocks` was recorded.
+    /// Bytes in use on its data disk at that time.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub data_used: Option<i64>,
-    /// Set while its metadata may be lost. The other fields do not change meanwhile.
+    /// The exact counts as last seen.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "crate::schema::object")]
+    pub latest: Option<Counts>,
+    /// Set while its metadata may be lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub suspected_loss: Option<SuspectedLoss>,
 }
@@ -38,10 +42,28 @@ pub struct DatabaseState {
     /// References to blocks, including those deleted within the last day.
     #[schemars(range(min = 0))]
     pub block_refs: i64,
-    /// A digest that identifies the Garage process, where a later decision depends on it.
+    /// Identifies the Garage process.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     pub process: Option<String>,
+}
+
+/// What one Garage process last reported. The first report of the next process is compared with it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Counts {
+    /// Identifies the process.
+    pub process: String,
+    /// Blocks.
+    pub blocks: i64,
+    /// References to blocks.
+    pub refs: i64,
+    /// Bytes in use on the data file system, unless it may hold other files.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub used: Option<i64>,
+    /// Since when this process seems to report less. The counts follow once a restart would have shown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lower_since: Option<Time>,
 }
 
 /// Why a node's metadata may be lost, and what its database holds instead.
@@ -67,4 +89,6 @@ pub enum LossSign {
     UnaccountedData,
     /// The database has never had a bucket, although the site is not new.
     NoBuckets,
+    /// The database is smaller after a restart.
+    RolledBack,
 }

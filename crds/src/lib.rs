@@ -28,6 +28,7 @@ pub mod requests;
 pub mod rollout;
 pub mod running;
 pub mod schema;
+pub mod snapshots;
 pub mod spec;
 pub mod status;
 pub mod support;

@@ -13,6 +13,7 @@ use crate::claims::BoundVolumes;
 use crate::ids::{KubernetesNodeName, NodeId, Pair, PoolName};
 use crate::names::annotation;
 use crate::schema;
+use crate::snapshots::Snapshots;
 use crate::spec::{
     LocalSecretRef, LoggingSpec, MaintenanceSpec, PodFields, RefillSpeed, SecretKeyRef, ZoneFrom,
 };
@@ -263,6 +264,9 @@ pub struct GarageNodeStatus {
     /// Set while the node lacks many blocks. Records the Garage settings that the operator changed for the refill.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refill: Option<Refill>,
+    /// The node's automatic metadata snapshots. Unset until Garage has reported them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshots: Option<Snapshots>,
     /// The current conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]

@@ -153,7 +153,7 @@ pub struct StorageSpec {
     /// The directory for metadata snapshots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_snapshots_dir: Option<String>,
-    /// The interval between automatic metadata snapshots, in Garage's format.
+    /// The interval between metadata snapshots: `6h` on a new site, none if empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata_auto_snapshot_interval: Option<String>,
     /// Whether Garage calls fsync after metadata writes.

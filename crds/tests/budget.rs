@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::databases::{DatabaseRecord, DatabaseState};
+use holdfast_crds::databases::{Counts, DatabaseRecord, DatabaseState};
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::status::{
     Coordination, DeferReason, DeferredNode, Evidence, Incarnation, NodeRedundancy, NodeStage, Phase,
@@ -48,6 +48,13 @@ fn database(node_id: NodeId) -> DatabaseRecord {
         node_id,
         intact: Some(intact),
         data_used: Some(17_592_186_044_416),
+        latest: Some(Counts {
+            process: "0123456789ab".to_owned(),
+            blocks: 1_234_567_890,
+            refs: 1_234_567_890,
+            used: Some(17_592_186_044_416),
+            lower_since: None,
+        }),
         suspected_loss: None,
     }
 }

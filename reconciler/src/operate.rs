@@ -26,8 +26,8 @@ use crate::site::recovery::Recovery;
 use crate::site::secrets::{self, Ready};
 use crate::site::{
     Input, PoolStep, Settings, adoption, clients, connect, eviction, image, last_run, layout,
-    lifecycle_guard, node_status, objects, owners, pods, removed, restart, rolling, running, spec, speed,
-    status, tokens, upgrade, workers,
+    lifecycle_guard, node_status, objects, owners, pods, removed, restart, rolling, running, snapshot_default,
+    snapshot_status, spec, speed, status, tokens, upgrade, workers,
 };
 
 /// The names of the Secrets that a reconcile must read for this cluster, given those that it has. None if the operator runs no
@@ -44,7 +44,10 @@ pub fn secrets_to_read(
     let Ok(site) = spec::read(&view, settings) else { return BTreeSet::new() };
     let kept = running::as_recorded(&site, cluster);
     let inherited = adoption::other_form(kept.as_ref().unwrap_or(&site), cluster);
-    kept.iter().chain(&inherited).chain([&site]).flat_map(|site| secrets::to_read(site, have)).collect()
+    let forms = || kept.iter().chain(&inherited).chain([&site]);
+    let defaulted: Vec<Site> =
+        forms().filter_map(|site| snapshot_default::other_form(site, cluster)).collect();
+    forms().chain(&defaulted).flat_map(|site| secrets::to_read(site, have)).collect()
 }
 
 /// Takes back what the spec asks for where it would cost data, and says so.
@@ -61,6 +64,7 @@ pub fn keep(
     running::keep_logging(site, kubernetes, problems);
     node_local::placement::keep(site, kubernetes, records, problems);
     upgrade::keep(site, kubernetes, records);
+    snapshot_default::keep(site, kubernetes, claims::render::configuration_names);
 }
 
 /// A site as it is to be run, and the GarageNodes of its members.
@@ -244,6 +248,7 @@ fn plan(
     condition::note_outdated(&mut condition, &members);
     lifecycle_guard::note(&mut condition, site, &members, input, now);
     upgrade::note(&mut condition, site, &members, kubernetes);
+    snapshot_status::note(&mut condition, site, &members, input.observation);
     claims::volumes::note(&mut condition, site, input);
     condition::note_small(&mut condition, &members, &input.observation.garage);
     removed::note(&mut condition, kubernetes);

@@ -211,6 +211,17 @@ pub enum Command {
         #[arg(long, default_value = "busybox:1.37", requires = "job")]
         image: String,
     },
+    /// Restore the metadata database of a held member from one of its snapshots
+    ///
+    /// A Pod copies the snapshot and keeps the previous database beside it. The member keeps its identity and its blocks. If the
+    /// command is interrupted, run it again.
+    #[command(after_help = "Examples:
+  # List the snapshots
+  kubectl holdfast restore-snapshot -n objects site-a site-a-storage-1 --dry-run
+
+  # Restore the newest one
+  kubectl holdfast restore-snapshot -n objects site-a site-a-storage-1")]
+    RestoreSnapshot(crate::restore::Arguments),
     /// Remove a member from a site that has more nodes than it needs
     ///
     /// Keep the disk until `wait --for removal` succeeds. Asks for confirmation, and sets the annotation drain on the member's GarageNode.

@@ -1,5 +1,5 @@
 //! `kubectl holdfast`: inspects and operates sites. The rules and explanations come from `holdfast-crds`. The plugin changes
-//! annotations, which the webhook validates like any other change. Only `replace-claims` changes other objects.
+//! annotations, which the webhook validates like any other change. Only `replace-claims` and `restore-snapshot` change other objects.
 
 #[cfg(test)]
 mod advice_tests;
@@ -10,6 +10,7 @@ mod disk;
 mod explain;
 mod freshness;
 mod generate;
+mod helper_pod;
 mod machines;
 mod migrate;
 mod next;
@@ -22,6 +23,7 @@ mod refill;
 mod remove;
 mod report;
 mod request;
+mod restore;
 mod table;
 mod verdict;
 mod wait;
@@ -164,6 +166,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             let options = claims::Options { new, image, yes, dry_run };
             Box::pin(claims::replace(&api, &cluster, &member, &options)).await
         }
+        Command::RestoreSnapshot(arguments) => Box::pin(restore::run(&api, &arguments)).await,
         Command::Migrate { back, verify, operator } => {
             let direction = if back { migrate::Direction::Back } else { migrate::Direction::Here };
             Box::pin(migrate::run(&api, target, direction, verify, operator.lease)).await

@@ -6,6 +6,7 @@ use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, PoolsReaso
 use holdfast_crds::explain::{Urgency, explain};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::requests::RequestKind;
+use holdfast_crds::snapshots::Snapshots;
 use holdfast_crds::status::{NodeLocalService, Phase, Redundancy, Scope, StorageNodes, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use serde::Serialize;
@@ -54,6 +55,9 @@ pub struct Report {
     pub removal: Option<holdfast_crds::removal::Removal>,
     /// Storage nodes and members.
     pub nodes: Vec<Node>,
+    /// The automatic metadata snapshots of each member that has reported them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub snapshots: BTreeMap<String, Snapshots>,
     /// Conditions.
     pub conditions: Vec<Condition>,
     /// The volumes that `replace-claims` has kept.
@@ -123,11 +127,12 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
     let status = cluster.status.clone().unwrap_or_default();
     let namespace = cluster.metadata.namespace.clone().unwrap_or_default();
     let name = cluster.metadata.name.clone().unwrap_or_default();
-    let members: Vec<Member> = nodes
+    let own = nodes
         .iter()
-        .filter(|n| n.metadata.namespace.as_deref().unwrap_or_default() == namespace && n.belongs_to(&name))
-        .map(member)
-        .collect();
+        .filter(|n| n.metadata.namespace.as_deref().unwrap_or_default() == namespace && n.belongs_to(&name));
+    let members: Vec<Member> = own.clone().map(member).collect();
+    let snapshots =
+        own.filter_map(|n| Some((n.member()?.to_string(), n.status.as_ref()?.snapshots.clone()?))).collect();
     let pending = pending(cluster);
     let mut service = status.node_local_service;
     if !hold_stands(cluster) {
@@ -148,6 +153,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         requests,
         proof: status.redundancy.as_ref().and_then(|r| proof(cluster, r)),
         nodes: crate::nodes::nodes(status.redundancy.as_ref(), &members, is_silent(&status.conditions)),
+        snapshots,
         pending,
         service,
         removal: cluster.removal().cloned(),

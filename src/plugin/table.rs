@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::explain::Urgency;
 use holdfast_crds::manifest::to_yaml;
+use holdfast_crds::snapshots::SnapshotState;
 use holdfast_crds::status::{Phase, ServicePhase};
 use jiff::Timestamp;
 
@@ -148,6 +149,7 @@ pub fn whole(r: &Report, style: Style, now: Timestamp) -> String {
         out.push('\n');
         out.push_str(&node_table(&r.nodes, style, now));
     }
+    out.push_str(&snapshots(r, style, now));
     out.push_str(&kept_volumes(r, style));
     let shown: Vec<&Condition> = r.conditions.iter().collect();
     if !shown.is_empty() {
@@ -155,6 +157,21 @@ pub fn whole(r: &Report, style: Style, now: Timestamp) -> String {
         out.push_str(&condition_table(&shown, style, now));
     }
     out
+}
+
+/// The age of each member's last metadata snapshot.
+fn snapshots(r: &Report, style: Style, now: Timestamp) -> String {
+    if r.snapshots.values().all(|snapshots| snapshots.state == SnapshotState::Disabled) {
+        return String::new();
+    }
+    let mut rows = vec![["MEMBER", "SNAPSHOTS", "LAST SNAPSHOT"].map(Cell::from).to_vec()];
+    rows.extend(r.snapshots.iter().map(|(member, snapshots)| {
+        let age = snapshots.last_at.map(|at| format!("{} ago", span(now.as_second() - at.as_second())));
+        let urgency = (snapshots.state == SnapshotState::Failing).then_some(Urgency::Act);
+        let state = Cell(format!("{:?}", snapshots.state), urgency);
+        vec![member.as_str().into(), state, age.as_deref().unwrap_or("unknown").into()]
+    }));
+    format!("\n{}", columns(&rows, "", style))
 }
 
 /// The volumes that `replace-claims` has kept, and whether each may be deleted.

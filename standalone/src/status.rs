@@ -128,7 +128,7 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
         revisit(&http, &mut access, core, &record.asked).await;
     }
     let doubt = doubt(&mut Clock::default(), moment, now.timestamp(), seen.clock);
-    let proof = stands(record.clone(), &seen, core, &access, doubt, now);
+    let mut proof = stands(record.clone(), &seen, core, &access, doubt, now);
     let timings = Timings::default();
     let observed = Seen { look: &seen, core, access: &access, timings: &timings, clock: doubt, now };
     let mut advice = None;
@@ -143,6 +143,13 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
     remember(&mut known, &seen, now);
     let names = names(&known, &seen);
     let mut checks = checks(&observed, advice.as_deref(), &names);
+    let lost = lost_metadata(&known, &observed, &names);
+    if !lost.is_empty() {
+        checks.retain(|check| !(check.ok && check.name == "databases"));
+        checks.extend(check("databases", "", lost));
+        // The code that accepts a loss is valid only once `verify` has recorded that loss.
+        "metadata may be lost".clone_into(&mut proof.what);
+    }
     let unfinished = known.replacing.iter().map(crate::replace::Replacing::unfinished);
     let unfinished: Vec<String> = unfinished.chain(known.speeds.values().map(speed::left_raised)).collect();
     checks.extend(check("replacement", "no replacement is unfinished", unfinished));
@@ -191,6 +198,22 @@ fn stands(
         }
     });
     Proof { stands, verified_at, what: condition.message + &when.unwrap_or_default() }
+}
+
+/// The nodes for which `verify` would now refuse a blocks repair (P34).
+fn lost_metadata(record: &Record, seen: &Seen<'_>, names: &BTreeMap<NodeId, String>) -> Vec<String> {
+    let Some(previous) = &record.redundancy else { return Vec::new() };
+    let site = site(record, seen.look, seen.access, seen.clock);
+    let step = proof::step(&site, &seen.look.garage, Some(previous), seen.now, &Settings::default());
+    let records = step.redundancy.into_iter().flat_map(|redundancy| redundancy.databases);
+    let line = |id: NodeId| {
+        format!(
+            "metadata may be lost on node {}: do not wipe a disk or run a blocks repair; `garage-holdfast verify` says why and \
+             how to continue",
+            names.get(&id).cloned().unwrap_or_else(|| id.short())
+        )
+    };
+    records.filter(|record| record.suspected_loss.is_some()).map(|record| line(record.node_id)).collect()
 }
 
 /// When the proof in this record ended, if it is about this cluster and still valid.

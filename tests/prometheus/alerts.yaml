@@ -98,6 +98,26 @@ tests:
               summary: The rollout of objects/site-a has not finished a member for two hours.
               description: The StorageRolloutReady condition shows what the rollout is waiting for.
 
+  - name: snapshots that fail
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_member_snapshots_failing{namespace="objects",cluster="site-a",member="site-a-storage-1"}
+        values: 0x9 1x30
+      # A retry succeeds.
+      - series: garage_holdfast_member_snapshots_failing{namespace="objects",cluster="site-a",member="site-a-storage-2"}
+        values: 0x9 1x4 0x25
+    alert_rule_test:
+      - { eval_time: 24m, alertname: GarageSnapshotsFailing, exp_alerts: [] }
+      - eval_time: 26m
+        alertname: GarageSnapshotsFailing
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: objects, cluster: site-a, member: site-a-storage-1 }
+            exp_annotations:
+              summary: The metadata snapshots of site-a-storage-1 in objects/site-a fail.
+              description: >-
+                Read the member's log, and check the free space of its snapshot directory, which failed attempts can fill.
+                kubectl holdfast status shows the age of its last snapshot.
+
   - name: a member that is held for a day
     interval: 1m
     start_timestamp: 2026-03-02T00:00:00Z

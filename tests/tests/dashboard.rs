@@ -20,6 +20,7 @@ use tokio::task::JoinSet;
 const LATER: &[(&str, &str)] = &[
     ("garage_holdfast_deferred_since_timestamp_seconds", "there only while a node is deferred"),
     ("garage_holdfast_member_rollout_since_timestamp_seconds", "there only during a roll"),
+    ("garage_holdfast_member_snapshots_failing", "there only where the operator runs the members"),
 ];
 
 /// Panels that find nothing here although their metrics are there, and why.

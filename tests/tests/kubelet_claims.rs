@@ -125,6 +125,11 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
 
     eventually("the Service has an endpoint", async || Ok(load.write(1, PACE.object_size).await?)).await?;
     load.write(FIRST_OBJECTS as u64, 64 << 10).await?;
+    eventually("a new site takes snapshots", async || {
+        let states = admin.kubectl("get garagenodes -o jsonpath={.items[*].status.snapshots.state}").await?;
+        if states == "Scheduled Scheduled Scheduled" { Ok(()) } else { Err(states.into()) }
+    })
+    .await?;
     let moved = admin.member_on("kn-2").await?;
     *STORY.lock().await = Some(Story { admin, nodes, load, moved });
     Ok(())
@@ -135,10 +140,14 @@ async fn a_hold_after_a_proof_stops_the_member_and_blocks_evictions(_: Arc<Bed>)
     story.load.run(PACE);
     let admin = &story.admin;
     let other = admin.member_on("kn-3").await?;
+    let held = admin.site.member(&admin.bed, "kn-2").await?;
+    admin.site.tell(&held, "CreateMetadataSnapshot?node=self", Value::Null).await?;
     admin.prove().await?;
     admin.await_eviction_allowed(&other).await?;
+    assert!(admin.run("restore-snapshot kn-2 --yes", 3).await?.contains("is not out of service"));
     admin.run("hold kn-2", 0).await?;
     admin.wait_for("hold").await?;
+    assert!(admin.run("restore-snapshot kn-2 --yes", 0).await?.contains("Z is restored"));
     let processes = story.nodes.shell("kn-2", "cat /proc/[0-9]*/comm 2>/dev/null; true").await?;
     assert!(!processes.lines().any(|name| name == "garage"), "{processes}");
     assert!(admin.eviction_is_refused(&other).await?);

@@ -126,6 +126,21 @@ spec:
               The rollout of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not finished a member for two hours.
             description: >-
               The StorageRolloutReady condition shows what the rollout is waiting for.
+        - alert: GarageSnapshotsFailing
+          expr: >-
+            garage_holdfast_member_snapshots_failing == 1
+          for: 15m
+          labels:
+            severity: warning
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            summary: >-
+              The metadata snapshots of {{ `{{ $labels.member }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} fail.
+            description: >-
+              Read the member's log, and check the free space of its snapshot directory, which failed attempts can fill.
+              kubectl holdfast status shows the age of its last snapshot.
         - alert: GarageNodeWithoutRoom
           expr: >-
             garage_holdfast_storage_nodes{state="without_room"} > 0

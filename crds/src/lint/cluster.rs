@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use serde_json::{Value, json};
 
-use super::{Severity, Subject};
+use super::{Severity, Subject, snapshots};
 use crate::convert::{Problem, Version, convert_value};
 use crate::extras;
 use crate::ids::Quoted;
@@ -34,8 +34,14 @@ pub(super) fn judge(subject: &mut Subject<'_>) {
     let convertible = converts(subject, &value, view.version);
     pools(subject);
     match subject.live().cluster(subject.namespace(), subject.name()) {
-        Fact::Known(old) => live(subject, value, old.as_deref(), view.version),
-        Fact::Unknown(_) => offline(subject, &view, convertible),
+        Fact::Known(old) => {
+            snapshots::check(subject, old.as_deref());
+            live(subject, value, old.as_deref(), view.version);
+        }
+        Fact::Unknown(_) => {
+            snapshots::check(subject, None);
+            offline(subject, &view, convertible);
+        }
     }
 }
 

@@ -10,6 +10,7 @@ mod node;
 mod nulls;
 mod report;
 mod schema;
+mod snapshots;
 mod support;
 #[cfg(test)]
 mod tests;

@@ -5,12 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::databases::{DatabaseRecord, DatabaseState, LossSign, SuspectedLoss};
+use holdfast_crds::databases::{Counts, DatabaseRecord, DatabaseState, LossSign, SuspectedLoss};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{Phase, Redundancy, Time};
 use sha2::{Digest, Sha256};
 
 use super::facts::Facts;
+use super::rollback::{self, Trend};
 use crate::observe::databases::{is_completed, may_share_file_system};
 use crate::observe::{Database, Partition};
 
@@ -32,6 +33,8 @@ pub(super) struct Databases {
 /// What one node reports now.
 struct Seen {
     state: DatabaseState,
+    /// `None` while its process is not known.
+    counts: Option<Counts>,
     buckets: u64,
     data: Option<Partition>,
     /// Whether what is used on its data file system can be taken for blocks.
@@ -57,20 +60,35 @@ impl Databases {
         let regrown =
             all.suspects(f).map(|(_, loss)| loss.seen.blocks).max().filter(|_| all.is_beyond_sync(f));
         let of_peers = all.of_full_copies(f, &seen);
+        // P45: whether so many nodes are doubtful that some metadata may have no current copy.
+        let has_no_copy = |trends: &[Trend]| {
+            let current = seen.iter().filter(|(id, seen)| all.vouches(f, **id, seen, trends)).count();
+            f.local.len() - current >= copies(f, f.local.len())
+        };
+        let is_lost = has_no_copy(&[Trend::Continued, Trend::Undecided]);
+        let is_vouched = !has_no_copy(&[Trend::Continued]);
         for (id, seen) in &seen {
             let record = all.records.entry(*id).or_insert_with(|| DatabaseRecord {
                 node_id: *id,
                 intact: None,
                 data_used: None,
+                latest: None,
                 suspected_loss: None,
             });
-            if record.suspected_loss.is_some() {
-                follow_suspect(f, record, seen, regrown, of_peers);
-            } else if let Some(sign) = sign_of_loss(f, record, seen).or_else(|| unrecorded.get(id).copied()) {
+            let (trend, was_suspect) = (seen.trend(f, record), record.suspected_loss.is_some());
+            let rolled_back = (is_lost && trend == Trend::Fell).then_some(LossSign::RolledBack);
+            if was_suspect {
+                follow_suspect(f, record, seen, regrown, of_peers, is_lost);
+            } else if let Some(sign) =
+                sign_of_loss(f, record, seen).or_else(|| unrecorded.get(id).copied()).or(rolled_back)
+            {
                 record.suspected_loss = Some(SuspectedLoss { sign, since: f.now, seen: seen.state.clone() });
                 all.newly_suspect.push(*id);
             } else {
                 record_intact(f, record, seen);
+            }
+            if let Some(counts) = seen.counts.as_ref().filter(|_| record.suspected_loss.is_none()) {
+                rollback::follow(&mut record.latest, counts, trend, is_vouched || was_suspect, f.now);
             }
         }
         if f.local.iter().any(|id| all.records.contains_key(id)) {
@@ -114,6 +132,12 @@ impl Databases {
         (!losses.is_empty()).then(|| format!("loss-{}", digest(&losses.join(" "))))
     }
 
+    /// Whether a node's database is the recorded one, with one of these trends.
+    fn vouches(&self, f: &Facts<'_>, id: NodeId, seen: &Seen, trends: &[Trend]) -> bool {
+        let record = self.records.get(&id).filter(|r| r.intact.is_some() && r.suspected_loss.is_none());
+        record.is_some_and(|r| sign_of_loss(f, r, seen).is_none() && trends.contains(&seen.trend(f, r)))
+    }
+
     /// The largest block and reference counts of the intact nodes, where every node stores everything. A refilled node reaches
     /// these, but never its own record if objects were deleted meanwhile.
     fn of_full_copies(&self, f: &Facts<'_>, seen: &BTreeMap<NodeId, Seen>) -> Option<(i64, i64)> {
@@ -130,7 +154,7 @@ impl Databases {
     fn accept(&mut self, f: &Facts<'_>) {
         for (id, record) in self.records.iter_mut().filter(|(id, _)| f.local.contains(id)) {
             if let Some(loss) = record.suspected_loss.take() {
-                record.intact = Some(loss.seen);
+                (record.intact, record.latest) = (Some(loss.seen), None);
                 record.data_used = f.core.nodes.get(id).and_then(|node| node.data_partition).map(used);
             }
         }
@@ -148,7 +172,13 @@ impl Databases {
             largest.intact.clone().map(|state| DatabaseState { engine: None, process: None, ..state });
         let data_used = largest.data_used;
         for &node_id in &f.local {
-            let record = DatabaseRecord { node_id, intact: intact.clone(), data_used, suspected_loss: None };
+            let record = DatabaseRecord {
+                node_id,
+                intact: intact.clone(),
+                data_used,
+                latest: None,
+                suspected_loss: None,
+            };
             self.records.insert(node_id, record);
         }
     }
@@ -190,13 +220,12 @@ impl Seen {
         let is_shared = node.is_none_or(may_share_file_system);
         let is_explained = is_shared && predates_scrubs(f, database);
         let was_proven = previous.and_then(|r| r.verification.as_ref()?.verified_at).is_some();
+        let (blocks, refs) = (signed(database.sizes.blocks), signed(database.sizes.block_refs));
+        let process = f.site.pods.get(&id).map(|pod| digest(&format!("{} {}", pod.uid, pod.restarts)));
+        let used = data.filter(|_| !is_shared).map(used);
         Some(Self {
-            state: DatabaseState {
-                engine: database.engine.clone(),
-                blocks: signed(database.sizes.blocks),
-                block_refs: signed(database.sizes.block_refs),
-                process: f.site.pods.get(&id).map(|pod| digest(&format!("{} {}", pod.uid, pod.restarts))),
-            },
+            counts: process.clone().map(|process| Counts { process, blocks, refs, used, lower_since: None }),
+            state: DatabaseState { engine: database.engine.clone(), blocks, block_refs: refs, process },
             buckets: database.sizes.buckets,
             data,
             // A file system that holds the metadata too may be the system disk. A new site on it looks exactly like a lost one.
@@ -204,6 +233,11 @@ impl Seen {
             is_explained,
             is_old: (scrubbed || was_proven) && f.remote().next().is_none(),
         })
+    }
+
+    fn trend(&self, f: &Facts<'_>, record: &DatabaseRecord) -> Trend {
+        let both = record.latest.as_ref().zip(self.counts.as_ref());
+        both.map_or(Trend::Continued, |(then, now)| rollback::trend(then, now, f.site.alone, f.now))
     }
 
     fn sign_without_record(&self, record: Option<&DatabaseRecord>) -> Option<LossSign> {
@@ -279,13 +313,15 @@ fn was_freed(record: &DatabaseRecord, then: &DatabaseState, seen: &Seen) -> bool
 
 /// Ends a suspicion, or keeps up with what the node holds meanwhile (P37).
 ///
-/// `regrown` is the most blocks last seen on any suspect node; `None` while an intact copy is left to sync from.
+/// `regrown` is the most blocks last seen on any suspect node; `None` while an intact copy is left to sync from. `is_lost`: too few
+/// nodes are known to have kept their database.
 fn follow_suspect(
     f: &Facts<'_>,
     record: &mut DatabaseRecord,
     seen: &Seen,
     regrown: Option<i64>,
     of_peers: Option<(i64, i64)>,
+    is_lost: bool,
 ) {
     let Some(mut loss) = record.suspected_loss.take() else { return };
     let (last, now) = (&loss.seen, &seen.state);
@@ -295,14 +331,17 @@ fn follow_suspect(
         is_far_below(now.blocks, then.blocks.min(blocks))
             || is_far_below(now.block_refs, then.block_refs.min(refs))
     };
+    let restarted = differ(last.process.as_ref(), now.process.as_ref());
+    let was_rolled_back = loss.sign == LossSign::RolledBack;
+    let is_rolled_back = is_lost && (was_rolled_back || restarted && seen.trend(f, record) == Trend::Fell);
     let sign = match &record.intact {
         Some(then) if differ(then.engine.as_ref(), engine.as_ref()) => Some(LossSign::EngineChanged),
         Some(then) if is_short(then) => Some(LossSign::Shrunk),
+        Some(_) if is_rolled_back => Some(LossSign::RolledBack),
         Some(_) if loss.sign != LossSign::UnaccountedData => None,
         _ => seen.sign_without_record(Some(record)),
     };
     let other_engine = differ(last.engine.as_ref(), now.engine.as_ref());
-    let restarted = differ(last.process.as_ref(), now.process.as_ref());
     // New writes make an empty database grow too, so with no copy to sync from only another database ends the suspicion.
     // The one that it replaces must be far smaller: after a conversion, the old engine's database looks intact but is stale.
     let switched_back = other_engine && (last.blocks == 0 || is_far_below(last.blocks, now.blocks));
@@ -315,7 +354,8 @@ fn follow_suspect(
         record_intact(f, record, seen);
         return;
     }
-    if other_engine || restarted && is_far_below(now.blocks, last.blocks) {
+    let has_shrunk = is_far_below(now.blocks, last.blocks) || was_rolled_back && now.blocks < last.blocks;
+    if other_engine || restarted && has_shrunk {
         // Another incident: the code for the first one must not accept it.
         loss.since = f.now;
     }

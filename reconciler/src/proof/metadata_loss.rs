@@ -97,6 +97,11 @@ impl Pass<'_> {
                 "set {engine} back{strategy} and restart Garage, without running convert-db. If you converted the database on \
                  purpose, do not switch back: the old one lacks all later writes"
             )
+        } else if loss.sign == LossSign::RolledBack {
+            "start every node that is down. If snapshots were restored, the blocks of all later writes are still on the disks: \
+             put a newer database back if you have one, or copy the data directories. If none was restored and the newest objects \
+             can be read, objects were only deleted"
+                .to_owned()
         } else if self.databases.is_beyond_sync(self.facts) {
             format!(
                 "first check whether all buckets and objects can be read; if so, nothing is lost. If some are missing, check {engine} \
@@ -152,6 +157,10 @@ fn finding(record: &DatabaseRecord, loss: &SuspectedLoss, disk: Option<Partition
         LossSign::Shrunk => format!(
             "lost more than half of its block count of {} with no sign of deletions (first seen at {since}); it is about {now} now",
             then.blocks
+        ),
+        LossSign::RolledBack => format!(
+            "knew {} blocks before a restart and fewer after it (first seen at {since}); it knows about {now} now",
+            record.latest.as_ref().map_or(then.blocks, |latest| latest.blocks)
         ),
         LossSign::UnaccountedData => {
             let size = |bytes: i64| coarse_size(bytes.unsigned_abs().into());

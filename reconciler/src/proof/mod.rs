@@ -27,6 +27,7 @@ mod metadata_loss;
 mod next_look;
 mod preconditions;
 mod progress;
+mod rollback;
 mod settling;
 mod site;
 mod spent;

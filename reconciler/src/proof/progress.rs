@@ -11,6 +11,7 @@ use holdfast_crds::status::{
 use super::Settings;
 use super::databases::Databases;
 use super::facts::Facts;
+use super::rollback;
 use super::turns::Pass;
 use crate::observe::judge::{self, Room};
 
@@ -46,7 +47,7 @@ pub(super) fn assemble(pass: &Pass<'_>, previous: Option<&Redundancy>) -> Redund
         &pass.unscrubbed,
         Some((&pass.verification, pass.evidence.repair_worker_id)),
     );
-    with_progress(next, nodes, previous, pass.notes.progressed, f.now, pass.settings)
+    with_progress(next, nodes, previous, pass.notes.progressed, f, pass.settings)
 }
 
 /// Of a federated site without a role: `verification`, `scope` and `storageNodes` are absent, `nodes` is still filled.
@@ -59,7 +60,7 @@ pub(super) fn without_verification(
     let databases = Databases::follow(f, previous).records();
     let next = Redundancy { coordination, databases, ..Redundancy::default() };
     let nodes = observe_nodes(f, previous, &unscrubbed(f, previous), None);
-    with_progress(next, nodes, previous, false, f.now, settings)
+    with_progress(next, nodes, previous, false, f, settings)
 }
 
 /// `nodes` is rewritten only when a value changed, at most once in 60 s unless something else of
@@ -69,10 +70,10 @@ fn with_progress(
     nodes: Vec<NodeRedundancy>,
     previous: Option<&Redundancy>,
     progressed: bool,
-    now: Time,
+    f: &Facts<'_>,
     settings: &Settings,
 ) -> Redundancy {
-    let step = settings.timings.progress_step;
+    let (now, step) = (f.now, settings.timings.progress_step);
     let due = |last: Option<Time>| last.is_none_or(|t| !(0..step).contains(&now.seconds_since(t)));
     let before: &[NodeRedundancy] = previous.map_or(&[], |r| &r.nodes);
     next.progress_observed_at = previous.and_then(|r| r.progress_observed_at);
@@ -81,10 +82,20 @@ fn with_progress(
     if (progressed || shrank(before, &nodes)) && due(next.last_progress_at) {
         next.last_progress_at = Some(now);
     }
+    // A state file is cheap to write, and the next observation may be a week away.
+    let exact = if f.site.alone { None } else { rollback::set_aside(&mut next, previous) };
     let changed = previous != Some(&next);
     if nodes != before && (changed || due(next.progress_observed_at)) {
         next.nodes = nodes;
         next.progress_observed_at = Some(now);
+    }
+    if let Some(exact) = exact {
+        let is_recent = |at: Time| (0..step * rollback::STEPS_PER_WRITE).contains(&now.seconds_since(at));
+        if previous != Some(&next) {
+            next.databases = exact;
+        } else if !next.progress_observed_at.is_some_and(is_recent) {
+            (next.databases, next.progress_observed_at) = (exact, Some(now));
+        }
     }
     next
 }

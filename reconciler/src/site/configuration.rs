@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use holdfast_crds::snapshots;
 use holdfast_crds::spec::{DatabaseEngine, SecretKeyRef};
 use holdfast_crds::units::{DurationText, Quantity};
 use holdfast_crds::v1beta2::GarageClusterSpec;
@@ -121,6 +122,9 @@ pub(super) fn read(
     if s3.public_endpoint_path_style == Some(false) && s3.root_domain.is_none() {
         let why = "s3Api.publicEndpointPathStyle is false, which needs s3Api.rootDomain: Garage does not start without it";
         return Err(why.to_owned());
+    }
+    if let Some(why) = storage.metadata_auto_snapshot_interval.as_deref().and_then(snapshots::refusal) {
+        return Err(why);
     }
     let compression = match blocks.compression_level.as_deref() {
         None | Some("") => None,

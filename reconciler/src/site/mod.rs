@@ -33,6 +33,8 @@ pub(crate) mod running;
 pub(crate) mod scheduling;
 mod scope;
 pub mod secrets;
+pub(crate) mod snapshot_default;
+pub(crate) mod snapshot_status;
 pub mod spec;
 pub mod speed;
 pub(crate) mod start;

@@ -83,6 +83,8 @@ pub struct Site {
     pub refill_speed: RefillSpeed,
     /// garage.toml of the site, without the data directories.
     pub toml: TomlInput,
+    /// The snapshot interval in `toml` is the default, not the spec's (N91).
+    pub(crate) has_default_snapshots: bool,
     /// `network.service`.
     pub service: ServiceInput,
     /// `storage.podDisruptionBudget`, where enabled: `minAvailable`, `maxUnavailable`.

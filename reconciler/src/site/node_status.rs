@@ -13,7 +13,7 @@ use super::member::{Member, Roster};
 use super::model::Site;
 use super::record::Record;
 use super::status::{seconds, whole};
-use super::{Input, image};
+use super::{Input, image, snapshot_status};
 use crate::act::{Action, Kind, Target};
 use crate::garage::Version;
 use crate::observe::Partition;
@@ -93,6 +93,11 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
     let told = |newest: Version| ("newestVersion".to_owned(), newest.to_string().into());
     status.extend(newest.clone().map(told));
     let Some(core) = core else { return status };
+    let (stored, snapshots) =
+        (&record.value["status"]["snapshots"], json!(snapshot_status::observe(member, input.observation)));
+    if *stored != snapshots {
+        status.insert("snapshots".into(), replacing(stored, &snapshots));
+    }
     let shown = id.or_else(|| record.node_id());
     let node = shown.and_then(|id| core.nodes.get(&id));
     let role = shown.and_then(|id| core.layout.roles.get(&id));

@@ -170,6 +170,7 @@ pub fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Site, Inva
         worker_variables: worker_variables(spec),
         refill_speed: spec.workers.as_ref().and_then(|workers| workers.refill_speed).unwrap_or_default(),
         toml,
+        has_default_snapshots: false,
         service: service(spec),
         disruption_budget: disruption_budget(spec),
         secrets: secret_sources(spec),

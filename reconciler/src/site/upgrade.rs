@@ -185,7 +185,7 @@ fn largest_snapshot(metadata: Partition, rows: Option<TableSizes>) -> u64 {
 }
 
 /// `metadata_snapshots_dir` of the member's Pod. The spec stands in for a configuration that cannot be read.
-fn running_directory(member: &Member<'_>, kubernetes: &KubernetesView) -> Option<String> {
+pub(super) fn running_directory(member: &Member<'_>, kubernetes: &KubernetesView) -> Option<String> {
     let Some(text) = member.pod.and_then(|pod| Source::of(pod.spec.as_ref()?)?.text(kubernetes)) else {
         return directory_in_spec(kubernetes).map(str::to_owned);
     };
@@ -200,7 +200,7 @@ fn directory_in_spec(kubernetes: &KubernetesView) -> Option<&str> {
 
 /// The mount of the disk that `directory` is a subdirectory of. A mount itself does not count: Garage deletes all but two entries of
 /// the directory after each snapshot.
-fn mount_of<'a>(mounts: &'a [String], directory: &str) -> Option<&'a String> {
+pub(super) fn mount_of<'a>(mounts: &'a [String], directory: &str) -> Option<&'a String> {
     let directory = clean_path(&format!("/{directory}"));
     let is_above = |mount: &&String| {
         directory.strip_prefix(&clean_path(mount)).is_some_and(|rest| rest.starts_with('/'))

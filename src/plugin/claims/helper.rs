@@ -6,15 +6,9 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use crate::disk::{self, New};
+use crate::helper_pod::{DEADLINE_SECONDS, name};
 
-/// Covers scheduling, attaching the volume and the image pull.
-pub const DEADLINE_SECONDS: u32 = 300;
 const MOUNT_PATH: &str = "/metadata";
-
-/// The name of the Pod. It is fixed, so that a command finds the Pod of an interrupted one.
-pub fn name(member: &str) -> String {
-    format!("{member}-metadata-edit")
-}
 
 /// The Pod that `replace-claims` runs to remove `data_layout`.
 pub fn pod(workload: &StatefulSet, claim: &str, image: &str) -> Value {
@@ -43,7 +37,7 @@ pub fn job(workload: &StatefulSet, claim: &str, new: New, image: &str) -> Value 
 
 /// It runs as Garage does, so it has the same access to the files and passes the same policies and quotas. The anti-affinity
 /// keeps it and Garage apart if the hold ends in the meantime.
-fn spec(workload: &StatefulSet, claim: &str, new: New, image: &str) -> Value {
+pub fn spec(workload: &StatefulSet, claim: &str, new: New, image: &str) -> Value {
     let template = workload.spec.as_ref().and_then(|spec| spec.template.spec.clone()).unwrap_or_default();
     let garage =
         template.containers.iter().find(|container| container.name == "garage").cloned().unwrap_or_default();

@@ -13,4 +13,4 @@ mod storage;
 mod tests;
 
 pub use plan::Selection;
-pub use run::{Options, disk_job, replace};
+pub use run::{Options, access, disk_job, replace};

@@ -9,19 +9,17 @@ use holdfast_crds::manifest::to_yaml;
 use holdfast_crds::status::Time;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::{Resource, ResourceExt as _};
-use tokio::time::Instant;
+use kube::ResourceExt as _;
+use serde_json::{Value, json};
 
 use super::helper;
 use super::kept::{self, Record};
 use super::plan::{self, Found, METADATA, Mounted, Selection, Step, Stopped};
-use crate::cluster::{Cluster, Namespaced, Site};
+use crate::cluster::{Cluster, Site};
 use crate::disk::New;
+use crate::helper_pod::{self, await_deletion};
+use crate::restore::Disk;
 use crate::{Failure, code, print, request};
-
-const POLL: Duration = Duration::from_secs(1);
-/// How long the deletion of an object is awaited.
-const DELETION: Duration = Duration::from_secs(120);
 
 /// The flags of `replace-claims`.
 pub struct Options {
@@ -141,6 +139,27 @@ pub async fn disk_job(
     Ok(to_yaml(&helper::job(&held.workload, &metadata.claim, new, image)))
 }
 
+/// The spec of a Pod that runs beside no Garage of a held member, and the member's claims.
+pub async fn access(
+    api: &Cluster,
+    site: &Site,
+    pair: &Pair,
+    image: &str,
+) -> Result<(Value, Vec<Disk>), Failure> {
+    let held = Box::pin(Held::read(api, &site.cluster.name_any(), &pair.to_string(), None)).await?;
+    let metadata = held.metadata().ok_or_else(|| Failure::error(format!("{pair} has no metadata claim")))?;
+    let template = held.workload.spec.iter().filter_map(|spec| spec.template.spec.as_ref());
+    let garage = template.flat_map(|pod| &pod.containers).filter(|container| container.name == "garage");
+    let disks = garage.flat_map(|container| container.volume_mounts.iter().flatten()).filter_map(|mount| {
+        let claim = &held.mounted.iter().find(|one| one.volume == mount.name)?.claim;
+        Some(Disk {
+            mount: mount.mount_path.clone(),
+            source: json!({"persistentVolumeClaim": {"claimName": claim}}),
+        })
+    });
+    Ok((helper::spec(&held.workload, &metadata.claim, New::Database, image), disks.collect()))
+}
+
 /// Replaces the selected claims of a held member.
 pub async fn replace(api: &Cluster, cluster: &str, word: &str, options: &Options) -> Result<(), Failure> {
     let new = &options.new;
@@ -197,7 +216,7 @@ pub async fn replace(api: &Cluster, cluster: &str, word: &str, options: &Options
     // The question and each step take time, in which the hold can end.
     let again = || Box::pin(Held::read(api, cluster, &member, Some(new)));
     again().await?;
-    remove_helper(api, &member).await?;
+    helper_pod::remove(api, &helper_pod::name(&member)).await?;
     if let Some(claim) = edited {
         Box::pin(remove_data_layout(api, &held.workload, claim, &options.image)).await?;
     }
@@ -273,82 +292,22 @@ async fn perform(api: &Cluster, held: &Held, step: Step) -> Result<(), Failure> 
     }
 }
 
-async fn await_deletion<K: Namespaced>(api: &Cluster, object: &K) -> Result<(), Failure> {
-    let (name, deadline) = (object.name_any(), Instant::now() + DELETION);
-    while let Some(left) = api.get::<K>(&name).await?.filter(|now| now.uid() == object.uid()) {
-        if Instant::now() > deadline {
-            return Err(Failure::with(
-                code::TIMEOUT,
-                format!(
-                    "{} {name} is still being deleted after {} s (finalizers: {:?}). Check that its Node is up and that no other \
-                     Pod uses the claim, then run the command again",
-                    <K as Resource>::kind(&()),
-                    DELETION.as_secs(),
-                    left.finalizers()
-                ),
-            ));
-        }
-        tokio::time::sleep(POLL).await;
-    }
-    Ok(())
-}
-
-/// A Pod that mounts a claim delays its deletion, also after it has ended.
-async fn remove_helper(api: &Cluster, member: &str) -> Result<(), Failure> {
-    let Some(pod) = api.get::<Pod>(&helper::name(member)).await? else { return Ok(()) };
-    api.delete(&pod, None).await?;
-    await_deletion(api, &pod).await
-}
-
 async fn remove_data_layout(
     api: &Cluster,
     workload: &StatefulSet,
     claim: &str,
     image: &str,
 ) -> Result<(), Failure> {
-    let pod: Pod = serde_json::from_value(helper::pod(workload, claim, image)).map_err(|error| {
-        Failure::error(format!("the Pod that edits the metadata cannot be built: {error}"))
-    })?;
-    let name = api.create(&pod).await?.name_any();
-    eprintln!("waiting for Pod {name}");
-    let deadline = Instant::now() + Duration::from_secs(helper::DEADLINE_SECONDS.into());
-    let outcome = loop {
-        let Some(pod) = api.get::<Pod>(&name).await? else { break Err("it was deleted".to_owned()) };
-        match pod.status.as_ref().and_then(|status| status.phase.as_deref()) {
-            Some("Succeeded") => break Ok(()),
-            phase if phase == Some("Failed") || Instant::now() > deadline => break Err(trouble(&pod)),
-            _ => tokio::time::sleep(POLL).await,
-        }
-    };
-    let removed = remove_helper(api, &workload.name_any()).await;
-    outcome.map_err(|why| {
+    let limit = Duration::from_secs(helper_pod::DEADLINE_SECONDS.into());
+    let outcome = Box::pin(helper_pod::run(api, helper::pod(workload, claim, image), Some(limit))).await?;
+    outcome.map(drop).map_err(|why| {
         Failure::with(
             code::ACT,
             format!(
-                "Pod {name} could not edit claim {}, so no claim was replaced: {why}. If the metadata is lost too, use --new all",
+                "Pod {} could not edit claim {}, so no claim was replaced: {why}. If the metadata is lost too, use --new all",
+                helper_pod::name(&workload.name_any()),
                 Quoted(claim)
             ),
         )
-    })?;
-    removed
-}
-
-/// What a Pod's status says about why it has not succeeded.
-fn trouble(pod: &Pod) -> String {
-    let status = pod.status.clone().unwrap_or_default();
-    let state = status
-        .container_statuses
-        .into_iter()
-        .flatten()
-        .find_map(|container| container.state)
-        .unwrap_or_default();
-    let of_conditions = status.conditions.into_iter().flatten().find_map(|condition| condition.message);
-    let said = state
-        .terminated
-        .and_then(|it| it.message)
-        .or_else(|| state.waiting?.message)
-        .or(status.message)
-        .or(of_conditions);
-    let said = said.unwrap_or_else(|| "its status gives no reason".to_owned());
-    said.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.').to_owned()
+    })
 }

@@ -5,15 +5,19 @@ mod script;
 #[cfg(test)]
 mod tests;
 
+use holdfast_crds::claims::METADATA_MOUNT;
 use holdfast_crds::ids::{Pair, Quoted};
 use holdfast_crds::manifest::to_yaml;
-use holdfast_crds::names::clean_path;
+use holdfast_crds::names::{ClusterId, DiskLayout, clean_path};
 use holdfast_crds::status::{NodeLocalService, ServicePhase};
+use holdfast_crds::v1beta2::NodeLocalPool;
+use serde_json::{Value, json};
 
 use self::script::Work;
 pub use self::script::on_metadata;
 use crate::cluster::Site;
 use crate::pending::hold_stands;
+use crate::restore::Disk;
 use crate::{Failure, code, request};
 
 /// What is new on the member's disks.
@@ -37,11 +41,7 @@ pub fn text(
     job: Option<&str>,
 ) -> Result<String, Failure> {
     let pair = request::pair(site, member)?;
-    is_out(site, &pair)?;
-    let pool = site.cluster.spec.node_local_pools().iter().find(|pool| pool.name == pair.pool);
-    let Some((pool, layout)) = pool.and_then(|pool| Some((pool, pool.disk_layout()?))) else {
-        return Err(Failure::error(format!("{} declares no disks for pool {}", site.name(), pair.pool)));
-    };
+    let (pool, layout) = held_disks(site, &pair)?;
     let work = Work::new(pool, &layout, new, on_system_disk);
     let paths: Vec<&str> = work.directories().map(|(directory, _)| directory.path.as_str()).collect();
     if let Some(unknown) = on_system_disk.iter().find(|path| !paths.contains(&clean_path(path).as_str())) {
@@ -56,8 +56,31 @@ pub fn text(
         ));
     }
     let Some(image) = job else { return Ok(work.command()) };
-    let id = site.cluster.id().ok_or_else(|| Failure::error(format!("{} has no UID", site.name())))?;
-    Ok(to_yaml(&job::manifest(&id, &pair, &work, image)))
+    Ok(to_yaml(&job::manifest(&id(site)?, &pair, &work, image)))
+}
+
+/// The spec of a Pod that runs beside no Garage of a held pool member, and the member's directories.
+pub fn access(site: &Site, pair: &Pair, image: &str) -> Result<(Value, Vec<Disk>), Failure> {
+    let (pool, layout) = held_disks(site, pair)?;
+    let disk = |mount: &str, path: &str| Disk {
+        mount: mount.to_owned(),
+        source: json!({"hostPath": {"path": path, "type": "Directory"}}),
+    };
+    let mut disks = vec![disk(METADATA_MOUNT, &layout.metadata_host_path)];
+    disks.extend(layout.data_paths().iter().map(|data| disk(&data.path, &data.host_path)));
+    let mut job = job::manifest(&id(site)?, pair, &Work::new(pool, &layout, New::Database, &[]), image);
+    Ok((job["spec"]["template"]["spec"].take(), disks))
+}
+
+fn id(site: &Site) -> Result<ClusterId, Failure> {
+    site.cluster.id().ok_or_else(|| Failure::error(format!("{} has no UID", site.name())))
+}
+
+fn held_disks<'a>(site: &'a Site, pair: &Pair) -> Result<(&'a NodeLocalPool, DiskLayout), Failure> {
+    is_out(site, pair)?;
+    let pool = site.cluster.spec.node_local_pools().iter().find(|pool| pool.name == pair.pool);
+    pool.and_then(|pool| Some((pool, pool.disk_layout()?)))
+        .ok_or_else(|| Failure::error(format!("{} declares no disks for pool {}", site.name(), pair.pool)))
 }
 
 /// Garage must have ended, and the hold must still be requested: Garage would go on with the files that it has open.

@@ -81,9 +81,39 @@ pub async fn a_scrub_on_a_shared_disk_is_no_loss_but_a_later_empty_database_is()
     Ok(())
 }
 
+pub async fn block_files_survive_a_restore_of_snapshots_on_all_nodes() -> Result<(), Error> {
+    let mut ground = Ground::new(assets::GARAGE, 2).await?;
+    admin_call(&ground, "CreateMetadataSnapshot?node=*", json!(null)).await?;
+    ground.load.write(2, OBJECT).await?;
+    record(&ground, OBJECTS + 2).await?;
+    for node in &mut ground.garages.nodes {
+        node.kill()?;
+    }
+    for n in 0..ground.garages.nodes.len() {
+        let meta = ground.folder.path().join(format!("node-{}/meta", n + 1));
+        let snapshot = std::fs::read_dir(meta.join("snapshots"))?.next().ok_or("no snapshot")??.path();
+        std::fs::remove_dir_all(meta.join("db.lmdb"))?;
+        std::fs::create_dir(meta.join("db.lmdb"))?;
+        std::fs::copy(snapshot.join("db.lmdb"), meta.join("db.lmdb/data.mdb"))?;
+        ground.garages.begin(n).await?;
+    }
+    ground.garages.connect().await?;
+    ground.garages.wait_healthy().await?;
+
+    let status = program("status", &ground.garages.addresses(), &ground.state(STATE));
+    says(status, 3, &["NO  metadata may be lost on node"]).await?;
+    says(ground.verify(STATE), 3, &["knew 32 blocks before a restart", "--accept-metadata-loss"]).await?;
+    assert_untouched(&ground, OBJECTS + 2).await
+}
+
 /// Two nodes whose databases are in the state file, and on which no blocks repair has run.
 async fn recorded(version: &str) -> Result<Ground, Error> {
     let ground = Ground::new(version, 2).await?;
+    record(&ground, OBJECTS).await?;
+    Ok(ground)
+}
+
+async fn record(ground: &Ground, blocks: u64) -> Result<(), Error> {
     let mut first = ground.verify(STATE).spawn()?;
     ground.phase(STATE, "SyncingMetadata").await?;
     first.kill()?;
@@ -91,10 +121,10 @@ async fn recorded(version: &str) -> Result<Ground, Error> {
     let record = &evidence(&ground.state(STATE))["redundancy"]["databases"][0]["intact"];
     assert_eq!(
         (record["engine"].as_str(), record["blocks"].as_u64()),
-        (Some("lmdb"), Some(OBJECTS)),
+        (Some("lmdb"), Some(blocks)),
         "{record}"
     );
-    Ok(ground)
+    Ok(())
 }
 
 async fn switch_engine(ground: &mut Ground, from: &str, to: &str) -> Result<(), Error> {

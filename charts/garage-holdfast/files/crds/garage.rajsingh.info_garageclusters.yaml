@@ -1814,7 +1814,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   metadataAutoSnapshotInterval:
-                    description: The interval between automatic metadata snapshots, in Garage's format.
+                    description: 'The interval between metadata snapshots: `6h` on a new site, none if empty.'
                     type: string
                   metadataFsync:
                     description: Whether Garage calls fsync after metadata writes.
@@ -2681,15 +2681,15 @@ spec:
                   databases:
                     description: Each local storage node's metadata database, sorted by node ID. No blocks repair starts while one has `suspectedLoss`.
                     items:
-                      description: One local storage node's metadata database when it was last known to be intact. The counts are approximate.
+                      description: One local storage node's metadata database.
                       properties:
                         dataUsed:
-                          description: Bytes in use on its data file system when `intact.blocks` was recorded.
+                          description: Bytes in use on its data disk at that time.
                           format: int64
                           minimum: 0.0
                           type: integer
                         intact:
-                          description: The last intact state of the database. Unset if it was never observed intact.
+                          description: Its last intact state, with approximate counts.
                           properties:
                             blockRefs:
                               description: References to blocks, including those deleted within the last day.
@@ -2706,7 +2706,7 @@ spec:
                               maxLength: 16
                               type: string
                             process:
-                              description: A digest that identifies the Garage process, where a later decision depends on it.
+                              description: Identifies the Garage process.
                               maxLength: 16
                               type: string
                           required:
@@ -2714,12 +2714,16 @@ spec:
                           - blocks
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                        latest:
+                          description: The exact counts as last seen.
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
                         nodeId:
                           description: The node's identity.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                         suspectedLoss:
-                          description: Set while its metadata may be lost. The other fields do not change meanwhile.
+                          description: Set while its metadata may be lost.
                           properties:
                             seen:
                               description: The database as last seen.
@@ -2739,7 +2743,7 @@ spec:
                                   maxLength: 16
                                   type: string
                                 process:
-                                  description: A digest that identifies the Garage process, where a later decision depends on it.
+                                  description: Identifies the Garage process.
                                   maxLength: 16
                                   type: string
                               required:
@@ -2754,6 +2758,7 @@ spec:
                               - Shrunk
                               - UnaccountedData
                               - NoBuckets
+                              - RolledBack
                               type: string
                             since:
                               description: When the loss was first suspected.
@@ -5989,7 +5994,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   metadataAutoSnapshotInterval:
-                    description: The interval between automatic metadata snapshots, in Garage's format.
+                    description: 'The interval between metadata snapshots: `6h` on a new site, none if empty.'
                     type: string
                   metadataFsync:
                     description: Whether Garage calls fsync after metadata writes.
@@ -8040,15 +8045,15 @@ spec:
                   databases:
                     description: Each local storage node's metadata database, sorted by node ID. No blocks repair starts while one has `suspectedLoss`.
                     items:
-                      description: One local storage node's metadata database when it was last known to be intact. The counts are approximate.
+                      description: One local storage node's metadata database.
                       properties:
                         dataUsed:
-                          description: Bytes in use on its data file system when `intact.blocks` was recorded.
+                          description: Bytes in use on its data disk at that time.
                           format: int64
                           minimum: 0.0
                           type: integer
                         intact:
-                          description: The last intact state of the database. Unset if it was never observed intact.
+                          description: Its last intact state, with approximate counts.
                           properties:
                             blockRefs:
                               description: References to blocks, including those deleted within the last day.
@@ -8065,7 +8070,7 @@ spec:
                               maxLength: 16
                               type: string
                             process:
-                              description: A digest that identifies the Garage process, where a later decision depends on it.
+                              description: Identifies the Garage process.
                               maxLength: 16
                               type: string
                           required:
@@ -8073,12 +8078,16 @@ spec:
                           - blocks
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                        latest:
+                          description: The exact counts as last seen.
+                          type: object
+                          x-kubernetes-preserve-unknown-fields: true
                         nodeId:
                           description: The node's identity.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                         suspectedLoss:
-                          description: Set while its metadata may be lost. The other fields do not change meanwhile.
+                          description: Set while its metadata may be lost.
                           properties:
                             seen:
                               description: The database as last seen.
@@ -8098,7 +8107,7 @@ spec:
                                   maxLength: 16
                                   type: string
                                 process:
-                                  description: A digest that identifies the Garage process, where a later decision depends on it.
+                                  description: Identifies the Garage process.
                                   maxLength: 16
                                   type: string
                               required:
@@ -8113,6 +8122,7 @@ spec:
                               - Shrunk
                               - UnaccountedData
                               - NoBuckets
+                              - RolledBack
                               type: string
                             since:
                               description: When the loss was first suspected.

@@ -1354,6 +1354,33 @@ spec:
               repairType:
                 description: 'Deprecated: never populated.'
                 type: string
+              snapshots:
+                description: The node's automatic metadata snapshots. Unset until Garage has reported them.
+                properties:
+                  lastAt:
+                    description: When the last one was taken. Garage reports only the next, so this can be early by a fifth of the interval. Unset if unknown.
+                    format: date-time
+                    type: string
+                  nextAt:
+                    description: When the next one is due.
+                    format: date-time
+                    type: string
+                  nodeId:
+                    description: The identity whose database they contain.
+                    pattern: '^[0-9a-f]{64}$'
+                    type: string
+                  state:
+                    description: Whether they are taken.
+                    enum:
+                    - Scheduled
+                    - Failing
+                    - Disabled
+                    type: string
+                required:
+                - nodeId
+                - state
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               startedPodUid:
                 description: The UID of the last Pod in which Garage was started.
                 type: string

@@ -6,7 +6,7 @@
 pub(crate) mod group;
 pub(crate) mod guards;
 pub(crate) mod opt_in;
-mod render;
+pub(crate) mod render;
 pub(crate) mod retention;
 pub(crate) mod roster;
 mod source;

@@ -10,10 +10,15 @@ use crate::site::render::config::{self, PoolConfig};
 use crate::site::render::toml::quoted;
 use crate::site::render::{garage_toml, labels, pod};
 use crate::site::secrets::{Mounted, Ready};
+use crate::site::snapshot_default::INTERVAL;
 
 /// The member's garage.toml.
 pub(super) fn configuration(site: &Site, member: &OnClaims, volumes: &Volumes, ready: &Ready) -> PoolConfig {
     let mut input = site.toml.clone();
+    // A member with its own interval has the same file with and without the default.
+    if site.has_default_snapshots && member.own_settings.iter().any(|(key, _)| *key == INTERVAL) {
+        input.after_consistency_mode.retain(|(key, _)| *key != INTERVAL);
+    }
     for (key, value) in &member.own_settings {
         match input.after_consistency_mode.iter_mut().find(|(have, _)| have == key) {
             Some((_, have)) => have.clone_from(value),
@@ -29,6 +34,12 @@ pub(super) fn configuration(site: &Site, member: &OnClaims, volumes: &Volumes, r
     let text = garage_toml::with_paths(&input, site.factor, paths, ready.consul_token.as_deref());
     let own = member.has_own_config.then(|| (member.name(), member.uid.as_str()));
     config::of_claims(&site.id, own, &text, ready.token_key.as_ref())
+}
+
+/// The names of the configurations of all members.
+pub(crate) fn configuration_names(site: &Site, ready: &Ready) -> Vec<String> {
+    let name = |member: &OnClaims| Some(configuration(site, member, member.volumes.as_ref()?, ready).name);
+    site.claims.iter().filter_map(name).collect()
 }
 
 /// The labels of the StatefulSet, its Pod and its claims.

@@ -8,6 +8,7 @@ mod guards;
 mod restart;
 mod retention;
 mod sizes;
+mod snapshots;
 mod source;
 mod written;
 

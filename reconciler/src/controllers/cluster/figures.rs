@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use holdfast_crds::conditions::ConditionStatus;
+use holdfast_crds::node::GarageNode;
 use holdfast_crds::rollout::MemberRollout;
+use holdfast_crds::snapshots::{SnapshotState, Snapshots};
 use holdfast_crds::status::{DeferReason, NodeLocalService, Phase, Redundancy, Time};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet};
@@ -36,6 +38,8 @@ pub(super) struct Figures {
     /// Type to status and reason.
     conditions: BTreeMap<&'static str, (ConditionStatus, &'static str)>,
     without_room: Option<i64>,
+    /// By member.
+    snapshots: BTreeMap<String, Snapshots>,
 }
 
 impl Figures {
@@ -61,6 +65,15 @@ impl Figures {
     /// Whether a pass has said anything of it.
     pub(super) fn is_known(&self) -> bool {
         !self.conditions.is_empty()
+    }
+
+    /// Takes over the status of the members.
+    pub(super) fn members<'a>(&mut self, nodes: impl Iterator<Item = &'a GarageNode>) {
+        let of = |node: &GarageNode| {
+            let snapshots = node.status.as_ref()?.snapshots.clone()?;
+            Some((node.member()?.to_string(), snapshots))
+        };
+        self.snapshots = nodes.filter_map(of).collect();
     }
 
     /// Takes over what the last pass saw of the disks.
@@ -96,6 +109,7 @@ impl Collector for Sites {
         let sites = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
         per_site(&mut encoder, &sites)?;
         phases(&mut encoder, &sites)?;
+        per_member(&mut encoder, &sites)?;
 
         let mut metric = encoder.encode_descriptor(
             "storage_nodes",
@@ -232,6 +246,39 @@ fn per_site(encoder: &mut DescriptorEncoder<'_>, sites: &BTreeMap<Cluster, Figur
     Ok(())
 }
 
+/// A metric of one member's snapshots; absent where it is not known.
+type OfMember = fn(&Snapshots) -> Option<i64>;
+
+const PER_MEMBER: &[(&str, &str, OfMember)] = &[
+    (
+        "member_snapshot_timestamp_seconds",
+        "Approximate time of a member's last automatic metadata snapshot, in seconds since the epoch; absent if unknown",
+        |snapshots| seconds(snapshots.last_at),
+    ),
+    (
+        "member_snapshots_failing",
+        "1 if a member's automatic metadata snapshots fail, otherwise 0; absent if it takes none",
+        |snapshots| {
+            (snapshots.state != SnapshotState::Disabled)
+                .then(|| (snapshots.state == SnapshotState::Failing).into())
+        },
+    ),
+];
+
+fn per_member(encoder: &mut DescriptorEncoder<'_>, sites: &BTreeMap<Cluster, Figures>) -> std::fmt::Result {
+    for (name, help, read) in PER_MEMBER {
+        let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for (site, figures) in sites {
+            for (member, value) in
+                figures.snapshots.iter().filter_map(|(member, it)| Some((member, read(it)?)))
+            {
+                metric.encode_family(&labels(site, [("member", member)]))?.encode_gauge(&value)?;
+            }
+        }
+    }
+    Ok(())
+}
+
 const PHASES: [Phase; 7] = [
     Phase::Idle,
     Phase::Pending,
@@ -358,6 +405,36 @@ mod tests {
         }
         metrics.forget("objects", "site-a");
         assert!(!scrape(&registry).contains("site-a"));
+    }
+
+    #[test]
+    fn snapshots_are_shown_by_member_and_an_unknown_time_is_absent() {
+        let node = |name: &str, state: &str, last: Option<&str>| -> GarageNode {
+            let snapshots = json!({"nodeId": "01".repeat(32), "state": state, "lastAt": last});
+            let spec = json!({"clusterRef": {"name": "site-a"}, "zone": "z"});
+            serde_json::from_value(
+                json!({"metadata": {"name": name}, "spec": spec, "status": {"snapshots": snapshots}}),
+            )
+            .unwrap()
+        };
+        let mut figures = Figures::default();
+        let taken = Some("2026-01-02T03:00:00Z");
+        figures.members(
+            [node("a", "Failing", None), node("b", "Scheduled", taken), node("c", "Disabled", None)].iter(),
+        );
+        let mut registry = Registry::default();
+        registry.register_collector(Box::new(Sites(Arc::new(Mutex::new(
+            [(Cluster::new("o", "s"), figures)].into(),
+        )))));
+        let text = scrape(&registry).replace(r#"namespace="o",cluster="s","#, "");
+        assert_eq!(
+            text.lines().filter(|line| line.starts_with("member_")).collect::<Vec<_>>(),
+            [
+                r#"member_snapshot_timestamp_seconds{member="b"} 1767322800"#,
+                r#"member_snapshots_failing{member="a"} 1"#,
+                r#"member_snapshots_failing{member="b"} 0"#,
+            ]
+        );
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Metrics of reconciliations and sites. Labels contain no object names other than the namespace and the cluster.
+//! Metrics of reconciliations and sites. Labels contain no object names other than the namespace, the cluster and its members.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,7 +15,7 @@ use prometheus_client::registry::{Registry, Unit};
 
 use super::figures::{Cluster, Figures, Sites};
 use crate::controllers::ActionCounter;
-use crate::observe::GarageView;
+use crate::observe::{GarageView, KubernetesView};
 use crate::status::Parts;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -86,6 +86,14 @@ impl Metrics {
         self.errors.get_or_create(&labels).inc_by(silences(view));
         self.observed.get_or_create(&labels).set(i64::from(view.core.is_ok()));
         self.figures(labels, |figures| figures.room(view));
+    }
+
+    pub(super) fn members(&self, namespace: &str, cluster: &str, view: &KubernetesView) {
+        if let Some(nodes) = &view.garage_nodes {
+            self.figures(Cluster::new(namespace, cluster), |figures| {
+                figures.members(nodes.values().map(AsRef::as_ref));
+            });
+        }
     }
 
     /// What a pass says of the site; without `news` only where nothing is known of it yet.

@@ -78,6 +78,7 @@ pub(super) async fn run(
     let live = service_pass::protect_from_flux(shared, live).await?;
     let observation = observe(shared, live.cluster.clone(), clock, now, memory).await;
     shared.metrics.observed(&namespace, &name, &observation.garage);
+    shared.metrics.members(&namespace, &name, &observation.kubernetes);
     ledger_pass::read(shared, &observation, memory, now).await;
     let mut decided = decide(shared, &live, &observation, memory, now).await?;
     report_unsupported(shared, &live, &observation.kubernetes, &mut decided.parts);

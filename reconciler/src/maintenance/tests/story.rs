@@ -145,6 +145,7 @@ fn a_held_disk_is_not_safe_while_another_member_may_have_lost_its_metadata(
         node_id: world.kube.running().into_iter().next().unwrap().1,
         intact: None,
         data_used: None,
+        latest: None,
         suspected_loss: Some(SuspectedLoss { sign: LossSign::Shrunk, since, seen: DatabaseState::default() }),
     }];
     world.turn();

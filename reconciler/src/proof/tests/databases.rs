@@ -452,3 +452,130 @@ fn the_record_of_a_member_under_removal_outlives_its_role() {
     w.run(120, 60).unwrap();
     assert!(!is_recorded(&w));
 }
+
+impl Edited {
+    /// One reconcile in which each node has these blocks and references, or does not report. Returns the number of suspect nodes.
+    fn counts(&mut self, counts: [Option<(u64, u64)>; 3]) -> usize {
+        let ids: Vec<_> = self.w.garage.nodes.iter().map(|node| node.id).collect();
+        let w = &mut self.w;
+        w.site.replication_factor = Some(3);
+        w.garage.advance(60);
+        let mut view = observe(&mut w.garage, true, ReadFault::None);
+        for (id, counts) in ids.iter().zip(counts) {
+            let node = view.core.as_mut().unwrap().nodes.get_mut(id).unwrap();
+            node.metadata_partition = node.data_partition;
+            let Some(counts) = counts else {
+                view.databases.remove(id);
+                continue;
+            };
+            let sizes = &mut view.databases.get_mut(id).unwrap().sizes;
+            (sizes.blocks, sizes.block_refs) = counts;
+        }
+        w.stored = step(&w.site, &view, w.stored.as_ref(), time(w.garage.now), &w.settings).redundancy;
+        self.records().iter().filter(|record| record.suspected_loss.is_some()).count()
+    }
+
+    fn restart_one(&mut self, x: usize) {
+        self.w.site.pods.get_mut(&self.w.garage.nodes[x].id).unwrap().restarts += 1;
+    }
+}
+
+#[test]
+fn snapshots_that_are_restored_on_all_nodes_need_a_confirmation_however_little_is_missing() {
+    for (is_standalone, restored) in [(true, 75), (true, 94), (false, 94)] {
+        let mut site = Edited::new(true);
+        site.w.site.alone = is_standalone;
+        assert_eq!(site.sees(90, 90, 10), None);
+        site.w.garage.advance(600);
+        assert_eq!(site.sees(95, 95, 10), None);
+        site.restart();
+        assert_eq!(site.sees(restored, restored, 10), Some(LossSign::RolledBack));
+        assert!(
+            site.message.contains("95 blocks before") && site.message.contains("snapshot"),
+            "{}",
+            site.message
+        );
+        // Neither new writes nor a restart bring the missing metadata back.
+        site.restart();
+        assert_eq!(site.sees(400, 400, 10), Some(LossSign::RolledBack));
+        site.w.site.accepted_loss =
+            site.message.split(['=', ' ', '`']).find(|it| it.starts_with("loss-")).map(Into::into);
+        assert_eq!(site.sees(400, 400, 10), None);
+        site.restart();
+        assert_eq!(site.sees(399, 399, 10), Some(LossSign::RolledBack), "the code fits no later restore");
+    }
+}
+
+#[test]
+fn snapshots_that_replace_lost_databases_do_not_end_the_suspicion() {
+    let mut site = Edited::new(true);
+    assert_eq!(site.sees(1000, 1000, 10), None);
+    site.restart();
+    assert_eq!(site.sees(0, 0, 10), Some(LossSign::Shrunk));
+    site.restart();
+    assert_eq!(site.sees(990, 990, 10), Some(LossSign::RolledBack));
+}
+
+#[test]
+fn restored_nodes_are_suspect_until_a_node_returns_that_was_not_restored() {
+    let (all, fewer, regrown) = (Some((95, 95)), Some((90, 90)), Some((99, 99)));
+    for (last, suspects) in [(fewer, 3), (all, 0)] {
+        let mut site = Edited::new(true);
+        assert_eq!(site.counts([all; 3]), 0);
+        site.restart();
+        assert_eq!(site.counts([fewer, None, None]), 1);
+        assert_eq!(site.counts([regrown, fewer, None]), 2);
+        assert_eq!(site.counts([regrown, regrown, last]), suspects);
+        assert_eq!(site.counts([regrown; 3]), suspects);
+    }
+}
+
+#[test]
+fn a_restore_is_noticed_although_the_pods_show_their_restarts_late() {
+    let mut site = Edited::new(true);
+    assert_eq!(site.counts([Some((95, 95)); 3]), 0);
+    site.restart_one(0);
+    assert_eq!(site.counts([Some((90, 90)); 3]), 0);
+    (1..3).for_each(|x| site.restart_one(x));
+    assert_eq!(site.counts([Some((90, 90)); 3]), 3);
+}
+
+#[test]
+fn deletions_and_expired_tombstones_are_no_restore() {
+    // One count falls across a restart of all nodes.
+    for (blocks, refs) in [(900, 1200), (1000, 1000), (1100, 1150)] {
+        let mut site = Edited::new(true);
+        assert_eq!(site.sees(1000, 1200, 10), None);
+        site.restart();
+        assert_eq!(site.sees(blocks, refs, 10), None);
+    }
+    // Both fall, and the data disk is freed.
+    for (used, sign) in [(90, None), (100, Some(LossSign::RolledBack))] {
+        let mut site = Edited::new(false);
+        assert_eq!(site.sees(100_000, 120_000, 100), None);
+        site.restart();
+        assert_eq!(site.sees(90_000, 110_000, used), sign);
+    }
+    // Both fall all the time, and the nodes restart one by one.
+    let mut site = Edited::new(true);
+    for minute in 0..120 {
+        if minute % 30 == 29 {
+            site.restart_one(minute / 30 % 3);
+        }
+        let left = 10_000 - minute as u64;
+        assert_eq!(site.counts([Some((left, left)); 3]), 0, "minute {minute}");
+    }
+}
+
+#[test]
+fn changing_counts_alone_are_written_only_every_ten_minutes() {
+    let mut site = Edited::new(true);
+    site.sees(1000, 1000, 10);
+    let mut writes = 0;
+    for minute in 1..=30 {
+        let before = site.w.stored.clone();
+        site.sees(1000 + minute, 1000 + minute, 10);
+        writes += usize::from(site.w.stored != before);
+    }
+    assert!((2..=4).contains(&writes), "{writes}");
+}

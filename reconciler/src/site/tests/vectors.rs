@@ -16,8 +16,17 @@ fn shown(value: &Value) -> Value {
     value
 }
 
-fn settled() -> World {
+/// The full operator has no default for snapshots.
+fn without_snapshots() -> World {
     let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
+    world.edit(Kind::GarageCluster, "site-a", |it| {
+        it["spec"]["storage"]["metadataAutoSnapshotInterval"] = "".into();
+    });
+    world
+}
+
+fn settled() -> World {
+    let mut world = without_snapshots();
     world.settle();
     world
 }
@@ -127,7 +136,7 @@ fn a_members_records_are_the_recorded_ones() {
 
 #[test]
 fn several_data_paths_are_sorted_and_each_has_its_volume_and_marker() {
-    let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
+    let mut world = without_snapshots();
     world.edit(Kind::GarageCluster, "site-a", |cluster| {
         let pool = &mut cluster["spec"]["storage"]["nodeLocalPools"][0];
         pool.as_object_mut().unwrap().remove("data");

@@ -12,7 +12,10 @@ use crate::testing::sim::pools::{UID, id, now};
 
 #[test]
 fn the_default_group_comes_up_under_the_names_of_the_full_operator_and_is_then_idle() {
-    let world = settled();
+    let mut world = World::on_claims(&NODES);
+    // The full operator has no default for snapshots.
+    edit(&mut world, |spec| spec["storage"]["metadataAutoSnapshotInterval"] = "".into());
+    world.settle();
     assert_eq!(said(&world).0, "Converged");
     assert_eq!(world.plan().actions, []);
     assert_eq!(world.versions.len(), 1);

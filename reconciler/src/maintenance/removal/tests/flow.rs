@@ -320,6 +320,7 @@ fn an_emptied_database_does_not_count_as_handed_over(
             node_id: id(LEAVING),
             intact,
             data_used: None,
+            latest: None,
             suspected_loss: None,
         }),
         spares_a_dead_node: Err("the factor is 1".to_owned()),

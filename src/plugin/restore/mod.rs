@@ -1,0 +1,71 @@
+//! `restore-snapshot`: replaces the metadata database of a held member with one of its snapshots.
+
+mod plan;
+#[cfg(test)]
+mod tests;
+
+use holdfast_crds::ids::Pair;
+use jiff::Timestamp;
+use serde_json::Value;
+
+pub use self::plan::Disk;
+use crate::cluster::{Cluster, Site};
+use crate::{Failure, claims, code, disk, helper_pod, print, request};
+
+/// The command line.
+#[derive(Debug, clap::Args)]
+pub struct Arguments {
+    /// Name of the GarageCluster
+    cluster: String,
+    /// Member: its GarageNode, POOL/NODE, or the name of its Node or (on claims) its Pod if that is unambiguous
+    member: String,
+    #[command(flatten)]
+    choice: plan::Choice,
+    /// Image of the Pod that copies the snapshot. It must provide the tools of busybox
+    #[arg(long, default_value = "busybox:1.37")]
+    image: String,
+    /// Do not prompt for confirmation
+    #[arg(short = 'y', long)]
+    yes: bool,
+}
+
+/// Runs the command.
+pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
+    let (_, _, pod) = Box::pin(read(api, arguments)).await?;
+    if !arguments.yes && !arguments.choice.dry_run {
+        request::ask(
+            "The member goes back to its snapshot, and gets all later writes from the other nodes.",
+        )?;
+    }
+    helper_pod::remove(api, pod["metadata"]["name"].as_str().unwrap_or_default()).await?;
+    // The question and the removal take time, in which the hold can end.
+    let (site, pair, pod) = Box::pin(read(api, arguments)).await?;
+    let said = Box::pin(helper_pod::run(api, pod, None)).await?.map_err(|why| {
+        Failure::with(
+            code::ACT,
+            format!("{pair} was not restored, so keep it held and run the command again: {why}"),
+        )
+    })?;
+    print(&said)?;
+    if arguments.choice.dry_run {
+        return print("nothing was changed\n");
+    }
+    let site = site.arguments();
+    print(&format!(
+        "next: run `kubectl holdfast release{site}` and `kubectl holdfast wait{site} --for release`; then run `kubectl holdfast \
+         verify{site}`, because {pair} lacks all later writes until a proof has synced it\n"
+    ))
+}
+
+/// Reads the member, refuses unless it is held and its process has ended, and plans the Pod.
+async fn read(api: &Cluster, arguments: &Arguments) -> Result<(Site, Pair, Value), Failure> {
+    let site = api.site(&arguments.cluster).await?;
+    let pair = request::pair(&site, &arguments.member)?;
+    let (spec, disks) = if pair.garage_node().is_some() {
+        Box::pin(claims::access(api, &site, &pair, &arguments.image)).await?
+    } else {
+        disk::access(&site, &pair, &arguments.image)?
+    };
+    let pod = plan::pod(&site, &pair, spec, &disks, &arguments.choice, Timestamp::now())?;
+    Ok((site, pair, pod))
+}

@@ -1,0 +1,170 @@
+//! H43: what is restored from where, and the Pod that does it. Pure functions.
+
+use std::str::FromStr;
+
+use holdfast_crds::claims::METADATA_MOUNT;
+use holdfast_crds::ids::{Pair, Quoted};
+use holdfast_crds::names::clean_path;
+use holdfast_crds::spec::DatabaseEngine;
+use jiff::{SignedDuration, Timestamp};
+use serde_json::{Value, json};
+
+use crate::cluster::Site;
+use crate::{Failure, code};
+
+const SCRIPT: &str = include_str!("restore.sh");
+const RESULT: &str = "/dev/termination-log";
+/// Garage removes the record of a deletion after this time. An older snapshot brings the object back.
+const TOMBSTONE_LIFETIME: SignedDuration = SignedDuration::from_hours(24);
+/// Covers the start of the Pod, and clocks that differ by a few minutes.
+const START_WITHIN: SignedDuration = SignedDuration::from_mins(15);
+
+/// The name of a snapshot, which is the time at which it began.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Name(String);
+
+impl FromStr for Name {
+    type Err = &'static str;
+    fn from_str(word: &str) -> Result<Self, Self::Err> {
+        let name = word.parse().ok().map(Self::of).filter(|name| name.0 == word);
+        name.ok_or("use the name of a snapshot directory, such as 2026-01-02T03:04:05Z; --dry-run lists them")
+    }
+}
+
+impl Name {
+    fn of(time: Timestamp) -> Self {
+        Self(time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string())
+    }
+}
+
+/// What the administrator asked for.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub struct Choice {
+    /// Name of the snapshot, such as 2026-01-02T03:04:05Z [default: the newest complete one]
+    #[arg(long, value_name = "NAME")]
+    pub snapshot: Option<Name>,
+    /// Allow a snapshot that is older than 24 hours, although deleted objects can return
+    #[arg(long)]
+    pub allow_old: bool,
+    /// List the snapshots and check the choice, without changing anything
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+/// A volume of Garage's Pod.
+pub struct Disk {
+    /// Where Garage sees it.
+    pub mount: String,
+    /// Its source, as in a Pod's `volumes`.
+    pub source: Value,
+}
+
+/// The Pod. `spec` says where and as whom it runs, and `disks` are the member's. It mounts them where Garage does.
+pub fn pod(
+    site: &Site,
+    pair: &Pair,
+    mut spec: Value,
+    disks: &[Disk],
+    choice: &Choice,
+    now: Timestamp,
+) -> Result<Value, Failure> {
+    let directory = directory(site, pair);
+    let is_above = |disk: &&Disk| {
+        directory.strip_prefix(&clean_path(&disk.mount)).is_some_and(|rest| rest.starts_with('/'))
+    };
+    let holder = disks.iter().find(is_above).ok_or_else(|| {
+        Failure::with(
+            code::ACT,
+            format!(
+                "metadataSnapshotsDir {} is not a subdirectory of a disk of {pair}, so it has no snapshot; use `kubectl holdfast \
+                 disk{} {pair} --new database` instead",
+                Quoted(&directory),
+                site.arguments()
+            ),
+        )
+    })?;
+    let (mut volumes, mut mounts) = (Vec::new(), Vec::new());
+    let needed = disks.iter().filter(|disk| disk.mount == METADATA_MOUNT || disk.mount == holder.mount);
+    for (n, disk) in needed.enumerate() {
+        let (name, mut volume) = (format!("disk-{n}"), disk.source.clone());
+        let is_read_only = choice.dry_run || disk.mount != METADATA_MOUNT;
+        mounts.push(json!({"name": name, "mountPath": disk.mount, "readOnly": is_read_only}));
+        volume["name"] = name.into();
+        volumes.push(volume);
+    }
+    let words = command([METADATA_MOUNT, &directory, engine(site)?, RESULT], choice, now);
+    spec["volumes"] = volumes.into();
+    let container = &mut spec["containers"][0];
+    // Kubernetes expands `$(NAME)` in a command, and turns `$$` into `$`.
+    container["command"] = words.iter().map(|word| word.replace('$', "$$")).collect();
+    container["volumeMounts"] = mounts.into();
+    container["terminationMessagePolicy"] = "FallbackToLogsOnError".into();
+    let metadata = json!({"name": pod_name(site, pair), "namespace": site.namespace()});
+    Ok(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}))
+}
+
+/// The script and its arguments. No text of a user becomes part of the script.
+pub(super) fn command(
+    [metadata, snapshots, engine, result]: [&str; 4],
+    choice: &Choice,
+    now: Timestamp,
+) -> Vec<String> {
+    let script: Vec<&str> = SCRIPT.lines().filter(|line| !line.trim_start().starts_with('#')).collect();
+    let wanted = choice.snapshot.as_ref().map_or("", |name| &name.0);
+    let oldest = if choice.allow_old { String::new() } else { Name::of(now - TOMBSTONE_LIFETIME).0 };
+    let start_by = (now + START_WITHIN).as_second().to_string();
+    let action = if choice.dry_run { "list" } else { "restore" };
+    [
+        "sh",
+        "-c",
+        &script.join("\n"),
+        "restore",
+        metadata,
+        snapshots,
+        engine,
+        wanted,
+        &oldest,
+        &start_by,
+        action,
+        result,
+    ]
+    .map(str::to_owned)
+    .to_vec()
+}
+
+/// On claims it is the name that `replace-claims` uses too, so that only one of them works on a member.
+fn pod_name(site: &Site, pair: &Pair) -> String {
+    let node = site.members().find(|node| node.member().as_ref() == Some(pair));
+    let name = node.and_then(|node| node.metadata.name.clone());
+    crate::helper_pod::name(&name.unwrap_or_else(|| pair.to_string().replace('/', "-")))
+}
+
+/// Where the member writes its snapshots. Garage runs in the root directory.
+fn directory(site: &Site, pair: &Pair) -> String {
+    let node =
+        site.members().find(|node| pair.garage_node().is_some() && node.member().as_ref() == Some(pair));
+    let own = node.and_then(|node| node.spec.storage.as_ref()?["metadataSnapshotsDir"].as_str());
+    let shared = site.cluster.spec.storage.as_ref().and_then(|it| it.metadata_snapshots_dir.as_deref());
+    let given = [own, shared].into_iter().flatten().find(|directory| !directory.is_empty());
+    given.map_or_else(
+        || format!("{METADATA_MOUNT}/snapshots"),
+        |directory| clean_path(&format!("/{directory}")),
+    )
+}
+
+/// The engine that the members run with, which the spec may contradict.
+fn engine(site: &Site) -> Result<&str, Failure> {
+    let running = site.cluster.status.as_ref().and_then(|status| status.running_config.as_ref());
+    let asked = site.cluster.spec.database.as_ref().and_then(|it| it.engine).unwrap_or(DatabaseEngine::Lmdb);
+    match running.map_or(asked.as_str(), |running| running.database_engine.as_str()) {
+        engine @ ("lmdb" | "sqlite") => Ok(engine),
+        other => Err(Failure::with(
+            code::ACT,
+            format!(
+                "the database engine is {}, and only snapshots of lmdb and sqlite can be checked; use `kubectl holdfast disk --new \
+                 database` instead",
+                Quoted(other)
+            ),
+        )),
+    }
+}
