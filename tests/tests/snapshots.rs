@@ -11,9 +11,9 @@ use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};
 
 use holdfast_tests::bed::{self, Bed, assets};
-use holdfast_tests::claims::{self, CLASS, FIRST};
+use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::Load;
-use holdfast_tests::site::{Member, Pool, Site, condition, yaml};
+use holdfast_tests::site::{Member, Pool, Site, condition};
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::test;
 use serde_json::{Value, json};
@@ -42,7 +42,7 @@ fn admin(bed: &Arc<Bed>) -> Admin {
     site.spec = json!({
         "network": {"rpcTimeout": "10s"},
         "database": {"engine": "sqlite"},
-        "storage": {"layoutPolicy": "Manual", "metadataAutoSnapshotInterval": "10m"},
+        "storage": {"metadataSnapshotsDir": "/data/data/snapshots", "metadataAutoSnapshotInterval": "10m"},
     });
     Admin { bed: bed.clone(), site }
 }
@@ -61,26 +61,13 @@ async fn the_status_shows_the_last_snapshot_of_each_member_and_names_one_that_fa
     let site = &admin.site;
     site.prepare(&bed).await?;
     bed.apply(&site.manifest()?).await?;
-    for (name, node, directory) in
-        [("attic", "kn-2", "/data/data/snapshots"), ("cellar", "kn-3", "/data/metadata/node_key/a")]
-    {
-        let member = json!({
-            "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageNode", "metadata": {"name": name, "namespace": site.namespace},
-            "spec": {
-                "clusterRef": {"name": site.name}, "zone": "rack-1", "capacity": "1Gi",
-                "nodeSelector": {"kubernetes.io/hostname": node},
-                "storage": {
-                    "metadata": {"size": "1Gi", "storageClassName": CLASS}, "data": {"size": "5Gi", "storageClassName": CLASS},
-                    "metadataSnapshotsDir": directory,
-                },
-            },
-        });
-        bed.apply(&yaml(&[member])?).await?;
-    }
     site.wait_up_within(&bed, WITHIN).await?;
+    let (working, failing) = (admin.member_on("kn-2").await?, admin.member_on("kn-3").await?);
+    // A file is in the place of the directory.
+    std::fs::write(bed.disks.path("kn-3", &claims::path(FIRST, "data")).join("snapshots"), "")?;
     let load = Load::new(Arc::new(site.store(&site.members(&bed).await?, "photos").await?));
     LOAD.get_or_init(|| load).write(20, 40_000).await?;
-    assert!(snapshots(&admin).await?["attic"]["lastAt"].is_null());
+    assert!(snapshots(&admin).await?[&working]["lastAt"].is_null());
 
     eventually("two members have a snapshot, and the third has failed", async || {
         let all = snapshots(&admin).await?;
@@ -88,8 +75,8 @@ async fn the_status_shows_the_last_snapshot_of_each_member_and_names_one_that_fa
             all[member]["state"] == state && all[member]["lastAt"].is_string() == last
         };
         if has("fast/kn-1", "Scheduled", true)
-            && has("attic", "Scheduled", true)
-            && has("cellar", "Failing", false)
+            && has(&working, "Scheduled", true)
+            && has(&failing, "Failing", false)
         {
             Ok(())
         } else {
@@ -98,7 +85,7 @@ async fn the_status_shows_the_last_snapshot_of_each_member_and_names_one_that_fa
     })
     .await?;
     let said = admin.run("status", 0).await?;
-    assert!(said.contains("snapshots of cellar (last success: unknown) fail"), "{said}");
+    assert!(said.contains(&format!("snapshots of {failing} (last success: unknown) fail")), "{said}");
 
     // Garage retries all the time, which must not cause status writes.
     let versions = "get garagenodes -o jsonpath={.items[*].status.snapshots}";
@@ -111,7 +98,8 @@ async fn the_status_shows_the_last_snapshot_of_each_member_and_names_one_that_fa
 
 async fn members_of_both_kinds_are_restored_and_count_only_after_a_proof(bed: Arc<Bed>) -> TestResult {
     let (admin, load) = (admin(&bed), LOAD.get().ok_or("not run: an earlier test failed")?);
-    for (member, other) in [("attic", "fast/kn-1"), ("fast/kn-1", "attic")] {
+    let on_claims = admin.member_on("kn-2").await?;
+    for (member, other) in [(on_claims.as_str(), "fast/kn-1"), ("fast/kn-1", &on_claims)] {
         let restore = format!("restore-snapshot {member} {SHELL}");
         assert!(admin.run(&format!("{restore} --yes"), 3).await?.contains("is not out of service"));
         let last: jiff::Timestamp = snapshots(&admin).await?[member]["lastAt"].as_str().unwrap().parse()?;

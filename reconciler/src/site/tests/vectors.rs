@@ -18,11 +18,9 @@ fn shown(value: &Value) -> Value {
 
 /// The full operator has no default for snapshots.
 fn without_snapshots() -> World {
-    let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
-    world.edit(Kind::GarageCluster, "site-a", |it| {
-        it["spec"]["storage"]["metadataAutoSnapshotInterval"] = "".into();
-    });
-    world
+    let mut cluster = super::world::cluster();
+    cluster["spec"]["storage"]["metadataAutoSnapshotInterval"] = "".into();
+    World::with(cluster, &["kn-1", "kn-2", "kn-3"])
 }
 
 fn settled() -> World {
