@@ -26,8 +26,8 @@ use crate::site::recovery::Recovery;
 use crate::site::secrets::{self, Ready};
 use crate::site::{
     Input, PoolStep, Settings, adoption, clients, connect, eviction, image, last_run, layout,
-    lifecycle_guard, node_status, objects, owners, pods, removed, restart, rolling, running, snapshot_default,
-    snapshot_status, spec, speed, status, tokens, upgrade, workers,
+    lifecycle_guard, node_status, objects, owners, pods, removed, restart, rolling, running,
+    snapshot_default, snapshot_status, spec, speed, status, tokens, upgrade, workers,
 };
 
 /// The names of the Secrets that a reconcile must read for this cluster, given those that it has. None if the operator runs no
@@ -216,6 +216,9 @@ fn plan(
     if let Some(ready) = &secrets {
         let on_claims = claims::workloads::Planner { site, ready, members: &members, input, may_start, now };
         plan_workloads(&on_claims, &mut step, &mut problems);
+        if may_start {
+            step.actions.extend(restart::replace_stranded(kubernetes));
+        }
     }
     step.obstacle = restart::of_site(kubernetes, |member| members.starts(member));
     if !site.claims.is_empty() {

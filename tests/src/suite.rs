@@ -148,7 +148,8 @@ fn run_one(
     times: &Arc<Times>,
     test: Test,
 ) -> Result<(), Failed> {
-    let limit = if options.real_times || options.optimized_garage { LONG_LIMIT } else { LIMIT };
+    let limit =
+        if options.real_times || options.optimized_garage || options.long_tests { LONG_LIMIT } else { LIMIT };
     runtime.block_on(async {
         let bed = bed
             .get_or_init(|| async move {

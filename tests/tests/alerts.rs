@@ -73,7 +73,7 @@ fn a_missing_helm_or_promtool_fails_a_test_unless_skipping_was_requested() {
 fn every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_does_not() {
     let Some(rules) = rules() else { return };
     let named: BTreeSet<&str> = alerts(&rules).iter().map(|rule| rule["alert"].as_str().unwrap()).collect();
-    assert_eq!(named.len(), 19, "{named:?}");
+    assert_eq!(named.len(), 20, "{named:?}");
     let cases: Value = serde_norway::from_str(&cases()).unwrap();
     let mut told: BTreeMap<&str, [bool; 2]> = BTreeMap::new();
     for case in cases["tests"].as_array().unwrap() {

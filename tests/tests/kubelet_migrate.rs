@@ -199,7 +199,13 @@ async fn a_site_is_migrated_under_load_by_the_printed_steps(bed: Arc<Bed>) -> Te
     assert!(uninstall.as_ref().is_err_and(|error| error.to_string().contains("not found")), "{uninstall:?}");
     admin.wait_for("redundancy").await?;
     let member = site.member(&bed, "kn-1").await?;
-    assert_eq!(site.ask(&member, "ListAdminTokens").await?.as_array().map(Vec::len), Some(1));
+    let tokens = site.ask(&member, "ListAdminTokens").await?;
+    // The entries of the ledger have no scope.
+    assert_eq!(
+        tokens.as_array().unwrap().iter().filter(|it| it["scope"] != json!([])).count(),
+        1,
+        "{tokens}"
+    );
     assert_eq!(site.ask(&member, "GetClusterLayout").await?["version"], 1);
     let before: Vec<String> = before.into_iter().filter(|line| !line.contains("garage-operator-")).collect();
     assert_eq!(unchanged(&admin).await?, before);

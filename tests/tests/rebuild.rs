@@ -22,7 +22,7 @@ use scene::{Kind, Scene};
 fn main() -> ExitCode {
     suite::run_side_by_side(
         "rebuild",
-        &bed::Options::default(),
+        &bed::Options { long_tests: true, ..bed::Options::default() },
         3,
         // `make test` runs the first.
         vec![

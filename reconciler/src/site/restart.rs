@@ -2,6 +2,7 @@
 //! asks [`obstacle`].
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use holdfast_crds::claims::Volumes;
 use holdfast_crds::ids::Pair;
@@ -13,6 +14,8 @@ use kube::ResourceExt as _;
 use super::pods;
 use super::scheduling::{self, Rules};
 use super::scope::Scope;
+use super::tokens::{ADMIN_TOKEN, token_key};
+use crate::act::Action;
 use crate::observe::KubernetesView;
 
 /// Why a member would not start again.
@@ -83,6 +86,19 @@ pub(crate) fn obstacle(view: &KubernetesView, pod: &Pod, opens_gate: bool) -> Op
 pub(crate) fn of_site(view: &KubernetesView, opens_gate: impl Fn(&Pair) -> bool) -> Option<Obstacle> {
     let all = view.pods.iter().filter_map(|pod| obstacle(view, pod, opens_gate(&pods::member_of(pod)?)));
     all.filter(|it| it.cause != Cause::NodeClosed).min_by_key(|it| it.cause)
+}
+
+/// N127: deletes the Pods that have never started and never can, because their copy of the tokens is gone and the template has another.
+pub(crate) fn replace_stranded(view: &KubernetesView) -> Vec<Action> {
+    let is_stranded = |pod: &&Arc<Pod>| {
+        let template = pods::member_of(pod).and_then(|member| Scope::of(&member).template(view));
+        pod.metadata.deletion_timestamp.is_none()
+            && !pods::is_gated(pod)
+            && pods::ran_on(pod).is_none()
+            && token_key(pod, ADMIN_TOKEN).is_some_and(|(copy, _)| !view.secrets.contains_key(&copy))
+            && template.is_some_and(|template| missing_reference(view, template).is_none())
+    };
+    view.pods.iter().filter(is_stranded).map(|pod| pods::delete(pod)).collect()
 }
 
 /// What the templates of the running members refer to, so that it can be read.

@@ -46,7 +46,7 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
             format!("{pair} was not restored, so keep it held and run the command again: {why}"),
         )
     })?;
-    print(&said)?;
+    print(&format!("{}\n", said.trim_end()))?;
     if arguments.choice.dry_run {
         return print("nothing was changed\n");
     }

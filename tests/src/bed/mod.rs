@@ -46,6 +46,8 @@ pub struct Options {
     pub real_times: bool,
     /// Garage as its users run it, which takes longer to build: its assets must be there.
     pub optimized_garage: bool,
+    /// Whether a test may take an hour.
+    pub long_tests: bool,
 }
 
 impl Default for Options {
@@ -53,7 +55,7 @@ impl Default for Options {
         // `make soak` runs the same suites on the oldest one.
         let kubernetes =
             std::env::var("HOLDFAST_KUBERNETES").unwrap_or_else(|_| assets::KUBERNETES.to_owned());
-        Self { kubernetes, real_times: false, optimized_garage: false }
+        Self { kubernetes, real_times: false, optimized_garage: false, long_tests: false }
     }
 }
 

@@ -1,5 +1,6 @@
 //! The ways in which a site loses its objects and a member, and the way back from each.
 
+use holdfast_tests::site::condition;
 use serde_json::{Value, json};
 
 use crate::scene::{Kind, REMOVED, Scene};
@@ -208,6 +209,20 @@ impl Scene {
         admin.site.wait(&admin.bed, "the request for a replacement", WITHIN, is_asked).await?;
         let replace = format!("replace {member} --yes");
         eventually("the replacement is accepted", async || admin.run(&replace, 0).await).await?;
+        // After `--cascade=orphan`, a pool's Pods have the template of the deleted GarageCluster.
+        let is_accepted = |cluster: &Value| {
+            let condition = condition(cluster, "NodeLocalIdentityReplaced");
+            let message = condition["message"].as_str().unwrap_or_default();
+            let pod =
+                message.strip_suffix("uses an older template; delete it").map(|it| it.rsplit("Pod ").next());
+            let pod = pod.flatten().and_then(|it| it.split(' ').next()).map(str::to_owned);
+            let has_begun = cluster["status"]["spentRequests"].to_string().contains(old)
+                || ["Applying", "Settling", "RepairingPins"].iter().any(|it| condition["reason"] == *it);
+            if pod.is_some() || has_begun { Ok(pod) } else { Err(condition.to_string()) }
+        };
+        if let Some(pod) = admin.site.wait(&admin.bed, "the replacement", WITHIN, is_accepted).await? {
+            admin.kubectl(&format!("delete pod {pod}")).await?;
+        }
         admin.wait_for("replacement").await?;
         let new = self.identity(LOST).await?;
         assert!(self.roles.remove(old) && self.roles.insert(new));

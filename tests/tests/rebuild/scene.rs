@@ -87,6 +87,7 @@ impl Scene {
         scene.roles = scene.admin.site.role_ids(&first).await?;
         scene.access = Some((access, load));
         scene.await_ledger(members).await?;
+        scene.follow("What to keep", 1).await?;
         Ok(scene)
     }
 

@@ -254,7 +254,10 @@ impl<'a> Members<'a> {
                 }
             }
         }
-        gone.retain(|pair| !removed::is_leaving(&input.observation.kubernetes, pair));
+        let excluded = removed::excluded(&input.observation.kubernetes);
+        gone.retain(|pair| {
+            !removed::is_leaving(&input.observation.kubernetes, pair) && !excluded.contains(pair)
+        });
         if let Some((old, successor)) = identity::succession(input) {
             gone.remove(&old);
             let message = format!("{successor} takes over the role of {old}");

@@ -384,6 +384,11 @@ fn a_live_disk_under_the_name_of_a_removed_member_is_not_excluded_because_it_sta
     let disk = world.disks.get_mut("kn-1").unwrap();
     (disk.id, disk.mounted) = (id(0x44), false);
     world.settle();
+    for volume in ["metadata", "data"] {
+        world.edit(Kind::PersistentVolumeClaim, &format!("{volume}-site-a-storage-0-0"), |claim| {
+            claim["metadata"]["creationTimestamp"] = json!(now() + jiff::SignedDuration::from_hours(1));
+        });
+    }
     world.disks.get_mut("kn-1").unwrap().mounted = true;
     world.connected.insert(SECOND);
     world.settle();
@@ -431,4 +436,52 @@ fn a_group_on_existing_claims_only_is_not_taken_for_a_new_site() {
     prune(&mut world);
     world.objects.retain(|target, _| target.kind != Kind::PersistentVolumeClaim);
     assert_eq!(world.plan().recovered.group_members.len(), 1);
+}
+
+#[test]
+fn only_a_pod_that_can_never_start_is_replaced_after_a_restore_without_secrets() {
+    for members in ALL {
+        let mut world = members.settled();
+        world.objects.retain(|target, _| target.kind != Kind::Secret || target.name == "site-a-admin");
+        let pods: Vec<String> = world
+            .of(Kind::Pod)
+            .iter()
+            .map(|pod| pod["metadata"]["name"].as_str().unwrap().to_owned())
+            .collect();
+        let before = uids(&world, Kind::Pod);
+        world.edit(Kind::GarageCluster, NAME, |cluster| cluster["metadata"]["annotations"] = Value::Null);
+        // The world generates the same RPC secret again, so only a new token gives the copy another name.
+        world.edit(Kind::Secret, "site-a-admin", |secret| secret["data"]["admin-token"] = "bmV3".into());
+        for pod in &pods {
+            world.edit(Kind::Pod, pod, |pod| pod["status"] = json!({ "phase": "Pending" }));
+        }
+        for _ in 0..20 {
+            let step = world.plan();
+            if step
+                .actions
+                .iter()
+                .any(|it| matches!(it, Action::Delete { target, .. } if target.kind == Kind::Pod))
+            {
+                assert_eq!(
+                    world.of(Kind::Secret).len(),
+                    3,
+                    "{members:?}: deleted before its successor can start"
+                );
+            }
+            world.write_status(&step);
+            step.actions.iter().for_each(|action| world.perform(action));
+        }
+        assert!(
+            uids(&world, Kind::Pod).iter().all(|uid| !before.contains(uid)),
+            "{members:?}: {}",
+            said(&world)
+        );
+
+        let mut world = members.settled();
+        world.objects.retain(|target, _| !target.name.starts_with("site-a-credentials"));
+        world.edit(Kind::Secret, "site-a-admin", |secret| secret["data"]["admin-token"] = "bmV3".into());
+        let before = uids(&world, Kind::Pod);
+        world.settle();
+        assert_eq!(uids(&world, Kind::Pod), before, "{members:?}: a running Pod was deleted");
+    }
 }
