@@ -196,7 +196,7 @@ pub(super) fn plan(
         let Some(claim) = input.observation.kubernetes.claims.get(&name) else {
             match source::for_new(site, &input.observation.kubernetes, &name, wanted) {
                 Ok(source) => {
-                    step.actions.push(Action::Create(render::claim(site, member, &name, wanted, source)))
+                    step.actions.push(Action::Create(render::claim(site, member, &name, wanted, source)));
                 }
                 Err(problem) => problems.push(problem),
             }

@@ -60,7 +60,7 @@ pub(super) async fn read(shared: &Shared, observation: &Observation, memory: &mu
             // The next observation starts from this newer layout.
             (Ok(_), _) => {}
             (Err(error), _) => {
-                tracing::debug!(%error, node = id.short(), "the layout of a member without a role")
+                tracing::debug!(%error, node = id.short(), "the layout of a member without a role");
             }
         }
     }
