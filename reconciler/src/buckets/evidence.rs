@@ -373,6 +373,12 @@ pub(crate) fn keys(
     all
 }
 
+/// Whether the ledger gives this key to a namespace that has not consented to a handover. Its credentials may still be derived here.
+pub(crate) fn is_foreign(key: &GarageKey, id: &str, ledger: &Ledger, directory: &Directory) -> bool {
+    let owner = ledger.latest(Subject::Key, id).map(|evidence| &evidence.owner);
+    owner.is_some_and(|owner| *owner != Name::of(key) && !directory.may_take_over(key, owner))
+}
+
 /// The annotation that confirms the adoption of a bucket or key.
 pub(crate) fn annotation(id: &str) -> String {
     format!("{ADOPT}{id:.32}")
@@ -386,6 +392,40 @@ pub(crate) fn is_confirmed(object: &impl Indexed, id: &str, directory: &Director
 fn ask(object: &impl Indexed, id: &str, question: &str) -> Failure {
     let command = annotate(&object.cluster_name(), &annotation(id), &Name::of(object).to_string());
     Failure { reason: AccessReason::EvidenceMissing, ..Failure::new(format!("{question}, run: {command}")) }
+}
+
+/// B21: the ID in a status is replaced by an earlier one only on request.
+pub(crate) fn check_return(
+    object: &impl Indexed,
+    lost: &str,
+    id: &str,
+    subject: Subject,
+    directory: &Directory,
+) -> Result<(), Failure> {
+    if is_confirmed(object, id, directory) {
+        return Ok(());
+    }
+    let (word, instead) = match subject {
+        Subject::Bucket => ("bucket", "set another spec.globalAlias".to_owned()),
+        Subject::Key => {
+            ("key", format!("annotate this object with {NEW_KEY}=true, and delete {id} in Garage"))
+        }
+    };
+    let question = format!(
+        "Garage lacks {word} {lost}, but has {word} {id}, which this object had earlier. Garage may have been restored from an old \
+         snapshot. For a new {word}, {instead}. To return to the earlier one"
+    );
+    Err(ask(object, id, &question))
+}
+
+/// Asks what to do if the object's own bucket lacks its alias. A new, empty bucket would look like a successful restore.
+pub(crate) fn ask_for_alias(bucket: &GarageBucket, id: &str, aliases: &[String]) -> Failure {
+    let question = format!(
+        "Garage's ledger names bucket {id} for this object, but its aliases are {aliases:?} and not {}. Correct spec.globalAlias, or \
+         give the GarageBucket another name for a new bucket. To adopt that bucket with the alias of this spec",
+        bucket.alias()
+    );
+    ask(bucket, id, &question)
 }
 
 /// The bucket that has the alias of a GarageBucket, and neither an object nor a record.

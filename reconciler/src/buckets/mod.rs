@@ -41,7 +41,7 @@ pub(crate) type Listing = BTreeMap<String, Vec<String>>;
 /// How many keys or buckets a status lists. Without a limit, each new one would rewrite all others.
 const SHOWN: usize = 200;
 
-fn with_alias<'a>(listing: &'a Listing, alias: &str) -> Option<&'a str> {
+pub(crate) fn with_alias<'a>(listing: &'a Listing, alias: &str) -> Option<&'a str> {
     listing.iter().find(|(_, aliases)| aliases.iter().any(|one| one == alias)).map(|(id, _)| id.as_str())
 }
 

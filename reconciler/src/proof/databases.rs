@@ -35,6 +35,8 @@ struct Seen {
     state: DatabaseState,
     /// `None` while its process is not known.
     counts: Option<Counts>,
+    /// The higher counts of another node, which this one must reach in place of its own record.
+    baseline: Option<Counts>,
     buckets: u64,
     data: Option<Partition>,
     /// Whether what is used on its data file system can be taken for blocks.
@@ -54,8 +56,9 @@ impl Databases {
             all.accept(f);
         }
         all.inherit(f);
-        let seen: BTreeMap<NodeId, Seen> =
+        let mut seen: BTreeMap<NodeId, Seen> =
             f.local.iter().filter_map(|id| Some((*id, Seen::read(f, previous, *id)?))).collect();
+        all.raise_baselines(f, &mut seen);
         let unrecorded = all.signs_without_record(f, previous, &seen);
         let regrown =
             all.suspects(f).map(|(_, loss)| loss.seen.blocks).max().filter(|_| all.is_beyond_sync(f));
@@ -130,6 +133,26 @@ impl Databases {
         let losses: Vec<String> =
             self.suspects(f).map(|(record, loss)| format!("{} {}", record.node_id, loss.since)).collect();
         (!losses.is_empty()).then(|| format!("loss-{}", digest(&losses.join(" "))))
+    }
+
+    /// P45: a node that returns with its own record has never seen what the others wrote and lost meanwhile. Counts can be compared
+    /// only where every node stores everything.
+    fn raise_baselines(&self, f: &Facts<'_>, seen: &mut BTreeMap<NodeId, Seen>) {
+        let has_fallen = |record: &&DatabaseRecord| {
+            record.suspected_loss.as_ref().is_some_and(|loss| loss.sign == LossSign::RolledBack)
+                || seen.get(&record.node_id).is_some_and(|seen| seen.trend(f, record) == Trend::Fell)
+        };
+        let fallen = self.records.values().filter(has_fallen).filter_map(|record| record.latest.as_ref());
+        let is_full = f.site.replication_factor.is_some_and(|factor| factor >= f.storage.len());
+        let Some(lost) = fallen.max_by_key(|counts| counts.refs).filter(|_| is_full) else { return };
+        for (id, seen) in seen {
+            let own = self.records.get(id).and_then(|record| record.latest.as_ref());
+            let has_returned =
+                |own: &&Counts| seen.counts.as_ref().is_some_and(|now| now.process != own.process);
+            let behind =
+                own.filter(has_returned).filter(|own| own.blocks < lost.blocks && own.refs < lost.refs);
+            seen.baseline = behind.map(|own| Counts { blocks: lost.blocks, refs: lost.refs, ..own.clone() });
+        }
     }
 
     /// Whether a node's database is the recorded one, with one of these trends.
@@ -225,6 +248,7 @@ impl Seen {
         let used = data.filter(|_| !is_shared).map(used);
         Some(Self {
             counts: process.clone().map(|process| Counts { process, blocks, refs, used, lower_since: None }),
+            baseline: None,
             state: DatabaseState { engine: database.engine.clone(), blocks, block_refs: refs, process },
             buckets: database.sizes.buckets,
             data,
@@ -236,7 +260,7 @@ impl Seen {
     }
 
     fn trend(&self, f: &Facts<'_>, record: &DatabaseRecord) -> Trend {
-        let both = record.latest.as_ref().zip(self.counts.as_ref());
+        let both = self.baseline.as_ref().or(record.latest.as_ref()).zip(self.counts.as_ref());
         both.map_or(Trend::Continued, |(then, now)| rollback::trend(then, now, f.site.alone, f.now))
     }
 

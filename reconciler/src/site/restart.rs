@@ -95,6 +95,7 @@ pub(crate) fn replace_stranded(view: &KubernetesView) -> Vec<Action> {
         pod.metadata.deletion_timestamp.is_none()
             && !pods::is_gated(pod)
             && pods::ran_on(pod).is_none()
+            && deleted_claim(view, pod).is_none()
             && token_key(pod, ADMIN_TOKEN).is_some_and(|(copy, _)| !view.secrets.contains_key(&copy))
             && template.is_some_and(|template| missing_reference(view, template).is_none())
     };

@@ -30,6 +30,7 @@ use holdfast_tests::{secrets, test};
 use kube::ResourceExt as _;
 use recovery::{
     a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command, an_empty_garage_is_not_covered_up,
+    an_outdated_manifest_gets_neither_an_empty_bucket_nor_a_key_that_has_moved,
     buckets_and_keys_come_back_from_their_manifests_alone,
 };
 use serde_json::json;
@@ -49,6 +50,7 @@ fn main() -> ExitCode {
             test!(inherited_objects_change_nothing_until_their_differences_are_accepted),
             test!(buckets_and_keys_come_back_from_their_manifests_alone),
             test!(a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command),
+            test!(an_outdated_manifest_gets_neither_an_empty_bucket_nor_a_key_that_has_moved),
             test!(an_empty_garage_is_not_covered_up),
             test!(a_malformed_object_does_not_stop_the_others),
             test!(failing_and_empty_members_cause_no_second_bucket_and_no_revocation),

@@ -222,6 +222,30 @@ pub async fn a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command(
     Ok(())
 }
 
+pub async fn an_outdated_manifest_gets_neither_an_empty_bucket_nor_a_key_that_has_moved(
+    bed: Arc<Bed>,
+) -> TestResult {
+    let world = World::new(bed.clone()).await?;
+    let mut objects = [
+        on("old", BUCKET, "old/pictures", json!({"globalAlias": "media"})),
+        on("old", KEY, "old/moved", json!({"name": "moved-away"})),
+    ];
+    let site = [&[namespace("old")], &handle(&world, "old", &world.site.token, "ab")[..]].concat();
+    world.apply(&[&site[..], &objects].concat()).await?;
+    let before = ids(&world, &objects).await?;
+    prune(&world, &["old"]).await?;
+    bed.kubectl(&["-n", "old", "delete", "secrets", "--all"]).await?;
+    let entry = format!("garage-holdfast/1 old/nas key elsewhere/moved {}", before[1]);
+    world.tell("CreateAdminToken", json!({"name": entry, "scope": []})).await?;
+
+    objects[0]["spec"]["globalAlias"] = json!("pictures");
+    world.apply(&[&site[..], &objects].concat()).await?;
+    bed.shell(&command(&world, BUCKET, "old/pictures", "EvidenceMissing").await?).await?;
+    let after = ids(&world, &objects).await?;
+    assert!(after[0] == before[0] && after[1] != before[1], "{before:?} became {after:?}");
+    prune(&world, &["old"]).await
+}
+
 /// A Garage with a layout and nothing else, which accepts the site's token.
 struct Empty {
     url: String,
@@ -321,6 +345,13 @@ pub async fn an_empty_garage_is_not_covered_up(bed: Arc<Bed>) -> TestResult {
     assert_ne!(ids(&world, &lost).await?[0], before[0]);
     assert!(world.event("only", "DriftRepaired").await?.contains(&before[0]));
     assert_eq!(empty.call("ListBuckets", None).await?.as_array().unwrap().len(), 1);
+
+    // The first Garage has the earlier bucket and key, as one that was restored from a snapshot would.
+    point("spare", &format!("http://{}", world.members[0].admin())).await?;
+    for kind in [BUCKET, KEY] {
+        bed.shell(&command(&world, kind, "spare/only", "EvidenceMissing").await?).await?;
+    }
+    assert_eq!(ids(&world, &lost).await?, before);
 
     let left = entries(&world, "git").await?;
     assert!(

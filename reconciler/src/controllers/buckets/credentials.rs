@@ -15,7 +15,7 @@ use super::object::KeyRun;
 use super::{Kind, Shared};
 use crate::buckets::handover::{Origin, may_adopt, renamed_from};
 use crate::buckets::key::Candidates;
-use crate::buckets::{Failure, condition, import, secret};
+use crate::buckets::{Failure, condition, evidence, import, secret};
 use crate::garage::StatusKind;
 use crate::garage::buckets::{Call, KeyInfo};
 
@@ -166,6 +166,15 @@ pub(super) async fn read_source_again(run: &mut KeyRun<'_>, connection: &Connect
     }
 }
 
+/// Whether a derived ID is that of a key which has moved to another namespace (B19).
+async fn is_foreign(run: &mut KeyRun<'_>, connection: &Connection, id: &str) -> Result<bool, Failure> {
+    if run.object.spec.import_key.is_some() {
+        return Ok(false);
+    }
+    let ledger = run.session.ledger(connection).await?.unwrap_or_default();
+    Ok(run.shared.decide(|directory| evidence::is_foreign(&run.object, id, &ledger, directory)))
+}
+
 /// The existing key that has these credentials and no other owner.
 pub(super) async fn existing(
     run: &mut KeyRun<'_>,
@@ -176,6 +185,9 @@ pub(super) async fn existing(
     if !run.shared.decide(|directory| {
         key.check_owner(directory.owner(&key.cluster(), id)).is_ok() && may_adopt(key, id, directory)
     }) {
+        return Ok(None);
+    }
+    if is_foreign(run, connection, id).await? {
         return Ok(None);
     }
     let info = run.session.unlikely_key(connection, id).await?;
@@ -260,6 +272,9 @@ async fn create(
         Err(_) if !is_import => return Ok(None),
         Ok(()) if !is_import && !is_free => return Ok(None),
         owner => owner?,
+    }
+    if is_foreign(run, connection, id).await? {
+        return Ok(None);
     }
     if is_import {
         // An empty member would accept the import of an ID that the others have with another secret. A derived ID has only one.

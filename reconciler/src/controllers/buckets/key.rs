@@ -240,7 +240,9 @@ async fn clean_up_unrecorded(run: &mut KeyRun<'_>) -> Result<(), Failure> {
         // Without credentials, nothing was created.
         Err(_) => return Ok(()),
     };
-    let Some(info) = credentials::existing(run, &connection, &credentials).await? else { return Ok(()) };
+    let Some(info) = credentials::existing(run, &connection, &credentials).await? else {
+        return recovery::report_left_key(run, &connection).await;
+    };
     let id = &info.access_key_id;
     let is_own = run.shared.decide(|directory| {
         directory.record::<GarageKey>(&run.object.cluster(), id).is_none()

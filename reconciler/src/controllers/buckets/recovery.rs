@@ -8,9 +8,9 @@ use super::connect::Connection;
 use super::memory::{BUCKETS, KEYS};
 use super::object::{KeyRun, Managed, Run};
 use super::{Kind, credentials, loss};
-use crate::buckets::Failure;
 use crate::buckets::evidence::{self, Evidence, Subject};
 use crate::buckets::key::suspended;
+use crate::buckets::{Failure, with_alias};
 use crate::garage::buckets::{BucketInfo, KeyInfo};
 
 /// How many keys of one name a message offers.
@@ -65,6 +65,13 @@ fn write_off<K: Managed>(
     Ok(())
 }
 
+/// Succeeds if the status has no ID yet, or if an administrator has confirmed this one in its place.
+fn check_return<K: Managed>(run: &Run<'_, K>, id: &str) -> Result<(), Failure> {
+    let Some(lost) = run.object.garage_id() else { return Ok(()) };
+    run.shared
+        .decide(|directory| evidence::check_return(&run.object, lost, id, Subject::of::<K>(), directory))
+}
+
 /// The bucket that `spec.bucketId` names. The status names none, or one that is missing.
 pub(super) async fn pinned_bucket(
     run: &mut Run<'_, GarageBucket>,
@@ -87,18 +94,26 @@ pub(super) async fn bucket(
     run: &mut Run<'_, GarageBucket>,
     connection: &Connection,
 ) -> Result<Option<BucketInfo>, Failure> {
-    let (shared, mut missing) = (run.shared, Vec::new());
+    let (shared, mut missing, mut renamed) = (run.shared, Vec::new(), None);
     let ledger = run.session.ledger(connection).await?.unwrap_or_default();
     for id in shared.decide(|directory| evidence::buckets(&run.object, &ledger, directory)) {
         match run.session.bucket(connection, &id).await? {
             Some(info) if info.global_aliases.iter().any(|alias| alias == run.object.alias()) => {
+                check_return(run, &id)?;
                 return adopt_bucket(run, info, BY_EVIDENCE).await.map(Some);
             }
-            Some(_) => {}
+            Some(info) if shared.decide(|directory| evidence::is_confirmed(&run.object, &id, directory)) => {
+                return adopt_bucket(run, info, BY_CONFIRMATION).await.map(Some);
+            }
+            Some(info) => renamed = Some(info),
             None => missing.push(id),
         }
     }
     let listing = run.session.list(connection, BUCKETS).await?;
+    let is_new = run.object.id().is_none() && with_alias(listing, run.object.alias()).is_none();
+    if let Some(info) = renamed.filter(|_| is_new) {
+        return Err(evidence::ask_for_alias(&run.object, &info.id, &info.global_aliases));
+    }
     let confirmed = shared.decide(|directory| {
         let id = evidence::unclaimed(&run.object, listing, directory)?;
         evidence::is_confirmed(&run.object, id, directory).then(|| id.to_owned())
@@ -152,6 +167,10 @@ pub(super) async fn key(run: &mut KeyRun<'_>, connection: &Connection) -> Result
     let (mut found, missing) = look_up(run, connection, all).await?;
     match found.pop() {
         Some((evidence, info)) if found.is_empty() => {
+            match check_return(run, &evidence.id) {
+                Err(_) if evidence::wants_new(&run.object) => return Ok(None),
+                checked => checked?,
+            }
             let why = match &evidence.owner {
                 owner if *owner == Name::of(&run.object) => BY_EVIDENCE.to_owned(),
                 owner => format!("Garage's ledger names it for GarageKey {owner}"),
@@ -161,6 +180,19 @@ pub(super) async fn key(run: &mut KeyRun<'_>, connection: &Connection) -> Result
         Some(_) => Ok(None),
         None => write_off(run, connection, &missing).map(|()| None),
     }
+}
+
+/// Warns if an object that is deleted had not found its key yet. That key is not deleted, because that could not be undone.
+pub(super) async fn report_left_key(run: &mut KeyRun<'_>, connection: &Connection) -> Result<(), Failure> {
+    let all = evidenced(run, connection).await?;
+    for (Evidence { id, .. }, _) in look_up(run, connection, all).await?.0 {
+        let note = format!(
+            "Key {id} stays in Garage and keeps working, because this object was deleted before it had found it. To delete the key, \
+             apply the object again and delete it once it is ready"
+        );
+        run.event(true, "Retained", &note).await;
+    }
+    Ok(())
 }
 
 /// For a GarageKey that would get new credentials: the key of its name that a confirmation gives to it. Fails if there may be one.

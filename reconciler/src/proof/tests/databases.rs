@@ -531,6 +531,24 @@ fn restored_nodes_are_suspect_until_a_node_returns_that_was_not_restored() {
 }
 
 #[test]
+fn a_node_that_was_down_before_the_lost_writes_does_not_vouch_for_restored_ones() {
+    let (stale, all, restored) = (Some((80, 80)), Some((95, 95)), Some((90, 90)));
+    for returns_with_them in [false, true] {
+        let mut site = Edited::new(true);
+        assert_eq!(site.counts([stale; 3]), 0);
+        for _ in 0..12 {
+            assert_eq!(site.counts([all, all, None]), 0);
+        }
+        site.restart();
+        if !returns_with_them {
+            assert_eq!(site.counts([restored, restored, None]), 2);
+        }
+        assert_eq!(site.counts([restored, restored, stale]), 3);
+        assert_eq!(site.counts([Some((99, 99)); 3]), 3);
+    }
+}
+
+#[test]
 fn a_restore_is_noticed_although_the_pods_show_their_restarts_late() {
     let mut site = Edited::new(true);
     assert_eq!(site.counts([Some((95, 95)); 3]), 0);
