@@ -5,6 +5,8 @@
 use holdfast_crds::claims::is_manual;
 use holdfast_crds::names::annotation::workload::CONFIG_BASE_NAME;
 use holdfast_crds::names::{ClusterId, label};
+use holdfast_crds::node::GarageNode;
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Resource, ResourceExt as _};
 use serde::Serialize;
@@ -58,6 +60,20 @@ pub(crate) fn adopt_garage_node(cluster: &ClusterId, record: &Record) -> Option<
         let target = Target::namespaced(Kind::GarageNode, &cluster.namespace, &record.name);
         Action::Patch { target, status: false, patch: patch.build(), dry_run: false }
     })
+}
+
+/// Gives the StatefulSet of a member that is not run back to its GarageNode, so that both are deleted together.
+pub(crate) fn adopt_stateful_set(
+    cluster: &ClusterId,
+    set: &StatefulSet,
+    node: &GarageNode,
+) -> Option<Action> {
+    let object = as_json(set).filter(|object| is_orphan(cluster, object))?;
+    let kind = Kind::GarageNode;
+    let controller = json!({ "apiVersion": kind.api_version(), "kind": kind.as_str(), "name": node.name_any(), "uid": node.uid()?,
+        "controller": true, "blockOwnerDeletion": true });
+    let all: Vec<Value> = owners(&object).cloned().chain([controller]).collect();
+    Some(set_owners(Kind::StatefulSet, &object, &all))
 }
 
 /// Takes back the configurations and the generated Secrets. Hand-written GarageNodes become further owners of those Secrets, because

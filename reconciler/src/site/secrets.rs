@@ -319,7 +319,12 @@ fn credential_values<'a>(
     let mut values = Vec::new();
     for (key, source) in wanted {
         let Some(bytes) = value(secrets, source) else {
-            return Err(format!("Secret {} has no key {} ({key}); create it", source.name, source.key));
+            let SecretKey { name, key: entry } = source;
+            return Err(if secrets.contains_key(name) {
+                format!("Secret {name} has no key {entry} ({key}); create it")
+            } else {
+                format!("Secret {name} does not exist; create it with the key {entry}")
+            });
         };
         let bytes = bytes.trim_ascii();
         let is_token = key.ends_with("-token");

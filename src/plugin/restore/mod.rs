@@ -41,10 +41,12 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     // The question and the removal take time, in which the hold can end.
     let (site, pair, pod) = Box::pin(read(api, arguments)).await?;
     let said = Box::pin(helper_pod::run(api, pod, None)).await?.map_err(|why| {
-        Failure::with(
-            code::ACT,
-            format!("{pair} was not restored, so keep it held and run the command again: {why}"),
-        )
+        let what = if arguments.choice.dry_run {
+            format!("the dry run for {pair} failed")
+        } else {
+            format!("{pair} was not restored, so keep it held and run the command again")
+        };
+        Failure::with(code::ACT, format!("{what}: {why}"))
     })?;
     print(&format!("{}\n", said.trim_end()))?;
     if arguments.choice.dry_run {

@@ -157,7 +157,8 @@ pub(super) fn stop_again(input: &Input<'_>, pair: &Pair) -> Vec<Action> {
         Some(name) => {
             let set = kubernetes.stateful_sets.get(name).filter(|set| switch::replicas(set) != 0);
             let stop = set.map(|set| switch::stop(&id.namespace, name, &set.uid().unwrap_or_default()));
-            stop.into_iter().chain(retention::release(kubernetes, name)).collect()
+            let adopt = || site::owners::adopt_stateful_set(&id, kubernetes.stateful_sets.get(name)?, own?);
+            stop.or_else(adopt).into_iter().chain(retention::release(kubernetes, name)).collect()
         }
         None => in_a_pool(kubernetes, pair, &id).1,
     };

@@ -392,3 +392,23 @@ fn a_removed_member_that_starts_on_restored_claims_is_stopped_again() {
     assert_eq!((world.running().len(), world.of(Kind::PersistentVolumeClaim).len()), (3, 8));
     assert_eq!(world.get(Kind::GarageNode, member), None);
 }
+
+#[test]
+fn the_restored_stateful_set_of_a_removed_member_is_deleted_with_its_garage_node() {
+    let (member, mut world) = ("site-a-storage-3", World::on_claims(&["kn-1", "kn-2", "kn-3", "kn-4"]));
+    world.edit(Kind::GarageCluster, NAME, |cluster| cluster["spec"]["storage"]["replicas"] = 4.into());
+    world.settle();
+    world.layout.roles.remove(&id(0x44));
+    world.edit(Kind::GarageCluster, NAME, |cluster| {
+        let removed = json!({ "member": member, "nodeId": id(0x44), "stoppedAt": at(-60), "excluded": true });
+        cluster["status"]["memberRemoval"] = json!({ "acceptsRequests": true, "removed": [removed] });
+    });
+    world.edit(Kind::StatefulSet, member, |set| set["metadata"]["ownerReferences"] = json!([]));
+    for _ in 0..4 {
+        reconcile(&mut world);
+        world.settle();
+    }
+    let owner = |set: &serde_json::Value| set["metadata"]["ownerReferences"][0]["name"].clone();
+    assert!(world.get(Kind::StatefulSet, member).is_none_or(|set| owner(set) == member));
+    assert_eq!((world.running().len(), world.of(Kind::PersistentVolumeClaim).len()), (3, 8));
+}
