@@ -41,13 +41,48 @@ impl Bed {
         self.install(&["nodeSelector.bed/role=infra"]).await.map(drop)
     }
 
-    /// The replicas whose Pods are bound to a Node.
-    pub async fn replicas(&self) -> Result<Vec<Replica>> {
+    /// Waits until every replica itself answers that it is ready. After an outage of the API server, the status of a Pod and the
+    /// endpoints of the webhooks may still be those from before.
+    pub async fn wait_serving(&self, within: Duration) -> Result<()> {
+        let deadline = Instant::now() + within;
+        while let Err(error) = self.all_serve().await {
+            if Instant::now() > deadline {
+                return Err(error);
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        Ok(())
+    }
+
+    async fn all_serve(&self) -> Result<()> {
+        let pods = self.product_pods().await?;
+        if pods.is_empty() {
+            return Err(Error::other("the operator has no Pod"));
+        }
+        for pod in pods {
+            let name = pod.name_any();
+            let ip = pod.status.and_then(|status| status.pod_ip);
+            let ip = ip.ok_or_else(|| Error::other(format!("{name} has no address")))?;
+            let request = reqwest::Client::new().get(format!("http://{ip}:8080/readyz"));
+            let answer = request.timeout(Duration::from_secs(5)).send().await;
+            answer
+                .and_then(reqwest::Response::error_for_status)
+                .map_err(|error| Error::other(format!("{name} is not ready: {error}")))?;
+        }
+        Ok(())
+    }
+
+    async fn product_pods(&self) -> Result<Vec<Pod>> {
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), NAMESPACE);
         let ours = ListParams::default().labels("app.kubernetes.io/name=garage-holdfast");
         let pods = pods.list(&ours).await.doing(|| "listing the product's Pods")?;
+        Ok(pods.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()).collect())
+    }
+
+    /// The replicas whose Pods are bound to a Node.
+    pub async fn replicas(&self) -> Result<Vec<Replica>> {
+        let pods = self.product_pods().await?;
         pods.into_iter()
-            .filter(|pod| pod.metadata.deletion_timestamp.is_none())
             .filter_map(|pod| Some((pod.name_any(), pod.spec?.node_name?)))
             .map(|(pod, node)| Ok(Replica { agent: self.agent(&node)?, pod }))
             .collect()

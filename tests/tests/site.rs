@@ -350,6 +350,8 @@ async fn an_api_server_that_goes_away_for_a_while_changes_nothing(bed: Arc<Bed>)
     sleep(Duration::from_secs(20)).await;
     bed.control_plane.start_component(Component::ApiServer).await?;
     bed.control_plane.wait_ready().await?;
+    // The leader has lost its Lease and ended. Earlier tests have killed it often, so its restart may take minutes.
+    bed.wait_serving(6 * MINUTE).await?;
     site.wait_condition(&bed, "NodeLocalPoolsReady", "True", 2 * TWO_PASSES).await?;
     let after = site.members(&bed).await?;
     let uids = |members: &[Member]| members.iter().map(|member| member.uid.clone()).collect::<Vec<_>>();

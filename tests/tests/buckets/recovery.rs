@@ -336,13 +336,16 @@ pub async fn an_empty_garage_is_not_covered_up(bed: Arc<Bed>) -> TestResult {
     .await?;
 
     point("scoped", &format!("http://{}", world.members[0].admin())).await?;
+    // With the same RPC secret, the new key would have the credentials of the lost one.
+    world.apply(&handle(&world, "spare", &world.site.token, "ee")[..1]).await?;
     bed.shell(&confirmation).await?;
     assert_eq!(
         world.ready(BUCKET, "scoped/unrecorded").await?["status"]["bucketId"],
         kept["status"]["bucketId"]
     );
     ids(&world, &added).await?;
-    assert_ne!(ids(&world, &lost).await?[0], before[0]);
+    let after = ids(&world, &lost).await?;
+    assert!(after.iter().all(|id| !before.contains(id)), "{after:?}");
     assert!(world.event("only", "DriftRepaired").await?.contains(&before[0]));
     assert_eq!(empty.call("ListBuckets", None).await?.as_array().unwrap().len(), 1);
 
