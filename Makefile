@@ -111,11 +111,12 @@ bench-buckets: ## Measure only buckets and keys, with a release build or PROGRAM
 	  HOLDFAST_PROGRAM=$(or $(PROGRAM),$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/release/garage-holdfast) \
 	  cargo test --locked --workspace --test buckets -- --nocapture
 
-# A part that fails does not keep the later ones from running.
-SOAK_PARTS := disruptions suites proofs rebuilds kubelets
+# Each part takes at most an hour on two cores and needs no other. A part that fails does not keep the later ones from running.
+SOAK_PARTS := disruptions simulation memory rollouts removals refills clients standalone proofs waits rebuilds kubelets
+SUITES := cargo test --locked --workspace --no-fail-fast
 
 .PHONY: soak $(addprefix soak-,$(SOAK_PARTS))
-soak: ## Run disruptions for MINUTES (default 60, from SEED) and the long suites: about 6 hours (PART=disruptions, suites, proofs, rebuilds or kubelets runs one part)
+soak: ## Run what is too long for every commit (PART runs one part of at most an hour; MINUTES and SEED vary the random ones)
 	@: $(if $(filter-out $(SOAK_PARTS),$(PART)),$(error PART must be one of: $(SOAK_PARTS)))
 	@tests/needs.sh soak
 	@tests/assets.sh
@@ -123,29 +124,46 @@ soak: ## Run disruptions for MINUTES (default 60, from SEED) and the long suites
 	@$(MAKE) --no-print-directory --keep-going --jobs=1 $(addprefix soak-,$(or $(PART),$(SOAK_PARTS)))
 
 soak-disruptions:
-	@"$(TARGET)/debug/holdfast-bed" soak --minutes $(or $(MINUTES),60) --seed $(or $(SEED),1)
-	@tests/simulation.sh $(or $(SCHEDULES),1000000)
-	HOLDFAST_MEMORY_SECONDS=$$(( $(or $(MINUTES),60) * 60 )) cargo test --locked --workspace --test memory
+	@"$(TARGET)/debug/holdfast-bed" soak --minutes $(or $(MINUTES),30) --seed $(or $(SEED),1)
+	$(SUITES) --test bed --test soak
 
-# This includes every suite on the simulated kubelet of which tests/run.sh runs only a part.
-soak-suites:
-	HOLDFAST_POOL=1 cargo test --locked --workspace --no-fail-fast --test bed --test soak --test federation --test rolls --test broken \
-	  --test claims --test snapshots --test removal --test night --test service --test service_faults --test traffic --test clients --test refill
-	cargo test --locked --workspace --test alone --test outside -- --include-ignored --skip a_queue_of_millions --skip three_sizes
-	cargo test --locked --workspace --test alone -- --ignored a_queue_of_millions
-	cargo test --locked --workspace --test alone -- --ignored three_sizes
+soak-simulation:
+	@tests/simulation.sh $(or $(SCHEDULES),1000000)
+
+soak-memory:
+	HOLDFAST_MEMORY_SECONDS=$$(( $(or $(MINUTES),30) * 60 )) $(SUITES) --test memory
+
+# The next four parts include every suite on the simulated kubelet of which tests/run.sh runs only some tests.
+soak-rollouts:
+	$(SUITES) --test rolls --test night --test broken
+
+soak-removals:
+	$(SUITES) --test removal --test federation
+
+soak-refills:
+	HOLDFAST_POOL=1 $(SUITES) --test service --test service_faults --test refill
+
+soak-clients:
+	$(SUITES) --test traffic --test clients --test claims --test snapshots
+
+soak-standalone:
+	$(SUITES) --test alone --test outside -- --include-ignored --skip a_queue_of_millions --skip three_sizes
+	$(SUITES) --test alone -- --ignored a_queue_of_millions
+	$(SUITES) --test alone -- --ignored three_sizes
 
 soak-proofs:
-	cargo test --locked --workspace --test proof
-	HOLDFAST_GARAGE=2.0.0 cargo test --locked --workspace --test proof
-	cargo test --locked --workspace --features holdfast-tests/simulation --test model
-	HOLDFAST_REAL_TIMES=1 cargo test --locked --workspace --test proof
+	$(SUITES) --test proof
+	HOLDFAST_GARAGE=2.0.0 $(SUITES) --test proof
+	$(SUITES) --features holdfast-tests/simulation --test model
+
+soak-waits:
+	HOLDFAST_REAL_TIMES=1 $(SUITES) --test proof
 
 soak-rebuilds:
-	cargo test --locked --workspace --test rebuild
+	$(SUITES) --test rebuild
 
 soak-kubelets:
 	$(MAKE) suite NAME=kubelet_claims
 	HOLDFAST_KUBERNETES=1.34.3 $(MAKE) suite NAME=kubelet
 	@tests/assets.sh oldest
-	HOLDFAST_KUBERNETES=1.34.4 cargo test --locked --workspace --test site -- the_crds_are_accepted
+	HOLDFAST_KUBERNETES=1.34.4 $(SUITES) --test site -- the_crds_are_accepted
