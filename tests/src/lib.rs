@@ -14,6 +14,7 @@ pub mod error;
 pub mod idle;
 pub mod load;
 pub mod network;
+pub mod ordinary;
 pub mod product;
 pub mod prometheus;
 pub mod proxy;

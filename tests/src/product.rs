@@ -20,6 +20,8 @@ use crate::times::sleep;
 /// The namespace that [`Bed::install`] installs into; also the release's name.
 pub const NAMESPACE: &str = "garage-holdfast";
 
+const ON_ITS_OWN_NODES: &str = "nodeSelector.bed/role=infra";
+
 /// A replica of the product.
 pub struct Replica {
     /// The agent of its Node.
@@ -38,7 +40,13 @@ impl Bed {
         for node in ["infra-1", "infra-2"] {
             self.add_node(node, &[("bed/role", "infra")]).await?;
         }
-        self.install(&["nodeSelector.bed/role=infra"]).await.map(drop)
+        self.install(&[ON_ITS_OWN_NODES]).await.map(drop)
+    }
+
+    /// Installs or upgrades it on the Nodes of [`Self::stand`], and overrides what kubectl has changed.
+    pub async fn reinstall(&self, set: &[&str]) -> Result<()> {
+        self.install_with(&["--force-conflicts"], &[&[ON_ITS_OWN_NODES], set].concat()).await?;
+        self.wait_serving(Duration::from_secs(120)).await
     }
 
     /// Waits until every replica itself answers that it is ready. After an outage of the API server, the status of a Pod and the
@@ -61,9 +69,9 @@ impl Bed {
         }
         for pod in pods {
             let name = pod.name_any();
-            let ip = pod.status.and_then(|status| status.pod_ip);
-            let ip = ip.ok_or_else(|| Error::other(format!("{name} has no address")))?;
-            let request = reqwest::Client::new().get(format!("http://{ip}:8080/readyz"));
+            let url =
+                metrics_url(&pod, "readyz").ok_or_else(|| Error::other(format!("{name} has no address")))?;
+            let request = reqwest::Client::new().get(url);
             let answer = request.timeout(Duration::from_secs(5)).send().await;
             answer
                 .and_then(reqwest::Response::error_for_status)
@@ -211,4 +219,13 @@ impl Bed {
 /// Whether an audit event is a request of the product itself.
 pub fn is_products_own(event: &Value) -> bool {
     event["user"]["username"] == format!("system:serviceaccount:{NAMESPACE}:garage-holdfast").as_str()
+}
+
+/// A page on the port `metrics` of one of the operator's Pods.
+pub(crate) fn metrics_url(pod: &Pod, page: &str) -> Option<String> {
+    let ip = pod.status.as_ref()?.pod_ip.as_ref()?;
+    let containers = &pod.spec.as_ref()?.containers;
+    let mut ports = containers.iter().flat_map(|container| container.ports.iter().flatten());
+    let port = ports.find(|port| port.name.as_deref() == Some("metrics"))?.container_port;
+    Some(format!("http://{ip}:{port}/{page}"))
 }

@@ -110,7 +110,7 @@ impl Bed {
         }
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), NAMESPACE);
         for pod in pods.list(&ListParams::default()).await.doing(|| "listing the product's Pods")? {
-            let Some(page) = metrics_page(&pod) else { continue };
+            let Some(page) = crate::product::metrics_url(&pod, "metrics") else { continue };
             let asked = reqwest::Client::new().get(&page).timeout(Duration::from_secs(10)).send().await;
             let failed = |error: reqwest::Error| Error::other(format!("{page}: {error}"));
             shown.insert(
@@ -120,14 +120,6 @@ impl Bed {
         }
         Ok(shown)
     }
-}
-
-fn metrics_page(pod: &Pod) -> Option<String> {
-    let ip = pod.status.as_ref()?.pod_ip.as_ref()?;
-    let containers = &pod.spec.as_ref()?.containers;
-    let mut ports = containers.iter().flat_map(|container| container.ports.iter().flatten());
-    let port = ports.find(|port| port.name.as_deref() == Some("metrics"))?.container_port;
-    Some(format!("http://{ip}:{port}/metrics"))
 }
 
 /// All files below a folder; links are not followed.

@@ -289,7 +289,7 @@ fn pod_line(pod: &Pod) -> String {
 }
 
 /// All files below a folder by their relative names.
-fn logs_below(folder: &Path) -> BTreeMap<String, PathBuf> {
+pub(crate) fn logs_below(folder: &Path) -> BTreeMap<String, PathBuf> {
     let mut found = BTreeMap::new();
     let mut folders = vec![folder.to_owned()];
     while let Some(next) = folders.pop() {
@@ -329,7 +329,18 @@ pub fn beside_the_program(name: &str) -> PathBuf {
 /// The product that is tested. `make bench` has a release build measured: `HOLDFAST_PROGRAM`.
 pub fn product_program() -> PathBuf {
     let asked = std::env::var_os("HOLDFAST_PROGRAM").map(PathBuf::from);
-    asked.unwrap_or_else(|| beside_the_program("garage-holdfast"))
+    asked.unwrap_or_else(|| tested_program("garage-holdfast"))
+}
+
+/// A program of the checkout that is tested.
+fn tested_program(name: &str) -> PathBuf {
+    other_checkout()
+        .map_or_else(|| beside_the_program(name), |checkout| checkout.join("target/debug").join(name))
+}
+
+/// `HOLDFAST_CHECKOUT` names another checkout, such as an earlier release, whose programs and chart are tested instead of these.
+fn other_checkout() -> Option<PathBuf> {
+    std::env::var_os("HOLDFAST_CHECKOUT").map(PathBuf::from)
 }
 
 /// Copies all logs of a bed to a folder outside of it.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
-use crate::bed::{Bed, assets, beside_the_program, enter};
+use crate::bed::{Bed, assets, enter, other_checkout, tested_program};
 use crate::error::{Doing as _, Error, Result};
 use crate::times::waiting;
 
@@ -47,7 +47,7 @@ impl Bed {
     /// Runs a line of a shell as the documentation has it, with kubectl and its plugin on the PATH.
     pub async fn shell(&self, line: &str) -> Result<String> {
         let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
-        let folders = [&kubectl, &beside_the_program("kubectl-holdfast")]
+        let folders = [&kubectl, &tested_program("kubectl-holdfast")]
             .map(|program| program.parent().unwrap_or(program).display().to_string());
         let mut shell = self.tool(Path::new("sh"));
         shell.env("PATH", format!("{}:{}", folders.join(":"), std::env::var("PATH").unwrap_or_default()));
@@ -56,7 +56,7 @@ impl Bed {
 
     /// Runs the product's own binary outside of any Pod, and returns what it printed.
     pub async fn product(&self, args: &[&str]) -> Result<String> {
-        let product = beside_the_program("garage-holdfast");
+        let product = tested_program("garage-holdfast");
         Ok(run(self.tool(&product), "garage-holdfast", args, None).await?.0)
     }
 
@@ -68,7 +68,7 @@ impl Bed {
         kubeconfig: Option<&Path>,
         within: Duration,
     ) -> Result<(Option<i32>, String)> {
-        let mut command = self.tool(&beside_the_program("garage-holdfast"));
+        let mut command = self.tool(&tested_program("garage-holdfast"));
         if let Some(kubeconfig) = kubeconfig {
             command.env("KUBECONFIG", kubeconfig);
         }
@@ -142,7 +142,7 @@ impl Bed {
 
     fn plugin_command(&self) -> Result<Command> {
         let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
-        let plugin = beside_the_program("kubectl-holdfast");
+        let plugin = tested_program("kubectl-holdfast");
         let folder = plugin.parent().unwrap_or(&plugin).display().to_string();
         let path = std::env::var("PATH").unwrap_or_default();
         let mut command = self.tool(&kubectl);
@@ -160,10 +160,16 @@ impl Bed {
     /// same name, and waits until its Deployment is available: from then on the API server reaches and trusts its
     /// webhooks. `set` are further `--set` values.
     pub async fn install(&self, set: &[&str]) -> Result<String> {
+        self.install_with(&[], set).await
+    }
+
+    /// The same with further flags for Helm.
+    pub(crate) async fn install_with(&self, flags: &[&str], set: &[&str]) -> Result<String> {
         let chart = chart().display().to_string();
         let mut args = vec!["upgrade", "--install", "garage-holdfast", chart.as_str()];
         args.extend(["--namespace", "garage-holdfast", "--create-namespace", "--wait", "--timeout", "6m"]);
         args.extend(["--set", "image.repository=garage-holdfast,image.tag=bed"]);
+        args.extend(flags);
         for value in set {
             args.extend(["--set", value]);
         }
@@ -189,7 +195,7 @@ pub fn wrapper(bed: &Bed) -> Result<String> {
     let way_in = enter::way_in()?.join(" ");
     let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
     // kubectl finds the plugin there, and a shell the bed's own program.
-    let plugin = super::beside_the_program("kubectl-holdfast");
+    let plugin = tested_program("kubectl-holdfast");
     let programs = plugin.parent().unwrap_or(Path::new("."));
     Ok(format!(
         "#!/bin/sh\n\
@@ -206,7 +212,7 @@ pub fn wrapper(bed: &Bed) -> Result<String> {
 
 /// The product's chart.
 pub fn chart() -> PathBuf {
-    workspace().join("charts/garage-holdfast")
+    other_checkout().unwrap_or_else(workspace).join("charts/garage-holdfast")
 }
 
 /// The checkout that the tests were built from.

@@ -1,11 +1,13 @@
-//! Starts the test environment, or runs the demo or the soak test in it.
+//! Starts the test environment, or runs the demo or a random test in it.
 
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use clap::{Parser, Subcommand};
 use holdfast_tests::bed::{self, Bed, assets};
+use holdfast_tests::ordinary::{self, Plan, Player};
 use holdfast_tests::{Error, Result};
 use holdfast_tests::{demo, soak};
 
@@ -52,6 +54,49 @@ enum What {
         #[arg(long, default_value = assets::GARAGE)]
         garage: String,
     },
+    /// Do ordinary things to sites under load, in a random order, and report each broken invariant
+    Ordinary(Ordinary),
+}
+
+#[derive(clap::Args)]
+struct Ordinary {
+    /// How long to keep starting plans
+    #[arg(long, default_value_t = 30)]
+    minutes: u64,
+    /// Seed of the first plan; the next plans take the next numbers
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Play these plans instead, as a failure prints them; separate several with semicolons
+    #[arg(long, value_delimiter = ';')]
+    plan: Vec<Plan>,
+    /// How many sites run at once
+    #[arg(long, default_value_t = 4)]
+    sites: usize,
+    /// For how many minutes to look for a shorter plan that breaks the same invariant as the first failure
+    #[arg(long, default_value_t = 10)]
+    shorten: u64,
+}
+
+impl Ordinary {
+    async fn run(&self, bed: Bed) -> Result<()> {
+        let player = Player::new(Arc::new(bed), self.sites).await?;
+        let end = Instant::now() + Duration::from_secs(60 * self.minutes);
+        let mut outcomes = if self.plan.is_empty() {
+            player.play((self.seed..).map(Plan::of_seed).take_while(|_| Instant::now() < end)).await?
+        } else {
+            player.play(self.plan.iter().cloned()).await?
+        };
+        let verdict = ordinary::verdict(&outcomes);
+        println!("{} plans were played", outcomes.len());
+        if let Some(first) =
+            outcomes.iter().position(|outcome| outcome.fault.is_some()).filter(|_| self.shorten > 0)
+        {
+            let shortest =
+                player.shorten(outcomes.swap_remove(first), Duration::from_secs(60 * self.shorten)).await?;
+            println!("\nThe shortest plan that was found for the first failure:\n{shortest}");
+        }
+        verdict
+    }
 }
 
 fn main() -> ExitCode {
@@ -101,6 +146,7 @@ fn play(arguments: &Arguments, root: &Path) -> Result<()> {
                 let bed = Bed::start(root, &bed::Options::default()).await?;
                 soak::run(Arc::new(bed), &options).await
             }
+            What::Ordinary(options) => options.run(Bed::start(root, &bed::Options::default()).await?).await,
             What::Up { garage, bare } => {
                 let bed = Bed::start(root, &bed::Options::default()).await?;
                 if *bare {

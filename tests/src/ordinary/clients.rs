@@ -36,7 +36,7 @@ pub(super) struct Credentials {
 }
 
 /// What the steps so far mean for the credentials of an application.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Expected {
     /// They work at all times.
     Working,
@@ -75,7 +75,8 @@ impl Blame {
             return false;
         }
         let since = *self.outage_since.get_or_insert(begun);
-        let is_excused = self.is_deleted || self.forced_at.is_some_and(|forced| since <= forced + NOTICED_WITHIN);
+        let is_excused =
+            self.is_deleted || self.forced_at.is_some_and(|forced| since <= forced + NOTICED_WITHIN);
         !is_excused && now - since >= LASTING
     }
 }
@@ -119,7 +120,13 @@ impl Clients {
     pub(super) async fn add_app(&self, name: &'static str, credentials: &Credentials) -> Result<()> {
         in_time(store(name, credentials, self.endpoints().await?[0]).put(PROBE, Bytes::from(name))).await?;
         let credentials = credentials.clone();
-        self.lock().apps.push(App { name, credentials, expected: Expected::Working, revoked: Vec::new(), refused_since: None });
+        self.lock().apps.push(App {
+            name,
+            credentials,
+            expected: Expected::Working,
+            revoked: Vec::new(),
+            refused_since: None,
+        });
         Ok(())
     }
 
@@ -161,7 +168,9 @@ impl Clients {
         let ready = slices.into_iter().flat_map(|slice| slice.endpoints).filter(|endpoint| {
             endpoint.conditions.as_ref().is_none_or(|conditions| conditions.ready != Some(false))
         });
-        let addresses = ready.flat_map(|endpoint| endpoint.addresses).filter_map(|address| address.parse::<IpAddr>().ok());
+        let addresses = ready
+            .flat_map(|endpoint| endpoint.addresses)
+            .filter_map(|address| address.parse::<IpAddr>().ok());
         let endpoints: Vec<SocketAddr> = addresses.map(|ip| SocketAddr::new(ip, 3900)).collect();
         if endpoints.is_empty() { Err(Error::other("the Service has no endpoint")) } else { Ok(endpoints) }
     }
@@ -179,7 +188,9 @@ impl Clients {
                     }
                     self.app_round(endpoint).await;
                 }
-                Err(error) if is_fault => self.judge.fail(Invariant::Quorum, format!("every request has failed for {LASTING:?}: {error}")),
+                Err(error) if is_fault => self
+                    .judge
+                    .fail(Invariant::Quorum, format!("every request has failed for {LASTING:?}: {error}")),
                 Err(error) if had_quorum => self.judge.note(&format!("# requests fail: {error}")),
                 Err(_) => {}
             }
@@ -212,12 +223,16 @@ impl Clients {
     async fn app_round(&self, endpoint: SocketAddr) {
         for app in self.apps() {
             let answer = in_time(store(app.name, &app.credentials, endpoint).get(PROBE)).await;
-            let is_refused = answer.as_ref().is_err_and(|error| is_refusal(error) || error.to_string().contains("404"));
+            let is_refused =
+                answer.as_ref().is_err_and(|error| is_refusal(error) || error.to_string().contains("404"));
             self.change_app(app.name, |app| {
                 if !is_refused || app.expected != Expected::Working {
                     app.refused_since = None;
                 } else if app.refused_since.get_or_insert_with(Instant::now).elapsed() >= LASTING {
-                    self.judge.fail(Invariant::Credentials, format!("{} has been locked out for {LASTING:?}: {answer:?}", app.name));
+                    self.judge.fail(
+                        Invariant::Credentials,
+                        format!("{} has been locked out for {LASTING:?}: {answer:?}", app.name),
+                    );
                 }
             });
         }
@@ -252,7 +267,9 @@ impl Clients {
         let mut is_refused = false;
         for endpoint in self.endpoints().await? {
             match in_time(store(app, credentials, endpoint).get(PROBE)).await {
-                Ok(_) => return Err(Error::other(format!("key {} still reads at {endpoint}", credentials.id))),
+                Ok(_) => {
+                    return Err(Error::other(format!("key {} still reads at {endpoint}", credentials.id)));
+                }
                 Err(error) => is_refused |= is_refusal(&error),
             }
         }

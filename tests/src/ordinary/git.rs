@@ -46,8 +46,17 @@ fn volumes(site: &Site) -> Value {
 
 /// A hand-written member.
 pub(super) fn garage_node(site: &Site, name: &str) -> Value {
-    let spec = json!({"clusterRef": {"name": SITE}, "zone": "rack-1", "capacity": "5Gi", "storage": volumes(site)});
+    let spec =
+        json!({"clusterRef": {"name": SITE}, "zone": "rack-1", "capacity": "5Gi", "storage": volumes(site)});
     object(NODE, &site.namespace, name, &spec)
+}
+
+/// A claim for `existingClaim`.
+pub(super) fn claim(site: &Site, name: &str) -> Value {
+    json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name, "namespace": site.namespace},
+        "spec": {"storageClassName": site.namespace, "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Gi"}}},
+    })
 }
 
 /// One Node for each member.
@@ -85,13 +94,20 @@ impl Manifests {
     /// A site with two applications. `photos` has a derived key. `orders` has an imported key and a retained bucket.
     pub(super) fn new(site: &Site, shape: &Shape, members: &[String]) -> Self {
         let (namespace, shop) = (site.namespace.as_str(), namespace_of(site, "orders"));
-        let mut all: Vec<Value> =
-            [namespace, &shop].map(|name| json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})).into();
+        let mut all: Vec<Value> = [namespace, &shop]
+            .map(|name| json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}))
+            .into();
         all.push(secret(namespace, &site.secret(), &json!({"admin-token": site.token})));
-        let login = json!({"access-key-id": format!("GK{}", "5a".repeat(12)), "secret-access-key": "7c".repeat(32)});
+        let login =
+            json!({"access-key-id": format!("GK{}", "5a".repeat(12)), "secret-access-key": "7c".repeat(32)});
         all.push(secret(&shop, "login", &login));
         let from = [BUCKET, KEY].map(|kind| json!({"kind": kind, "namespace": shop}));
-        all.push(object(GRANT, namespace, "shop", &json!({"from": from, "to": [{"kind": CLUSTER, "name": SITE}]})));
+        all.push(object(
+            GRANT,
+            namespace,
+            "shop",
+            &json!({"from": from, "to": [{"kind": CLUSTER, "name": SITE}]}),
+        ));
         all.push(cluster(site, shape, members.len()));
         all.extend(members.iter().filter(|_| shape.has(Trait::Written)).map(|name| garage_node(site, name)));
         let reference = json!({"name": SITE, "namespace": namespace});
@@ -105,7 +121,10 @@ impl Manifests {
                 bucket["deletionPolicy"] = json!("Retain");
                 key["importKey"] = json!({"secretRef": {"name": "login"}});
             }
-            all.extend([(BUCKET, bucket), (KEY, key)].map(|(kind, spec)| object(kind, &namespace_of(site, app), app, &spec)));
+            all.extend(
+                [(BUCKET, bucket), (KEY, key)]
+                    .map(|(kind, spec)| object(kind, &namespace_of(site, app), app, &spec)),
+            );
         }
         Self(all)
     }
@@ -118,6 +137,12 @@ impl Manifests {
     /// Merges a patch into each such object.
     pub(super) fn merge(&mut self, kind: &str, prefix: &str, patch: &Value) {
         self.each(kind, prefix, |object| json_patch::merge(object, patch));
+    }
+
+    pub(super) fn merge_pool(&mut self, patch: &Value) {
+        self.each(CLUSTER, SITE, |cluster| {
+            json_patch::merge(&mut cluster["spec"]["storage"]["nodeLocalPools"][0], patch)
+        });
     }
 
     pub(super) fn each(&mut self, kind: &str, prefix: &str, edit: impl FnMut(&mut Value)) {
@@ -143,12 +168,17 @@ fn is_same(one: &Value, other: &Value) -> bool {
 
 fn apply_line<'a>(objects: impl Iterator<Item = &'a Value>, flags: &str) -> Option<String> {
     let documents: Vec<String> = objects.map(Value::to_string).collect();
-    (!documents.is_empty()).then(|| format!("{APPLY}{flags} -f - <<'EOF'\n---\n{}\nEOF", documents.join("\n---\n")))
+    (!documents.is_empty())
+        .then(|| format!("{APPLY}{flags} -f - <<'EOF'\n---\n{}\nEOF", documents.join("\n---\n")))
 }
 
 impl World {
     /// Edits the manifests and applies the result. Returns false, and changes nothing, if admission refuses it.
-    pub(super) async fn commit(&mut self, intent: Intent, edit: impl Fn(&mut Manifests) + Send) -> Result<bool> {
+    pub(super) async fn commit(
+        &mut self,
+        intent: Intent,
+        edit: impl Fn(&mut Manifests) + Send,
+    ) -> Result<bool> {
         self.commit_in_order(intent, false, edit).await
     }
 
@@ -188,10 +218,16 @@ impl World {
     }
 
     async fn prune(&self, next: &Manifests) -> Result<()> {
-        for object in self.applied.0.iter().filter(|object| !next.0.iter().any(|kept| is_same(kept, object))) {
-            let (kind, namespace) = (object["kind"].as_str().unwrap_or_default(), &object["metadata"]["namespace"]);
+        for object in self.applied.0.iter().filter(|object| !next.0.iter().any(|kept| is_same(kept, object)))
+        {
+            let (kind, namespace) =
+                (object["kind"].as_str().unwrap_or_default(), &object["metadata"]["namespace"]);
             let namespace = namespace.as_str().unwrap_or_default();
-            self.run(&format!("kubectl -n {namespace} delete {kind} {} --ignore-not-found --wait=false", name(object))).await?;
+            self.run(&format!(
+                "kubectl -n {namespace} delete {kind} {} --ignore-not-found --wait=false",
+                name(object)
+            ))
+            .await?;
         }
         Ok(())
     }
@@ -222,6 +258,14 @@ impl World {
     pub(super) fn spec(&self, pointer: &str) -> &Value {
         let spec = self.applied.get(CLUSTER, SITE).and_then(|cluster| cluster["spec"].pointer(pointer));
         spec.unwrap_or(&Value::Null)
+    }
+
+    /// Commits a merge patch of the fields that all Pods of the site share.
+    pub(super) async fn edit_pods(&mut self, intent: Intent, fields: Value) -> Result<bool> {
+        if self.shape.has(Trait::Pool) {
+            return self.commit(intent, |git| git.merge_pool(&json!({"podTemplate": fields}))).await;
+        }
+        self.edit(intent, json!({"storage": fields})).await
     }
 
     /// Commits a merge patch of the GarageCluster's spec.

@@ -83,7 +83,8 @@ impl Judge {
     /// Adds a command or a comment to the script. A comment gets the time.
     pub(super) fn note(&self, line: &str) {
         let is_comment = line.trim_start().starts_with('#');
-        let time = if is_comment { format!(" [{} s]", self.begun.elapsed().as_secs()) } else { String::new() };
+        let time =
+            if is_comment { format!(" [{} s]", self.begun.elapsed().as_secs()) } else { String::new() };
         self.lock().script.push(format!("{line}{time}"));
     }
 
@@ -126,13 +127,23 @@ pub(super) async fn at_the_end(world: &mut World) -> Result<()> {
     for app in clients.apps() {
         let declared = world.credentials(app.name).await?;
         if app.expected != Expected::Replaced && declared != app.credentials {
-            world.judge.fail(Invariant::Credentials, format!("the Secret of {} has other credentials than before", app.name));
+            world.judge.fail(
+                Invariant::Credentials,
+                format!("the Secret of {} has other credentials than before", app.name),
+            );
         }
-        if let Err(error) = world.retry(Duration::from_secs(60), || clients.use_bucket(app.name, &declared)).await {
-            world.judge.fail(Invariant::Credentials, format!("the declared credentials of {} do not work: {error}", app.name));
+        if let Err(error) =
+            world.retry(Duration::from_secs(60), || clients.use_bucket(app.name, &declared)).await
+        {
+            world.judge.fail(
+                Invariant::Credentials,
+                format!("the declared credentials of {} do not work: {error}", app.name),
+            );
         }
         for old in &app.revoked {
-            if let Err(error) = world.retry(Duration::from_secs(60), || clients.is_refused(app.name, old)).await {
+            if let Err(error) =
+                world.retry(Duration::from_secs(60), || clients.is_refused(app.name, old)).await
+            {
                 world.judge.fail(Invariant::Credentials, format!("a revoked key of {}: {error}", app.name));
             }
         }
@@ -153,7 +164,8 @@ async fn check_members(world: &World) -> Result<()> {
     if let Some(back) = roles.intersection(&world.removed).next() {
         world.judge.fail(Invariant::Safe, format!("the removed identity {back:.16} has a role again"));
     }
-    let gone = world.first_roles.iter().filter(|id| !roles.contains(*id) && !world.removed.contains(*id)).count();
+    let was_asked_to_leave = |id: &String| world.leaving.as_ref().is_some_and(|(_, leaving)| leaving == id);
+    let gone = world.first_roles.iter().filter(|id| !roles.contains(*id) && !was_asked_to_leave(id)).count();
     if gone > usize::from(world.damaged.is_some()) {
         world.judge.fail(Invariant::Data, format!("{gone} identities have lost their roles"));
     }
@@ -168,7 +180,8 @@ async fn check_copies(world: &World) -> Result<()> {
             files += world.bed.disks.blocks(&member.node, &world.site.pools[0].data())?.len();
         }
     } else {
-        let claims = world.get("pods -o jsonpath={.items[*].spec.volumes[*].persistentVolumeClaim.claimName}").await?;
+        let claims =
+            world.get("pods -o jsonpath={.items[*].spec.volumes[*].persistentVolumeClaim.claimName}").await?;
         let bound = world.get(&format!("pvc {claims} -o jsonpath={{.items[*].spec.volumeName}}")).await?;
         let volumes = world.provisioner.volumes();
         for volume in bound.split(' ').filter_map(|name| volumes.get(name)) {
@@ -177,7 +190,10 @@ async fn check_copies(world: &World) -> Result<()> {
     }
     let objects = world.clients()?.written();
     if files < 3 * objects {
-        world.judge.fail(Invariant::Safe, format!("the site is proven, but its disks have {files} block files for {objects} objects"));
+        world.judge.fail(
+            Invariant::Safe,
+            format!("the site is proven, but its disks have {files} block files for {objects} objects"),
+        );
     }
     Ok(())
 }
@@ -186,22 +202,37 @@ async fn check_secrecy(world: &World) -> Result<()> {
     let namespaces = [world.site.namespace.clone(), namespace_of(&world.site, "orders")];
     let kinds = "garageclusters,garagenodes,garagebuckets,garagekeys,garagereferencegrants,events,configmaps,pods,daemonsets,\
                  statefulsets,services,pvc";
-    let mut secrets: Secrets = world.tokens.iter().enumerate().map(|(at, it)| (format!("admin token {at}"), it.clone())).collect();
+    let mut secrets: Secrets =
+        world.tokens.iter().enumerate().map(|(at, it)| (format!("admin token {at}"), it.clone())).collect();
     let mut shown = Shown::from([("the output of a command".to_owned(), world.judge.lock().output.clone())]);
     for namespace in &namespaces {
-        shown.insert(format!("the objects of {namespace}"), world.bed.kubectl(&["-n", namespace, "get", kinds, "-o", "json"]).await?);
+        shown.insert(
+            format!("the objects of {namespace}"),
+            world.bed.kubectl(&["-n", namespace, "get", kinds, "-o", "json"]).await?,
+        );
         let template = r#"go-template={{range .items}}{{range $key, $value := .data}}{{$key}} {{$value | base64decode}}{{"\n"}}{{end}}{{end}}"#;
         let values = world.bed.kubectl(&["-n", namespace, "get", "secrets", "-o", template]).await?;
-        let confidential = BTreeSet::from(["rpc-secret", "admin-token", "metrics-token", "secret-access-key"]);
-        let entries = values.lines().filter_map(|line| line.split_once(' ')).filter(|(key, _)| confidential.contains(key));
-        secrets.extend(entries.enumerate().map(|(at, (key, value))| (format!("{key} {at} of {namespace}"), value.to_owned())));
+        let confidential =
+            BTreeSet::from(["rpc-secret", "admin-token", "metrics-token", "secret-access-key"]);
+        let entries = values
+            .lines()
+            .filter_map(|line| line.split_once(' '))
+            .filter(|(key, _)| confidential.contains(key));
+        secrets.extend(
+            entries
+                .enumerate()
+                .map(|(at, (key, value))| (format!("{key} {at} of {namespace}"), value.to_owned())),
+        );
     }
     let revoked = world.clients()?.apps().into_iter().flat_map(|app| app.revoked);
     secrets.extend(revoked.map(|old| (format!("the secret of key {}", old.id), old.secret)));
     let nodes: Value = world.json("nodes").await?;
     shown.insert("the Nodes".to_owned(), nodes.to_string());
     for (name, log) in world.logs(&[NAMESPACE, &world.site.namespace]) {
-        shown.insert(format!("log {name}"), String::from_utf8_lossy(&std::fs::read(log).unwrap_or_default()).into_owned());
+        shown.insert(
+            format!("log {name}"),
+            String::from_utf8_lossy(&std::fs::read(log).unwrap_or_default()).into_owned(),
+        );
     }
     if let Some(leak) = leaks(&secrets, &shown).into_iter().next() {
         world.judge.fail(Invariant::Secrecy, leak);

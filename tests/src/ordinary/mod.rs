@@ -163,6 +163,7 @@ async fn take_steps(world: &mut World, plan: &Plan) -> Result<()> {
             break;
         }
         world.judge.note(&format!("\n# {step}"));
+        world.notice_removal().await?;
         let mut pick = step.pick;
         let pause = *pick.of(&[0, 5, 20]);
         (step.action.run)(world, pick).await?;

@@ -54,10 +54,21 @@ impl Shape {
 
     fn random(rng: &mut StdRng) -> Self {
         let kind = [Trait::Group, Trait::Group, Trait::Written, Trait::Pool][rng.random_range(0..4)];
-        let on_claims =
-            [(Trait::Budget, 0.6), (Trait::Crowded, 0.15), (Trait::DeleteClaims, 0.4), (Trait::NamedPaths, 0.3)];
-        let chances = [(Trait::Four, 0.3)].into_iter().chain(on_claims.into_iter().filter(|_| kind != Trait::Pool));
-        Self(chances.filter(|(_, chance)| rng.random_bool(*chance)).map(|(one, _)| one).chain([kind]).collect())
+        let on_claims = [
+            (Trait::Budget, 0.6),
+            (Trait::Crowded, 0.15),
+            (Trait::DeleteClaims, 0.4),
+            (Trait::NamedPaths, 0.3),
+        ];
+        let chances =
+            [(Trait::Four, 0.3)].into_iter().chain(on_claims.into_iter().filter(|_| kind != Trait::Pool));
+        Self(
+            chances
+                .filter(|(_, chance)| rng.random_bool(*chance))
+                .map(|(one, _)| one)
+                .chain([kind])
+                .collect(),
+        )
     }
 }
 
@@ -115,7 +126,8 @@ impl Plan {
         let count = rng.random_range(4..=7);
         let drawn: Vec<Topic> = (0..count).map(|_| topics[rng.random_range(0..topics.len())]).collect();
         let steps = opening.into_iter().chain(drawn).filter_map(|topic| {
-            let possible: Vec<&Action> = topic.actions().iter().filter(|action| (action.fits)(&shape)).collect();
+            let possible: Vec<&Action> =
+                topic.actions().iter().filter(|action| (action.fits)(&shape)).collect();
             Some(Step { action: possible.choose(&mut rng)?, pick: Pick(rng.random_range(0..1000)) })
         });
         Self { seed: Some(seed), steps: steps.collect(), shape }
@@ -141,7 +153,8 @@ impl Plan {
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let traits: Vec<&str> = TRAITS.iter().filter(|(one, _)| self.shape.has(*one)).map(|(_, name)| *name).collect();
+        let traits: Vec<&str> =
+            TRAITS.iter().filter(|(one, _)| self.shape.has(*one)).map(|(_, name)| *name).collect();
         f.write_str(&traits.join(","))?;
         self.steps.iter().try_for_each(|step| write!(f, " {step}"))
     }
@@ -164,8 +177,10 @@ impl FromStr for Plan {
         let steps = words.map(|word| {
             let (name, pick) = word.split_once(':').unwrap_or((word, "0"));
             let action = actions::all().find(|action| action.name == name && (action.fits)(&shape));
-            let action = action.ok_or_else(|| Error::other(format!("{name:?} is not an action for this kind of site")))?;
-            let pick = pick.parse().map_err(|_| Error::other(format!("{word:?} needs a number after the colon")))?;
+            let action = action
+                .ok_or_else(|| Error::other(format!("{name:?} is not an action for this kind of site")))?;
+            let pick =
+                pick.parse().map_err(|_| Error::other(format!("{word:?} needs a number after the colon")))?;
             Ok(Step { action, pick: Pick(pick) })
         });
         Ok(Self { seed: None, steps: steps.collect::<Result<_>>()?, shape })
@@ -209,8 +224,13 @@ mod tests {
 
     #[test]
     fn shorter_plans_lack_a_half_or_one_step() {
-        let shorter = |text: &str| text.parse::<Plan>().unwrap().shorter().iter().map(Plan::to_string).collect::<Vec<_>>();
-        assert_eq!(shorter("pool hold:1 hold:2 hold:3 hold:4")[..3], ["pool hold:3 hold:4", "pool hold:1 hold:2", "pool hold:2 hold:3 hold:4"]);
+        let shorter = |text: &str| {
+            text.parse::<Plan>().unwrap().shorter().iter().map(Plan::to_string).collect::<Vec<_>>()
+        };
+        assert_eq!(
+            shorter("pool hold:1 hold:2 hold:3 hold:4")[..3],
+            ["pool hold:3 hold:4", "pool hold:1 hold:2", "pool hold:2 hold:3 hold:4"]
+        );
         assert!(shorter("pool hold:1").is_empty());
     }
 }

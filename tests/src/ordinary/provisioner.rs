@@ -74,6 +74,11 @@ impl Provisioner {
         self.lock().given_up.extend(volumes);
     }
 
+    /// Their erasure is a fault again.
+    pub(super) fn keep(&self, volumes: &[String]) {
+        self.lock().given_up.retain(|volume| !volumes.contains(volume));
+    }
+
     pub(super) async fn serve(self: Arc<Self>) {
         loop {
             // A conflict or a deleted object ends a pass, and the next one sees the new state.
@@ -94,7 +99,9 @@ impl Provisioner {
         let volumes = api.list(&ours).await.doing(|| "listing volumes")?.items;
         for volume in &volumes {
             let (name, volume) = (volume.name_any(), json!(volume));
-            if volume["status"]["phase"] == "Released" && volume["spec"]["persistentVolumeReclaimPolicy"] == "Delete" {
+            if volume["status"]["phase"] == "Released"
+                && volume["spec"]["persistentVolumeReclaimPolicy"] == "Delete"
+            {
                 self.erase(&name, &volumes)?;
                 api.delete(&name, &DeleteParams::default()).await.doing(|| format!("deleting {name}"))?;
             }
@@ -105,20 +112,32 @@ impl Provisioner {
     async fn serve_claim(&self, claims: &Api<PersistentVolumeClaim>, claim: &Value) -> Result<()> {
         let (metadata, spec) = (&claim["metadata"], &claim["spec"]);
         let text = |value: &Value| value.as_str().map(str::to_owned);
-        let (Some(name), Some(uid)) = (text(&metadata["name"]), text(&metadata["uid"])) else { return Ok(()) };
+        let (Some(name), Some(uid)) = (text(&metadata["name"]), text(&metadata["uid"])) else {
+            return Ok(());
+        };
         let request = &spec["resources"]["requests"]["storage"];
-        let Some(size) = gibibytes(request).filter(|_| spec["storageClassName"] == *self.namespace) else { return Ok(()) };
+        let Some(size) = gibibytes(request).filter(|_| spec["storageClassName"] == *self.namespace) else {
+            return Ok(());
+        };
         let capacity = json!({"capacity": {"storage": request}});
         if let Some(volume) = text(&spec["volumeName"]) {
             if gibibytes(&claim["status"]["capacity"]["storage"]).is_some_and(|has| has < size) {
                 let volumes: Api<PersistentVolume> = Api::all(self.bed.client.clone());
                 let (params, doing) = (PatchParams::default(), || format!("expanding {name}"));
-                volumes.patch(&volume, &params, &Patch::Merge(json!({"spec": capacity}))).await.doing(doing)?;
-                claims.patch_status(&name, &params, &Patch::Merge(json!({"status": capacity}))).await.doing(doing)?;
+                volumes
+                    .patch(&volume, &params, &Patch::Merge(json!({"spec": capacity})))
+                    .await
+                    .doing(doing)?;
+                claims
+                    .patch_status(&name, &params, &Patch::Merge(json!({"status": capacity})))
+                    .await
+                    .doing(doing)?;
             }
             return Ok(());
         }
-        let Some(node) = text(&metadata["annotations"]["volume.kubernetes.io/selected-node"]) else { return Ok(()) };
+        let Some(node) = text(&metadata["annotations"]["volume.kubernetes.io/selected-node"]) else {
+            return Ok(());
+        };
         let volume = format!("pvc-{uid}");
         if self.lock().all.contains_key(&volume) || !self.bed.agent(&node)?.is_online() {
             return Ok(());
@@ -148,16 +167,31 @@ impl Provisioner {
         let Some(volume) = volumes.all.remove(name) else { return Ok(()) };
         self.judge.note(&format!("# the provisioner erases {name}, the volume of {}", volume.claim));
         if !volumes.given_up.contains(name) {
-            self.judge.fail(Invariant::Data, format!("the volume of claim {} was erased, and nobody asked for that", volume.claim));
+            self.judge.fail(
+                Invariant::Data,
+                format!("the volume of claim {} was erased, and nobody asked for that", volume.claim),
+            );
         }
         let shares_the_path = |object: &&PersistentVolume| {
             let other = volumes.all.get(&object.name_any());
-            json!(object.status)["phase"] == "Bound" && other.is_some_and(|other| (&other.node, &other.path) == (&volume.node, &volume.path))
+            json!(object.status)["phase"] == "Bound"
+                && other.is_some_and(|other| (&other.node, &other.path) == (&volume.node, &volume.path))
         };
-        if let Some(used) = objects.iter().find(shares_the_path).filter(|used| !volumes.given_up.contains(&used.name_any())) {
-            self.judge.fail(Invariant::Safe, format!("{name} could be deleted, but {} is bound and has the same directory", used.name_any()));
+        if let Some(used) =
+            objects.iter().find(shares_the_path).filter(|used| !volumes.given_up.contains(&used.name_any()))
+        {
+            self.judge.fail(
+                Invariant::Safe,
+                format!(
+                    "{name} could be deleted, but {} is bound and has the same directory",
+                    used.name_any()
+                ),
+            );
         }
-        self.bed.disks.wipe(&volume.node, &volume.path).map_err(|error| Error::other(format!("erasing {name}: {error}")))
+        self.bed
+            .disks
+            .wipe(&volume.node, &volume.path)
+            .map_err(|error| Error::other(format!("erasing {name}: {error}")))
     }
 }
 

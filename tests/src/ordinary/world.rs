@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::clients::{Clients, Credentials, NOTICED_WITHIN};
-use super::git::{CLUSTER, Manifests, namespace_of};
+use super::git::{CLUSTER, Intent, Manifests, NODE, namespace_of};
 use super::judge::Judge;
 use super::plan::{Pick, Plan, Shape, Trait};
 use super::provisioner::Provisioner;
@@ -22,7 +22,7 @@ use crate::bed::{self, Bed, assets};
 use crate::error::{Doing as _, Error, Result};
 use crate::load::Load;
 use crate::product::NAMESPACE;
-use crate::site::{Pool, Site};
+use crate::site::{Member, Pool, Site, condition};
 use crate::times::sleep;
 
 pub(super) const SITE: &str = "site-a";
@@ -89,12 +89,17 @@ impl World {
     pub(super) fn new(bed: Arc<Bed>, lane: Lane, plan: &Plan) -> Result<Self> {
         static RUNS: AtomicUsize = AtomicUsize::new(1);
         let (shape, run) = (plan.shape.clone(), RUNS.fetch_add(1, Ordering::Relaxed));
-        let mut site = Site { namespace: format!("run-{run}"), pools: vec![Pool::new(POOL, &[])], ..Site::new(assets::GARAGE) };
+        let mut site = Site {
+            namespace: format!("run-{run}"),
+            pools: vec![Pool::new(POOL, &[])],
+            ..Site::new(assets::GARAGE)
+        };
         site.token = format!("first-admin-token-of-run-{run}");
         let count = if shape.has(Trait::Four) { 4 } else { 3 };
         let members: Vec<String> = (0..count).map(|index| member_name(&shape, &lane, index)).collect();
         let (judge, manifests) = (Arc::new(Judge::new()), Manifests::new(&site, &shape, &members));
-        let provisioner = Provisioner::new(bed.clone(), judge.clone(), &site.namespace, shape.has(Trait::NamedPaths));
+        let provisioner =
+            Provisioner::new(bed.clone(), judge.clone(), &site.namespace, shape.has(Trait::NamedPaths));
         std::fs::create_dir_all(bed.root.join(&site.namespace)).doing(|| "making the working directory")?;
         Ok(Self {
             tokens: vec![site.token.clone()],
@@ -137,8 +142,10 @@ impl World {
         }
         let operator = self.lane.operator.clone();
         let turn = operator.read().await;
-        self.retry(SET_UP_WITHIN, || async { if self.reconcile().await? { Ok(()) } else { Err(Error::other("the manifests are refused")) } })
-            .await?;
+        self.retry(SET_UP_WITHIN, || async {
+            if self.reconcile().await? { Ok(()) } else { Err(Error::other("the manifests are refused")) }
+        })
+        .await?;
         drop(turn);
         self.site.wait_condition(&self.bed, "Ready", "True", SET_UP_WITHIN).await?;
         self.first_roles = self.retry(SET_UP_WITHIN, || self.healthy_roles()).await?;
@@ -147,7 +154,8 @@ impl World {
         let clients = Arc::new(Clients::new(slices, self.judge.clone(), Load::new(Arc::new(store))));
         clients.prepare().await?;
         for app in ["photos", "orders"] {
-            self.retry(SET_UP_WITHIN, || async { clients.add_app(app, &self.credentials(app).await?).await }).await?;
+            self.retry(SET_UP_WITHIN, || async { clients.add_app(app, &self.credentials(app).await?).await })
+                .await?;
         }
         self.tasks.spawn(clients.clone().watch());
         self.clients = Some(clients);
@@ -183,7 +191,10 @@ impl World {
     /// Runs a line without which the test cannot go on.
     pub(super) async fn must(&self, line: &str) -> Result<String> {
         self.judge.note(line);
-        let output = self.bed.shell(&format!("cd '{}'\n{line}", self.bed.root.join(&self.site.namespace).display())).await?;
+        let output = self
+            .bed
+            .shell(&format!("cd '{}'\n{line}", self.bed.root.join(&self.site.namespace).display()))
+            .await?;
         self.judge.note_output(&output);
         Ok(output)
     }
@@ -201,7 +212,8 @@ impl World {
 
     /// `kubectl get` in the site's namespace. It is not part of the script.
     pub(super) async fn get(&self, words: &str) -> Result<String> {
-        let args: Vec<&str> = ["-n", &self.site.namespace, "get"].into_iter().chain(words.split(' ')).collect();
+        let args: Vec<&str> =
+            ["-n", &self.site.namespace, "get"].into_iter().chain(words.split(' ')).collect();
         Ok(self.bed.kubectl(&args).await?.trim().to_owned())
     }
 
@@ -226,11 +238,17 @@ impl World {
     }
 
     /// Repeats an attempt until it succeeds, and returns its last error if the time is over.
-    pub(super) async fn retry<T, F: Future<Output = Result<T>>>(&self, within: Duration, attempt: impl Fn() -> F) -> Result<T> {
+    pub(super) async fn retry<T, F: Future<Output = Result<T>>>(
+        &self,
+        within: Duration,
+        attempt: impl Fn() -> F,
+    ) -> Result<T> {
         let deadline = Instant::now() + within;
         loop {
             match attempt().await {
-                Err(_) if Instant::now() < deadline && self.judge.fault().is_none() => sleep(Duration::from_secs(3)).await,
+                Err(_) if Instant::now() < deadline && self.judge.fault().is_none() => {
+                    sleep(Duration::from_secs(3)).await
+                }
                 result => return result,
             }
         }
@@ -253,10 +271,26 @@ impl World {
         is_allowed
     }
 
-    /// The volumes that are bound to the generated claims of a member.
+    /// The metadata claim and the data claim of a member on claims.
+    pub(super) async fn claims_of(&self, member: &str) -> Result<[String; 2]> {
+        let node = self.json(&format!("garagenode {}", Self::garage_node(member))).await?;
+        Ok(["metadata", "data"].map(|volume| {
+            let own = node["spec"]["storage"][volume]["existingClaim"].as_str();
+            own.map_or_else(|| format!("{volume}-{member}-0"), str::to_owned)
+        }))
+    }
+
+    /// The volumes that are bound to the claims of a member.
     pub(super) async fn volumes_of(&self, member: &str) -> Result<Vec<String>> {
-        let claims = self.json(&format!("pvc metadata-{member}-0 data-{member}-0")).await?;
-        let names = claims["items"].as_array().into_iter().flatten().filter_map(|claim| claim["spec"]["volumeName"].as_str());
+        if self.shape.has(Trait::Pool) {
+            return Ok(Vec::new());
+        }
+        let claims = self.json(&format!("pvc {}", self.claims_of(member).await?.join(" "))).await?;
+        let names = claims["items"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|claim| claim["spec"]["volumeName"].as_str());
         Ok(names.map(str::to_owned).collect())
     }
 
@@ -269,9 +303,78 @@ impl World {
         Ok(names.iter().find_map(|name| Some(volumes.get(name)?.node.clone())))
     }
 
+    /// The Pod of a member, if it has started on a machine that is on.
+    pub(super) async fn pod_of(&self, member: &str) -> Result<Option<Member>> {
+        let is_its = |pod: &Member| {
+            member.split_once('/').map_or(pod.pod == format!("{member}-0"), |(_, node)| pod.node == node)
+        };
+        let runs = |pod: &Member| {
+            self.bed
+                .agent(&pod.node)
+                .is_ok_and(|agent| agent.pid_of(&self.site.namespace, &pod.pod).is_some())
+        };
+        Ok(self.site.members(&self.bed).await?.into_iter().filter(is_its).find(runs))
+    }
+
+    /// The reason of a condition of the site, or nothing.
+    pub(super) async fn reason(&self, kind: &str) -> Result<String> {
+        Ok(condition(&self.cluster().await?, kind)["reason"].as_str().unwrap_or_default().to_owned())
+    }
+
+    pub(super) async fn is_true(&self, kind: &str) -> Result<bool> {
+        Ok(condition(&self.cluster().await?, kind)["status"] == "True")
+    }
+
+    /// Gives a site that was applied again a while to return. From then on, the operator answers for its quorum again.
+    pub(super) async fn await_return(&self) -> Result<()> {
+        if self.kubectl(&format!("wait garagecluster/{SITE} --for=condition=Ready --timeout=75s")).await?
+            && self.clients()?.have_quorum()
+        {
+            self.clients()?.set_deleted(false);
+        }
+        Ok(())
+    }
+
+    /// If the requested removal has completed, forgets the member and deletes its GarageNode from Git.
+    pub(super) async fn notice_removal(&mut self) -> Result<()> {
+        let Some((member, identity)) =
+            self.leaving.clone().filter(|(member, _)| self.members.contains(member))
+        else {
+            return Ok(());
+        };
+        let removal = &self.cluster().await?["status"]["memberRemoval"];
+        if removal["current"].is_null()
+            && removal["removed"].as_array().into_iter().flatten().any(|one| one["nodeId"] == *identity)
+        {
+            self.judge.note(&format!("# {member} is removed"));
+            self.members.retain(|other| *other != member);
+            self.removed.insert(identity);
+            self.commit(Intent::Meant, |git| git.remove(NODE, &member)).await?;
+        }
+        Ok(())
+    }
+
+    /// Switches every machine on, and lets Pods run there again.
+    pub(super) async fn restore_nodes(&self) -> Result<()> {
+        for node in &self.lane.nodes {
+            self.power(node, true).await?;
+            let spec = &self.json(&format!("node {node}")).await?["spec"];
+            if spec["unschedulable"] == true {
+                self.must(&format!("kubectl uncordon {node}")).await?;
+            }
+            if spec["taints"].to_string().contains(OUT_OF_SERVICE) {
+                let line = format!("kubectl taint nodes {node} {OUT_OF_SERVICE}-");
+                self.retry(MINUTE, || self.must(&line)).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// The name of a member's GarageNode.
     pub(super) fn garage_node(member: &str) -> String {
-        member.split_once('/').map_or_else(|| member.to_owned(), |(pool, node)| format!("{SITE}-node-local-{pool}-{node}"))
+        member
+            .split_once('/')
+            .map_or_else(|| member.to_owned(), |(pool, node)| format!("{SITE}-node-local-{pool}-{node}"))
     }
 
     pub(super) fn has_site(&self) -> bool {
@@ -307,9 +410,15 @@ impl World {
     /// The credentials in the Secret of an application.
     pub(super) async fn credentials(&self, app: &str) -> Result<Credentials> {
         let secrets: Api<Secret> = Api::namespaced(self.bed.client.clone(), &namespace_of(&self.site, app));
-        let data = secrets.get(&format!("{app}-s3")).await.doing(|| format!("reading the Secret of {app}"))?.data.unwrap_or_default();
-        let entry = |key: &str| {
-            let value = data.get(key).ok_or_else(|| Error::other(format!("the Secret of {app} has no {key}")))?;
+        let data = secrets
+            .get(&format!("{app}-s3"))
+            .await
+            .doing(|| format!("reading the Secret of {app}"))?
+            .data
+            .unwrap_or_default();
+        let entry = |key: &str| -> Result<String> {
+            let value =
+                data.get(key).ok_or_else(|| Error::other(format!("the Secret of {app} has no {key}")))?;
             Ok(String::from_utf8_lossy(&value.0).into_owned())
         };
         Ok(Credentials { id: entry("access-key-id")?, secret: entry("secret-access-key")? })
@@ -321,7 +430,11 @@ impl World {
         for member in &members {
             let health = self.site.ask(member, "GetClusterHealth").await?;
             if health["status"] != "healthy" || health["storageNodes"] != members.len() {
-                return Err(Error::other(format!("{} Pods run, and {} says {health}", members.len(), member.pod)));
+                return Err(Error::other(format!(
+                    "{} Pods run, and {} says {health}",
+                    members.len(),
+                    member.pod
+                )));
             }
         }
         self.site.role_ids(members.first().ok_or_else(|| Error::other("no member runs"))?).await
@@ -329,18 +442,23 @@ impl World {
 
     /// Installs or starts the operator again, if a step has taken it away.
     pub(super) async fn restore_operator(&mut self) -> Result<()> {
-        if self.is_operator_down {
-            self.judge.note(&format!("helm upgrade --install {NAMESPACE} charts/{NAMESPACE} -n {NAMESPACE} --force-conflicts --wait"));
-            self.bed.reinstall(&[]).await?;
-            self.is_operator_down = false;
-            self.noticed_within(NOTICED_WITHIN);
-        }
+        if self.is_operator_down { self.install_operator(&[]).await } else { Ok(()) }
+    }
+
+    pub(super) async fn install_operator(&mut self, set: &[&str]) -> Result<()> {
+        let values: String = set.iter().flat_map(|value| [" --set ", value]).collect();
+        self.judge.note(&format!("helm upgrade --install {NAMESPACE} charts/{NAMESPACE} -n {NAMESPACE} --force-conflicts --wait{values}"));
+        self.bed.reinstall(set).await?;
+        self.is_operator_down = false;
+        self.noticed_within(MINUTE);
         Ok(())
     }
 
     /// The logs of the Pods in these namespaces, by name.
     pub(super) fn logs(&self, namespaces: &[&str]) -> Vec<(String, PathBuf)> {
-        let is_wanted = |name: &str| namespaces.iter().any(|namespace| name.split(['/', '_']).any(|part| part == *namespace));
+        let is_wanted = |name: &str| {
+            namespaces.iter().any(|namespace| name.split(['/', '_']).any(|part| part == *namespace))
+        };
         bed::logs_below(&self.bed.logs.join("pods")).into_iter().filter(|(name, _)| is_wanted(name)).collect()
     }
 
@@ -348,11 +466,15 @@ impl World {
     pub(super) async fn keep_evidence(&self, parent: &Path) -> Result<()> {
         let (namespace, to) = (&self.site.namespace, parent.join(&self.site.namespace));
         std::fs::create_dir_all(&to).doing(|| format!("making {}", to.display()))?;
-        let write = |name: &str, text: &[u8]| std::fs::write(to.join(name), text).doing(|| format!("saving {name}"));
+        let write =
+            |name: &str, text: &[u8]| std::fs::write(to.join(name), text).doing(|| format!("saving {name}"));
         let kinds = "garageclusters,garagenodes,garagebuckets,garagekeys,pods,pvc,statefulsets,daemonsets,pdb,endpointslices,events";
         for namespace in [namespace.clone(), namespace_of(&self.site, "orders")] {
             let objects = self.bed.kubectl(&["-n", &namespace, "get", kinds, "-o", "json"]).await;
-            write(&format!("{namespace}.json"), objects.unwrap_or_else(|error| error.to_string()).as_bytes())?;
+            write(
+                &format!("{namespace}.json"),
+                objects.unwrap_or_else(|error| error.to_string()).as_bytes(),
+            )?;
         }
         for (name, log) in self.logs(&[NAMESPACE, namespace]) {
             write(&name.replace('/', "_"), &std::fs::read(log).unwrap_or_default())?;
@@ -384,11 +506,19 @@ kubectl get nodes {nodes} -o json | jq '.items[] |= (.spec.unschedulable = false
         self.retry_anyway(&script).await?;
         let pool = &self.site.pools[0];
         for node in &self.lane.nodes {
-            let volumes = std::fs::read_dir(self.bed.disks.path(node, &format!("/srv/{namespace}"))).into_iter().flatten().flatten();
-            let volumes = volumes.map(|entry| format!("/srv/{namespace}/{}", entry.file_name().to_string_lossy()));
-            for path in volumes.chain([pool.metadata(), pool.data()]).filter(|path| self.bed.disks.path(node, path).exists()) {
+            let volumes = std::fs::read_dir(self.bed.disks.path(node, &format!("/srv/{namespace}")))
+                .into_iter()
+                .flatten()
+                .flatten();
+            let volumes =
+                volumes.map(|entry| format!("/srv/{namespace}/{}", entry.file_name().to_string_lossy()));
+            for path in volumes
+                .chain([pool.metadata(), pool.data()])
+                .filter(|path| self.bed.disks.path(node, path).exists())
+            {
                 self.bed.disks.unmount(node, &path)?;
-                std::fs::remove_dir_all(self.bed.disks.path(node, &path)).doing(|| format!("removing {path} of {node}"))?;
+                std::fs::remove_dir_all(self.bed.disks.path(node, &path))
+                    .doing(|| format!("removing {path} of {node}"))?;
             }
         }
         Ok(())

@@ -1,0 +1,89 @@
+//! The table of actions. To add one, write a function and give it a row in the `ALL` of its topic.
+//!
+//! An action tries what a person or a tool would try, and accepts a refusal. It tells the [`World`] what it has asked for, so that the
+//! invariants can tell the consequences of a request from a fault.
+
+use futures::future::BoxFuture;
+
+use super::plan::{Pick, Shape, Trait};
+use super::world::World;
+use crate::error::Result;
+
+/// A row of the table: the name in a plan, the sites that the action fits, and its function.
+macro_rules! action {
+    ($name:literal, $fits:path, $run:path) => {
+        super::Action { name: $name, fits: $fits, run: |world, pick| Box::pin($run(world, pick)) }
+    };
+}
+
+mod access;
+mod edits;
+mod nodes;
+pub(super) mod operations;
+mod operator;
+mod site;
+pub(super) mod volumes;
+
+#[derive(Debug)]
+pub(super) struct Action {
+    pub(super) name: &'static str,
+    pub(super) fits: fn(&Shape) -> bool,
+    pub(super) run: for<'a> fn(&'a mut World, Pick) -> BoxFuture<'a, Result<()>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Topic {
+    Operations,
+    Nodes,
+    Site,
+    Volumes,
+    Edits,
+    Access,
+    Operator,
+}
+
+impl Topic {
+    /// The topics whose actions leave other sites alone.
+    pub(super) const OF_THE_SITE: [Self; 6] =
+        [Self::Operations, Self::Nodes, Self::Site, Self::Volumes, Self::Edits, Self::Access];
+
+    pub(super) fn actions(self) -> &'static [Action] {
+        match self {
+            Self::Operations => operations::ALL,
+            Self::Nodes => nodes::ALL,
+            Self::Site => site::ALL,
+            Self::Volumes => volumes::ALL,
+            Self::Edits => edits::ALL,
+            Self::Access => access::ALL,
+            Self::Operator => operator::ALL,
+        }
+    }
+}
+
+pub(super) fn all() -> impl Iterator<Item = &'static Action> {
+    Topic::OF_THE_SITE.into_iter().chain([Topic::Operator]).flat_map(Topic::actions)
+}
+
+fn any(_: &Shape) -> bool {
+    true
+}
+
+fn pool(shape: &Shape) -> bool {
+    shape.has(Trait::Pool)
+}
+
+fn claims(shape: &Shape) -> bool {
+    !pool(shape)
+}
+
+fn group(shape: &Shape) -> bool {
+    shape.has(Trait::Group)
+}
+
+fn four(shape: &Shape) -> bool {
+    shape.has(Trait::Four)
+}
+
+fn three(shape: &Shape) -> bool {
+    !four(shape)
+}

@@ -1,0 +1,45 @@
+//! What happens to the operator. A plan with one of these actions takes its steps while no other plan does.
+
+use super::super::plan::Pick;
+use super::super::world::{MINUTE, World};
+use super::{Action, any};
+use crate::error::Result;
+use crate::product::NAMESPACE;
+
+pub(super) const ALL: &[Action] = &[
+    action!("stop-operator", any, stop),
+    action!("uninstall-operator", any, uninstall),
+    action!("upgrade-operator", any, upgrade),
+    action!("restart-operator", any, restart),
+];
+
+async fn stop(world: &mut World, _: Pick) -> Result<()> {
+    world.is_operator_down = true;
+    world.run(&format!("kubectl -n {NAMESPACE} scale deployment {NAMESPACE} --replicas=0")).await?;
+    world.pause(10).await;
+    Ok(())
+}
+
+async fn uninstall(world: &mut World, _: Pick) -> Result<()> {
+    world.is_operator_down = true;
+    world.judge.note(&format!("helm uninstall {NAMESPACE} -n {NAMESPACE} --ignore-not-found --wait"));
+    world
+        .bed
+        .helm(&["uninstall", NAMESPACE, "-n", NAMESPACE, "--ignore-not-found", "--wait", "--timeout", "3m"])
+        .await
+        .map(drop)
+}
+
+/// Also brings back an operator that is down.
+async fn upgrade(world: &mut World, mut pick: Pick) -> Result<()> {
+    world.install_operator(&[&format!("podAnnotations.revision=r{}", pick.below(100))]).await
+}
+
+async fn restart(world: &mut World, _: Pick) -> Result<()> {
+    world.run(&format!("kubectl -n {NAMESPACE} delete pods --all --grace-period=1")).await?;
+    if !world.is_operator_down {
+        world.bed.wait_serving(5 * MINUTE).await?;
+    }
+    world.noticed_within(MINUTE);
+    Ok(())
+}
