@@ -9,6 +9,7 @@
 #   tests/assets.sh demo [V]     the control plane and Garage V
 #   tests/assets.sh bench        the control plane, and the newest Garage as a release build
 #   tests/assets.sh oldest       everything, and the second API server of `make soak`
+#   tests/assets.sh cert-manager the control plane, and cert-manager's controllers for `make soak`
 #   tests/assets.sh path         prints the directory, builds nothing
 #   tests/assets.sh path garage [V]  prints where Garage V is or will be, builds nothing
 #   tests/assets.sh path NAME    prints where cargo-deny or mdbook is or will be, builds nothing
@@ -93,6 +94,7 @@ plan_crate() { if "$here/conda.sh" --client >/dev/null; then plan "$1-${crates[$
 [[ $what =~ ^(garage|lint)$ ]] || plan_controlplane "$kube_version" $controlplane_commands
 case $what in
   controlplane) ;;
+  cert-manager) there "cert-manager-$cert_manager_version" || { plan "cert-manager-$cert_manager_version" 300; needs_go=1; } ;;
   lint) plan_crate cargo-deny ;;
   bench) plan_garage "$newest_garage-release" 720 ;;
   demo | garage) plan_garage "${2:-$newest_garage}" ;;
@@ -169,6 +171,14 @@ prometheus() {
   say "$asset is ready"
 }
 
+cert_manager() {
+  local asset=cert-manager-$cert_manager_version out; out=$(begin "$asset")
+  say "building $asset"
+  run_ticking "$asset" go_build "$here/cert-manager" "$out" . cert-manager "" "" "-N -l -dwarf=false"
+  cp -r --no-preserve=mode "$go_caches/modules/github.com/cert-manager/cert-manager@v$cert_manager_version/deploy/crds" "$out/crds"
+  whole "$asset" "$out"
+}
+
 # The crate's binary of the same name, in OUT. The environment of an outer cargo must not leak in.
 install_crate() { # install_crate CRATE VERSION OUT OPTIMIZATION [CARGO-ARGUMENT...]
   local crate=$1 version=$2 out=$3 optimization=$4 lto=off; shift 4
@@ -231,6 +241,7 @@ for asset in "${todo[@]}"; do
     "controlplane-$kube_version") controlplane "$kube_version" "$here/controlplane" $controlplane_commands ;;
     "controlplane-$oldest_version") controlplane "$oldest_version" "$here/controlplane/oldest" $oldest_commands ;;
     prometheus-*) prometheus ;;
+    cert-manager-*) cert_manager ;;
     # No Go from here on.
     garage-*) rm -rf "$go_caches"; garage "${asset#garage-}" ;;
     *) crate "${asset%-*}" ;;

@@ -9,6 +9,7 @@ oldest_garage=2.0.0
 prometheus_version=3.13.5 # of the module in tests/prometheus, which calls it v0.313.5
 # Compiled for `make soak`.
 oldest_version=1.34.4
+cert_manager_version=1.21.3 # of the module in tests/cert-manager
 
 # The suite on real kubelets runs the oldest release that the chart accepts.
 oldest_supported_kubernetes=1.30.3

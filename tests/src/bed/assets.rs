@@ -12,6 +12,8 @@ pub const OLDEST_KUBERNETES: &str = "1.34.4";
 pub const GARAGE: &str = "2.5.0";
 /// The Prometheus that runs the chart's queries, and whose promtool judges its alerts.
 pub const PROMETHEUS: &str = "3.13.5";
+/// The cert-manager that `make soak` tests with.
+pub const CERT_MANAGER: &str = "1.21.3";
 /// The mdBook that builds the documentation.
 pub const MDBOOK: &str = "0.5.2";
 /// The oldest Garage that the product supports.
@@ -63,6 +65,16 @@ pub fn optimized_garage() -> Result<PathBuf> {
 /// A binary of Prometheus: `promtool` or `prometheus`.
 pub fn prometheus(binary: &str) -> Result<PathBuf> {
     whole(&format!("prometheus-{PROMETHEUS}"), binary)
+}
+
+/// The program `cert-manager`, or its directory `crds`; built by `tests/assets.sh cert-manager`.
+pub fn cert_manager(file: &str) -> Result<PathBuf> {
+    whole(&format!("cert-manager-{CERT_MANAGER}"), file).map_err(|error| match error {
+        Error::NoAsset(path) => {
+            Error::other(format!("{} is missing: run `tests/assets.sh cert-manager`", path.display()))
+        }
+        other => other,
+    })
 }
 
 /// `mdbook`.

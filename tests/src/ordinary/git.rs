@@ -91,7 +91,8 @@ fn cluster(site: &Site, shape: &Shape, members: usize) -> Value {
 }
 
 impl Manifests {
-    /// A site with two applications. `photos` has a derived key. `orders` has an imported key and a retained bucket.
+    /// A site with two applications. `photos` has a derived key. `orders` has a retained bucket, and an imported key that
+    /// may also read `photos`.
     pub(super) fn new(site: &Site, shape: &Shape, members: &[String]) -> Self {
         let (namespace, shop) = (site.namespace.as_str(), namespace_of(site, "orders"));
         let mut all: Vec<Value> = [namespace, &shop]
@@ -106,7 +107,7 @@ impl Manifests {
             GRANT,
             namespace,
             "shop",
-            &json!({"from": from, "to": [{"kind": CLUSTER, "name": SITE}]}),
+            &json!({"from": from, "to": [{"kind": CLUSTER, "name": SITE}, {"kind": BUCKET}]}),
         ));
         all.push(cluster(site, shape, members.len()));
         all.extend(members.iter().filter(|_| shape.has(Trait::Written)).map(|name| garage_node(site, name)));
@@ -119,6 +120,8 @@ impl Manifests {
             });
             if app == "orders" {
                 bucket["deletionPolicy"] = json!("Retain");
+                let shared = json!({"bucketRef": {"name": "photos", "namespace": namespace}, "read": true});
+                key["bucketPermissions"] = json!([key["bucketPermissions"][0], shared]);
                 key["importKey"] = json!({"secretRef": {"name": "login"}});
             }
             all.extend(

@@ -37,10 +37,12 @@ async fn rename_bucket(world: &mut World, mut pick: Pick) -> Result<()> {
     let Some(name) = next_name(world, BUCKET, app) else { return Ok(()) };
     let edit = |git: &mut Manifests| {
         rename(git, BUCKET, app, &name);
-        git.each(KEY, app, |key| {
-            if let Some(reference) = key.pointer_mut("/spec/bucketPermissions/0/bucketRef/name") {
-                *reference = json!(name);
-            }
+        git.each(KEY, "", |key| {
+            let permissions = key["spec"]["bucketPermissions"].as_array_mut().into_iter().flatten();
+            let references = permissions.map(|permission| &mut permission["bucketRef"]["name"]);
+            references
+                .filter(|old| old.as_str().is_some_and(|old| old.starts_with(app)))
+                .for_each(|old| *old = json!(name));
         });
     };
     world.commit_in_order(Intent::Meant, pick.coin(), edit).await.map(drop)
@@ -71,20 +73,17 @@ async fn is_operating(world: &World) -> Result<bool> {
     Ok(is_up && world.has_site() && world.is_true("Ready").await?)
 }
 
-/// The application's current credentials must stop working. Returns whether they did.
-async fn expect_refusal(world: &World, name: &str, after: &str) -> Result<bool> {
+/// The current credentials of an application must stop working for a bucket.
+async fn expect_refusal(world: &World, name: &str, bucket: &str, after: &str) -> Result<()> {
     let clients = world.clients()?;
-    let Some(app) = clients.apps().into_iter().find(|app| app.name == name) else { return Ok(false) };
-    if !is_operating(world).await? {
-        return Ok(false);
-    }
-    let refusal = world.retry(2 * MINUTE, || clients.is_refused(name, &app.credentials)).await;
-    if let Err(error) = &refusal
+    if let Some(app) = clients.apps().into_iter().find(|app| app.name == name)
+        && is_operating(world).await?
+        && let Err(error) = world.retry(2 * MINUTE, || clients.is_refused(bucket, &app.credentials)).await
         && is_operating(world).await?
     {
         world.judge.fail(Invariant::Credentials, format!("two minutes after {after}, {error}"));
     }
-    Ok(refusal.is_ok())
+    Ok(())
 }
 
 /// Only the derived key: Garage never accepts the ID of a deleted imported key again.
@@ -92,15 +91,15 @@ async fn prune_key(world: &mut World, _: Pick) -> Result<()> {
     let exists = world.applied.get(KEY, "photos").is_some();
     world.clients()?.change_app("photos", |app| app.expected = Expected::Replaced);
     if exists && world.commit(Intent::Mistake, |git| git.remove(KEY, "photos")).await? {
-        expect_refusal(world, "photos", "the deletion of its GarageKey").await?;
+        expect_refusal(world, "photos", "photos", "the deletion of its GarageKey").await?;
     }
     Ok(())
 }
 
+/// The key keeps the bucket of its own namespace.
 async fn withdraw_grant(world: &mut World, _: Pick) -> Result<()> {
-    interrupt(world, "orders")?;
     if world.commit(Intent::Mistake, |git| git.remove(GRANT, "")).await? {
-        expect_refusal(world, "orders", "the deletion of the grant").await?;
+        expect_refusal(world, "orders", "photos", "the deletion of the grant").await?;
     }
     Ok(())
 }
@@ -111,7 +110,7 @@ async fn remove_permission(world: &mut World, mut pick: Pick) -> Result<()> {
     if world.applied.get(KEY, app).is_some()
         && world.commit(Intent::Mistake, |git| git.merge(KEY, app, &patch)).await?
     {
-        expect_refusal(world, app, "the removal of the permission").await?;
+        expect_refusal(world, app, app, "the removal of the permission").await?;
     }
     Ok(())
 }

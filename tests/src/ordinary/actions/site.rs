@@ -87,7 +87,7 @@ async fn lose_namespace(world: &mut World, mut pick: Pick) -> Result<()> {
     }
     world.restore_nodes().await?;
     let kinds = "secrets,configmaps,pvc,services,statefulsets,daemonsets,pdb,garagereferencegrants,garageclusters,garagenodes,garagebuckets,garagekeys";
-    let unbound = r#"del(.spec.clusterIP | select(. != "None")) | del(.spec.clusterIPs) | del(.metadata.annotations // {} | .["pv.kubernetes.io/bind-completed"])"#;
+    let unbound = r#"del(.spec.clusterIP | select(. != "None")) | del(.spec.clusterIPs) | del(.metadata.annotations["pv.kubernetes.io/bind-completed"])"#;
     let volumes = format!(
         r#"kubectl get pv -l bed/site={namespace} -o json | jq -r '.items[] | select(.status.phase == "Bound") | .metadata.name'"#
     );
