@@ -85,7 +85,8 @@ impl Judge {
         let is_comment = line.trim_start().starts_with('#');
         let time =
             if is_comment { format!(" [{} s]", self.begun.elapsed().as_secs()) } else { String::new() };
-        self.lock().script.push(format!("{line}{time}"));
+        let line = if is_comment { format!("{line:.600}") } else { line.to_owned() };
+        self.lock().script.push(line + &time);
     }
 
     pub(super) fn note_refusal(&self, error: &Error) {

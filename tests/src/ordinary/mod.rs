@@ -112,9 +112,7 @@ impl Player {
             let mut world = World::new(self.bed.clone(), lane.clone(), &plan)?;
             let played = play(&mut world, &plan).await;
             let fault = world.judge.fault().or_else(|| played.err().map(Fault::of_the_test));
-            if fault.is_some() {
-                world.keep_evidence(&bed::beside_the_program("bed-logs").join("ordinary")).await?;
-            }
+            world.keep_evidence(&bed::beside_the_program("bed-logs").join("ordinary")).await?;
             let outcome = Outcome { plan, fault, script: world.judge.script(), took: begun.elapsed() };
             println!("{outcome}");
             outcomes.push(outcome);
@@ -137,37 +135,38 @@ pub fn verdict(outcomes: &[Outcome]) -> Result<()> {
 
 async fn play(world: &mut World, plan: &Plan) -> Result<()> {
     world.begin().await?;
-    // All sites share the operator. A plan that disturbs it takes its steps alone, so that no other plan depends on that.
-    let operator = world.lane.operator.clone();
-    let turn = if plan.disturbs_the_operator() {
-        (None, Some(operator.write().await))
-    } else {
-        (Some(operator.read().await), None)
-    };
     let taken = take_steps(world, plan).await;
     world.restore_operator().await?;
-    drop(turn);
     taken?;
     if world.judge.fault().is_none() {
         recovery::recover(world).await?;
     }
     if world.judge.fault().is_none() {
+        let _turn = world.lane.operator.clone().read_owned().await;
         judge::at_the_end(world).await?;
     }
     Ok(())
 }
 
+/// All sites share the operator, so no other plan takes a step while this one disturbs it. An outage lasts for two steps.
 async fn take_steps(world: &mut World, plan: &Plan) -> Result<()> {
+    let (operator, mut steps_without_operator) = (world.lane.operator.clone(), 0);
     for step in &plan.steps {
         if world.judge.fault().is_some() {
             break;
         }
+        let is_alone = world.is_operator_down() || step.disturbs_the_operator();
+        let _turn = if is_alone { None } else { Some(operator.read().await) };
         world.judge.note(&format!("\n# {step}"));
         world.notice_removal().await?;
         let mut pick = step.pick;
         let pause = *pick.of(&[0, 5, 20]);
         (step.action.run)(world, pick).await?;
         world.pause(pause).await;
+        steps_without_operator = if world.is_operator_down() { steps_without_operator + 1 } else { 0 };
+        if steps_without_operator > 2 {
+            world.restore_operator().await?;
+        }
     }
     // The operator gets time to do harm before the mistakes are undone.
     sleep(Duration::from_secs(15)).await;

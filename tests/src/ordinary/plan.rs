@@ -99,6 +99,12 @@ pub(super) struct Step {
     pub(super) pick: Pick,
 }
 
+impl Step {
+    pub(super) fn disturbs_the_operator(&self) -> bool {
+        Topic::Operator.actions().iter().any(|one| one.name == self.action.name)
+    }
+}
+
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.action.name, self.pick.0)
@@ -120,21 +126,19 @@ impl Plan {
     pub fn of_seed(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let shape = Shape::random(&mut rng);
-        let mut topics: Vec<Topic> = Topic::OF_THE_SITE.choose_multiple(&mut rng, 2).copied().collect();
-        topics.extend(rng.random_bool(0.2).then_some(Topic::Operator));
+        let topics: Vec<Topic> = Topic::OF_THE_SITE.choose_multiple(&mut rng, 2).copied().collect();
         let opening = rng.random_bool(0.5).then_some(Topic::Operations);
         let count = rng.random_range(4..=7);
-        let drawn: Vec<Topic> = (0..count).map(|_| topics[rng.random_range(0..topics.len())]).collect();
+        let mut drawn: Vec<Topic> = (0..count).map(|_| topics[rng.random_range(0..topics.len())]).collect();
+        if rng.random_bool(0.2) {
+            drawn.insert(rng.random_range(0..count), Topic::Operator);
+        }
         let steps = opening.into_iter().chain(drawn).filter_map(|topic| {
             let possible: Vec<&Action> =
                 topic.actions().iter().filter(|action| (action.fits)(&shape)).collect();
             Some(Step { action: possible.choose(&mut rng)?, pick: Pick(rng.random_range(0..1000)) })
         });
         Self { seed: Some(seed), steps: steps.collect(), shape }
-    }
-
-    pub(super) fn disturbs_the_operator(&self) -> bool {
-        self.steps.iter().any(|step| Topic::Operator.actions().iter().any(|one| one.name == step.action.name))
     }
 
     /// The plans that lack a half of the steps, and then those that lack one step.

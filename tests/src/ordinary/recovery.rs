@@ -84,7 +84,7 @@ fn remedies(text: &str, damaged: Option<&str>, leaving: Option<&str>) -> Vec<Rem
 }
 
 async fn report(world: &World) -> Result<Report> {
-    let mut report = Report { is_calm: !world.lacks_an_object().await, ..Report::default() };
+    let mut report = Report { is_calm: true, ..Report::default() };
     for namespace in [world.site.namespace.clone(), namespace_of(&world.site, "orders")] {
         let list = world.json(&format!("garageclusters,garagebuckets,garagekeys -n {namespace}")).await?;
         for object in list["items"].as_array().into_iter().flatten() {
@@ -95,7 +95,10 @@ async fn report(world: &World) -> Result<Report> {
                     ["type", "reason", "message"].map(|field| text_of(&condition[field]));
                 let is_true = condition["status"] == "True";
                 is_ready |= kind == "Ready" && is_true;
-                report.is_calm &= is_true || !["StorageRolloutReady", "NodeLocalPoolsReady"].contains(&kind);
+                // Members with an older configuration work, and their restart is left to the administrator.
+                let is_optional = message.contains("the rollout waits for the next change");
+                report.is_calm &=
+                    is_true || is_optional || !["StorageRolloutReady", "NodeLocalPoolsReady"].contains(&kind);
                 report.reasons += &format!("{name} {kind} {reason}; ");
                 report.text += &format!("{name}: {kind} {reason}: {message}\n");
             }
@@ -125,18 +128,19 @@ async fn apply(world: &mut World, remedy: &Remedy) -> Result<()> {
             if operations::take_out(world, member, false).await? {
                 operations::swap(world, member, "all").await?;
             }
-            world.undo.push(release(world));
             Ok(())
         }
     }
 }
 
-fn release(world: &World) -> String {
-    format!("kubectl holdfast release -n {} {SITE}", world.site.namespace)
-}
-
-/// Runs the commands that undo a step, and keeps those that fail for the next round.
+/// Releases a hold, runs the commands that undo a step, and keeps those that fail for the next round.
 async fn undo(world: &mut World) -> Result<()> {
+    if world.cluster().await?["metadata"]["annotations"]
+        .get("garage.rajsingh.info/node-local-out-of-service")
+        .is_some()
+    {
+        world.holdfast("release", "").await?;
+    }
     for line in std::mem::take(&mut world.undo) {
         if world.run(&line).await?.is_none() {
             world.undo.push(line);
@@ -181,7 +185,6 @@ async fn delete_kept_volumes(world: &World) -> Result<()> {
 pub(super) async fn recover(world: &mut World) -> Result<()> {
     world.judge.note("\n# The mistakes are undone.");
     world.restore_nodes().await?;
-    world.undo.push(release(world));
     let (mut is_reverted, mut is_requested) = (false, false);
     let (mut due, mut reasons) = (BTreeMap::<Remedy, Instant>::new(), String::new());
     let (mut stuck_at, mut deadline) = (Instant::now() + STUCK, Instant::now() + AT_MOST);
@@ -199,7 +202,11 @@ pub(super) async fn recover(world: &mut World) -> Result<()> {
         if report.reasons != reasons {
             (reasons, stuck_at) = (report.reasons, Instant::now() + STUCK);
         }
-        if report.is_calm && is_reverted && prove(world, &mut is_requested).await? {
+        if report.is_calm
+            && is_reverted
+            && prove(world, &mut is_requested).await?
+            && !world.lacks_an_object().await
+        {
             world.judge.note("# the site is proven");
             world.notice_removal().await?;
             return delete_kept_volumes(world).await;
@@ -224,7 +231,7 @@ pub(super) async fn recover(world: &mut World) -> Result<()> {
                 due.insert(remedy, Instant::now() + AGAIN);
             }
         }
-        sleep(MINUTE / 10).await;
+        sleep(MINUTE / 6).await;
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use serde_json::Value;
-use tokio::sync::RwLock;
+use tokio::sync::{OwnedRwLockWriteGuard, RwLock};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -36,7 +36,7 @@ const SET_UP_WITHIN: Duration = Duration::from_secs(1200);
 #[derive(Clone)]
 pub(super) struct Lane {
     pub(super) nodes: Vec<String>,
-    /// Locked for writing while a plan may disturb the operator.
+    /// Locked for writing while a plan disturbs the operator.
     pub(super) operator: Arc<RwLock<()>>,
 }
 
@@ -80,7 +80,8 @@ pub(super) struct World {
     pub(super) tokens: Vec<String>,
     /// Commands that undo what is not in Git.
     pub(super) undo: Vec<String>,
-    pub(super) is_operator_down: bool,
+    /// Held while a step has taken the operator away.
+    outage: Option<OwnedRwLockWriteGuard<()>>,
     /// By this time, the manual promises that the operator has noticed every step so far.
     noticed_at: Instant,
 }
@@ -115,7 +116,7 @@ impl World {
             removed: BTreeSet::new(),
             first_roles: BTreeSet::new(),
             undo: Vec::new(),
-            is_operator_down: false,
+            outage: None,
             noticed_at: Instant::now(),
             bed,
             lane,
@@ -440,16 +441,28 @@ impl World {
         self.site.role_ids(members.first().ok_or_else(|| Error::other("no member runs"))?).await
     }
 
+    /// Waits until no other plan is in the middle of a step.
+    pub(super) async fn begin_outage(&mut self) {
+        if self.outage.is_none() {
+            self.outage = Some(self.lane.operator.clone().write_owned().await);
+        }
+    }
+
+    pub(super) fn is_operator_down(&self) -> bool {
+        self.outage.is_some()
+    }
+
     /// Installs or starts the operator again, if a step has taken it away.
     pub(super) async fn restore_operator(&mut self) -> Result<()> {
-        if self.is_operator_down { self.install_operator(&[]).await } else { Ok(()) }
+        if self.is_operator_down() { self.install_operator(&[]).await } else { Ok(()) }
     }
 
     pub(super) async fn install_operator(&mut self, set: &[&str]) -> Result<()> {
+        self.begin_outage().await;
         let values: String = set.iter().flat_map(|value| [" --set ", value]).collect();
         self.judge.note(&format!("helm upgrade --install {NAMESPACE} charts/{NAMESPACE} -n {NAMESPACE} --force-conflicts --wait{values}"));
         self.bed.reinstall(set).await?;
-        self.is_operator_down = false;
+        self.outage = None;
         self.noticed_within(MINUTE);
         Ok(())
     }
@@ -462,7 +475,7 @@ impl World {
         bed::logs_below(&self.bed.logs.join("pods")).into_iter().filter(|(name, _)| is_wanted(name)).collect()
     }
 
-    /// Saves the script, the objects and the logs of a failed run in a directory of its own.
+    /// Saves the script, the objects and the logs of a run in a directory of its own.
     pub(super) async fn keep_evidence(&self, parent: &Path) -> Result<()> {
         let (namespace, to) = (&self.site.namespace, parent.join(&self.site.namespace));
         std::fs::create_dir_all(&to).doing(|| format!("making {}", to.display()))?;

@@ -67,7 +67,7 @@ async fn prune_bucket(world: &mut World, mut pick: Pick) -> Result<()> {
 
 /// Whether the operator can be expected to change something in Garage now.
 async fn is_operating(world: &World) -> Result<bool> {
-    let is_up = !world.is_operator_down
+    let is_up = !world.is_operator_down()
         && world.clients()?.have_quorum()
         && world.spec("/maintenance/suspended") != true;
     Ok(is_up && world.has_site() && world.is_true("Ready").await?)

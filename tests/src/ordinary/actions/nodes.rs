@@ -24,7 +24,7 @@ async fn drain_node(world: &mut World, node: &str) -> Result<bool> {
     world.await_notice().await;
     let is_guarded = world.spec("/storage/podDisruptionBudget/enabled") == true
         || ["Stopped", "SafeToService"].contains(&world.reason("NodeLocalOutOfService").await?.as_str());
-    if world.is_operator_down || !is_guarded {
+    if world.is_operator_down() || !is_guarded {
         world.clients()?.force();
     }
     let line = format!("kubectl drain {node} --ignore-daemonsets --delete-emptydir-data --timeout=12s");

@@ -28,7 +28,7 @@ async fn verify(world: &mut World, _: Pick) -> Result<()> {
 /// Holds a member, after a proof or without one. Returns whether the operator then says that it is out of service.
 pub(in super::super) async fn take_out(world: &mut World, member: &str, is_verified: bool) -> Result<bool> {
     world.await_notice().await;
-    if is_verified && world.holdfast("verify", "").await? {
+    if is_verified && world.holdfast("verify", "").await? && world.is_true("Ready").await? {
         world.holdfast("wait", "--timeout 3m").await?;
     }
     if !world
@@ -40,7 +40,7 @@ pub(in super::super) async fn take_out(world: &mut World, member: &str, is_verif
     if world.damaged.as_deref() == Some(member) {
         world.provisioner.give_up(world.doomed.clone());
     }
-    let is_safe = world.holdfast("wait", "--for hold --timeout 90s").await?;
+    let is_safe = world.holdfast("wait", "--for hold --timeout 1m").await?;
     Ok(is_safe || !is_verified && world.reason("NodeLocalOutOfService").await? == "Stopped")
 }
 

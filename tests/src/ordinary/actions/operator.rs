@@ -1,7 +1,7 @@
-//! What happens to the operator. A plan with one of these actions takes its steps while no other plan does.
+//! What happens to the operator.
 
 use super::super::plan::Pick;
-use super::super::world::{MINUTE, World};
+use super::super::world::World;
 use super::{Action, any};
 use crate::error::Result;
 use crate::product::NAMESPACE;
@@ -14,14 +14,14 @@ pub(super) const ALL: &[Action] = &[
 ];
 
 async fn stop(world: &mut World, _: Pick) -> Result<()> {
-    world.is_operator_down = true;
+    world.begin_outage().await;
     world.run(&format!("kubectl -n {NAMESPACE} scale deployment {NAMESPACE} --replicas=0")).await?;
     world.pause(10).await;
     Ok(())
 }
 
 async fn uninstall(world: &mut World, _: Pick) -> Result<()> {
-    world.is_operator_down = true;
+    world.begin_outage().await;
     world.judge.note(&format!("helm uninstall {NAMESPACE} -n {NAMESPACE} --ignore-not-found --wait"));
     world
         .bed
@@ -36,10 +36,7 @@ async fn upgrade(world: &mut World, mut pick: Pick) -> Result<()> {
 }
 
 async fn restart(world: &mut World, _: Pick) -> Result<()> {
+    world.begin_outage().await;
     world.run(&format!("kubectl -n {NAMESPACE} delete pods --all --grace-period=1")).await?;
-    if !world.is_operator_down {
-        world.bed.wait_serving(5 * MINUTE).await?;
-    }
-    world.noticed_within(MINUTE);
-    Ok(())
+    world.restore_operator().await
 }

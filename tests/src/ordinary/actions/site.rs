@@ -22,6 +22,10 @@ pub(super) const ALL: &[Action] = &[
 /// What a backup tool leaves out of an object.
 const STRIP: &str = "del(.status, (.metadata | .uid, .resourceVersion, .ownerReferences, .managedFields, .creationTimestamp))";
 
+/// Like Velero, so that Flux can still remove the fields that it had set.
+const RESTORE_FIELD_OWNERS: &str = r#"jq -r '.items[] | select(.kind | startswith("Garage")) | .kind as $kind | .metadata
+  | "kubectl -n \(.namespace) patch \($kind) \(.name) --type=merge -p \({metadata: {managedFields}} | tojson | @sh)"' whole.json | sh"#;
+
 /// Makes sure that the deletion of the site does not ask for its claims, and announces the outage.
 async fn prepare_deletion(world: &mut World) -> Result<bool> {
     let retain = json!({"storage": {"pvcRetentionPolicy": {"whenDeleted": "Retain"}}});
@@ -82,7 +86,7 @@ async fn lose_namespace(world: &mut World, mut pick: Pick) -> Result<()> {
     let is_excluded = world.shape.has(Trait::Group)
         && world.applied.get("PersistentVolumeClaim", "").is_some()
         || !world.doomed.is_empty();
-    if is_excluded || world.is_operator_down || !prepare_deletion(world).await? {
+    if is_excluded || world.is_operator_down() || !prepare_deletion(world).await? {
         return Ok(());
     }
     world.restore_nodes().await?;
@@ -93,7 +97,7 @@ async fn lose_namespace(world: &mut World, mut pick: Pick) -> Result<()> {
     );
     world.must(&format!(
         r#"set -e
-kubectl -n {namespace} get {kinds} -o json |
+kubectl -n {namespace} get {kinds} -o json --show-managed-fields | tee whole.json |
   jq '.items |= map(select(.metadata.name != "kube-root-ca.crt" and .metadata.deletionTimestamp == null) | {STRIP} | {unbound})' >backup.json
 {volumes} >volumes.txt
 for volume in $(cat volumes.txt); do kubectl patch pv $volume -p '{{"spec":{{"persistentVolumeReclaimPolicy":"Retain"}}}}'; done
@@ -111,6 +115,7 @@ kubectl delete namespace {namespace} --wait=false"#
         .await?;
     if from_backup {
         world.run(&format!("kubectl create namespace {namespace} && kubectl create -f backup.json")).await?;
+        world.run(RESTORE_FIELD_OWNERS).await?;
     }
     world.reconcile().await?;
     world.await_return().await

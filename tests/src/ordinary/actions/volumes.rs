@@ -33,7 +33,7 @@ async fn delete_claims(world: &mut World, mut pick: Pick) -> Result<()> {
     let is_planned = world.leaving.is_some()
         || world.cluster().await?["metadata"]["annotations"].to_string().contains(&member);
     let is_same = pod.zip(world.pod_of(&member).await?).is_some_and(|(before, now)| before.uid == now.uid);
-    if is_same && !is_planned && !world.is_operator_down && world.has_site() {
+    if is_same && !is_planned && !world.is_operator_down() && world.has_site() {
         world.provisioner.keep(&volumes);
         world.doomed = volumes;
     }
