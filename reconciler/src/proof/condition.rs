@@ -33,8 +33,12 @@ pub(super) fn not_observed(what: &str, previous: Option<&Redundancy>) -> Conditi
     Condition::unknown(Reason::NotObserved, message)
 }
 
-/// A federated site has to say whether it is the Writer.
-pub(super) fn site_role_unset() -> Condition {
+/// A federated site has to say whether it is the Writer. A site that was created again while it is suspended only looks federated,
+/// because it has not yet recognized any role as its own.
+pub(super) fn site_role_unset(facts: &super::facts::Facts<'_>) -> Condition {
+    if let Some(busy) = facts.site.busy.as_ref().filter(|_| facts.local.is_empty()) {
+        return Condition::unknown(Reason::PreconditionsNotMet, busy.what.clone());
+    }
     Condition::unknown(
         Reason::SiteRoleUnset,
         "this site is federated and spec.layoutManagement.siteRole is not set: set Writer on exactly one site \

@@ -154,7 +154,7 @@ pub fn step(
     if facts.federated && site.site_role == SiteRole::Unset {
         return Step {
             redundancy: Some(progress::without_verification(&facts, previous, coordination.record, settings)),
-            condition: Some(condition::site_role_unset()),
+            condition: Some(condition::site_role_unset(&facts)),
             actions: Vec::new(),
             made_up_after,
         };

@@ -28,6 +28,17 @@ fn a_federated_site_without_a_role_runs_nothing_and_says_what_to_set() {
 }
 
 #[test]
+fn a_suspended_site_that_knows_no_member_yet_is_not_called_federated() {
+    let mut w = federated(SiteRole::Unset);
+    w.site.busy = Some(Busy { what: "maintenance.suspended is set".to_owned(), moves_data: false });
+    w.run(120, 60).unwrap();
+    assert_eq!(w.reason(), "SiteRoleUnset");
+    w.site.members = Some(Vec::new());
+    w.run(120, 60).unwrap();
+    assert_eq!((w.reason(), w.launched), ("PreconditionsNotMet", 0));
+}
+
+#[test]
 fn a_writer_never_repairs_nodes_declared_as_external_even_with_its_own_uid_tag() {
     let mut w = federated(SiteRole::Writer);
     let outside = w.garage.nodes[2].id;
