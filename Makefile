@@ -49,7 +49,7 @@ ifneq ($(filter kubelet%,$(NAME)),)
 	@if tests/cluster/run --check-host >/dev/null; then tests/cluster/programs && tests/assets.sh garage; fi
 else
 	@tests/needs.sh test
-	@tests/assets.sh $(if $(filter recovery,$(NAME)),bench)
+	@tests/assets.sh $(if $(filter recovery,$(NAME)),bench)$(if $(filter cert_manager,$(NAME)),cert-manager)
 endif
 	@cargo build --locked --workspace --bins --test $(NAME)
 	@cargo test --locked --workspace --test $(NAME) -- $(TEST)
@@ -111,8 +111,16 @@ bench-buckets: ## Measure only buckets and keys, with a release build or PROGRAM
 	  HOLDFAST_PROGRAM=$(or $(PROGRAM),$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/release/garage-holdfast) \
 	  cargo test --locked --workspace --test buckets -- --nocapture
 
+.PHONY: ordinary
+ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (default 30) from SEED; PLAN replays a failure
+	@tests/needs.sh test
+	@tests/assets.sh demo
+	@cargo build --locked --workspace --bins
+	@"$(TARGET)/debug/holdfast-bed" ordinary --minutes $(or $(MINUTES),30) --seed $(or $(SEED),1) $(if $(PLAN),--plan '$(PLAN)')
+
 # Each part takes at most an hour on two cores and needs no other. A part that fails does not keep the later ones from running.
-SOAK_PARTS := disruptions simulation memory rollouts removals refills clients standalone proofs waits rebuilds kubelets
+SOAK_PARTS := ordinary disruptions simulation memory rollouts disks removals refills clients standalone proofs waits rebuilds kubelets \
+  compatibility
 SUITES := cargo test --locked --workspace --no-fail-fast
 
 .PHONY: soak $(addprefix soak-,$(SOAK_PARTS))
@@ -122,6 +130,9 @@ soak: ## Run what is too long for every commit (PART runs one part of at most an
 	@tests/assets.sh
 	@cargo build --locked --workspace --bins --tests
 	@$(MAKE) --no-print-directory --keep-going --jobs=1 $(addprefix soak-,$(or $(PART),$(SOAK_PARTS)))
+
+soak-ordinary:
+	@"$(TARGET)/debug/holdfast-bed" ordinary --minutes $(or $(MINUTES),30) --seed $(or $(SEED),1)000 --shorten 0
 
 soak-disruptions:
 	@"$(TARGET)/debug/holdfast-bed" soak --minutes $(or $(MINUTES),30) --seed $(or $(SEED),1)
@@ -133,9 +144,12 @@ soak-simulation:
 soak-memory:
 	HOLDFAST_MEMORY_SECONDS=$$(( $(or $(MINUTES),30) * 60 )) $(SUITES) --test memory
 
-# The next four parts include every suite on the simulated kubelet of which tests/run.sh runs only some tests.
+# The next five parts include every suite on the simulated kubelet of which tests/run.sh runs only some tests.
 soak-rollouts:
-	$(SUITES) --test rolls --test night --test broken
+	$(SUITES) --test rolls
+
+soak-disks:
+	$(SUITES) --test night --test broken
 
 soak-removals:
 	$(SUITES) --test removal --test federation
@@ -165,5 +179,10 @@ soak-rebuilds:
 soak-kubelets:
 	$(MAKE) suite NAME=kubelet_claims
 	HOLDFAST_KUBERNETES=1.34.3 $(MAKE) suite NAME=kubelet
+
+soak-compatibility:
 	@tests/assets.sh oldest
 	HOLDFAST_KUBERNETES=1.34.4 $(SUITES) --test site -- the_crds_are_accepted
+	@tests/assets.sh cert-manager
+	$(SUITES) --test cert_manager
+	tests/oldest-rust.sh

@@ -1,4 +1,4 @@
-# A tag v1.2.3 publishes a release once the tests pass: the image for both architectures with an SBOM, the chart, and both
+# A tag v1.2.3 publishes a release once the tests and the soak pass: the image for both architectures with an SBOM, the chart, and both
 # programs for Linux and macOS with checksums and a Krew manifest. Signatures are keyless, with this workflow as the identity.
 # docs/src/security.md shows how to verify them.
 name: release
@@ -27,6 +27,10 @@ jobs:
   test:
     needs: version
     uses: ./.github/workflows/ci.yaml
+
+  soak:
+    needs: version
+    uses: ./.github/workflows/soak.yaml
 
   programs:
     needs: version
@@ -62,7 +66,7 @@ jobs:
 
   # The first job that writes to the registry.
   build:
-    needs: [test, programs]
+    needs: [test, soak, programs]
     strategy:
       matrix:
         include:

@@ -4,6 +4,8 @@ on:
   schedule:
     - cron: "41 1 * * 6"
   workflow_dispatch:
+  # A release needs every part.
+  workflow_call:
 
 permissions:
   contents: read
@@ -13,15 +15,31 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [disruptions, suites, proofs, rebuilds, kubelets]
+        part:
+          - ordinary
+          - disruptions
+          - simulation
+          - memory
+          - rollouts
+          - disks
+          - removals
+          - refills
+          - clients
+          - standalone
+          - proofs
+          - waits
+          - rebuilds
+          - kubelets
+          - compatibility
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    # An hour for the part, and the rest for a cache without programs.
+    timeout-minutes: 120
     env:
       HOLDFAST_KUBELET: required
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup
-      # Each run disrupts the site in another order. The log shows the seed.
+      # Each run takes other random steps. The log shows the seed.
       - run: make soak PART=${{ matrix.part }} MINUTES=30 SEED=${{ github.run_number }}
       - if: failure()
         uses: actions/upload-artifact@v4
