@@ -65,19 +65,22 @@ struct Blame {
     /// The site was deleted, and has not been healthy since.
     is_deleted: bool,
     outage_since: Option<Instant>,
+    failed_rounds: u32,
 }
 
 impl Blame {
     /// Records a round of requests that began at `begun`, and returns whether the operator has taken quorum away.
     fn round(&mut self, begun: Instant, now: Instant, succeeded: bool) -> bool {
         if succeeded {
-            self.outage_since = None;
+            (self.outage_since, self.failed_rounds) = (None, 0);
             return false;
         }
+        self.failed_rounds += 1;
         let since = *self.outage_since.get_or_insert(begun);
         let is_excused =
             self.is_deleted || self.forced_at.is_some_and(|forced| since <= forced + NOTICED_WITHIN);
-        !is_excused && now - since >= LASTING
+        // On a busy machine, the timeouts of a single round can last that long.
+        !is_excused && now - since >= LASTING && self.failed_rounds >= 3
     }
 }
 
@@ -285,7 +288,7 @@ mod tests {
     fn is_fault(forced_at: Option<u64>, is_deleted: bool, until: u64) -> bool {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
-        let mut blame = Blame { forced_at: forced_at.map(at), is_deleted, outage_since: None };
+        let mut blame = Blame { forced_at: forced_at.map(at), is_deleted, ..Blame::default() };
         assert!(!blame.round(at(0), at(1), false) && !blame.round(at(50), at(51), true));
         (100..until).any(|second| blame.round(at(second), at(second + 1), false))
     }

@@ -144,7 +144,7 @@ impl Manifests {
 
     pub(super) fn merge_pool(&mut self, patch: &Value) {
         self.each(CLUSTER, SITE, |cluster| {
-            json_patch::merge(&mut cluster["spec"]["storage"]["nodeLocalPools"][0], patch)
+            json_patch::merge(&mut cluster["spec"]["storage"]["nodeLocalPools"][0], patch);
         });
     }
 

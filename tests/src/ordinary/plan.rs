@@ -121,19 +121,22 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Each plan draws from only a few topics, because two related actions meet far more often that way than in a uniform draw. Half of
-    /// the plans begin with an operation, so that the other actions happen during it.
+    /// Each plan draws from only two topics, because related actions meet far more often that way than in a uniform draw. Some plans
+    /// begin with an operation, so that the other actions happen during it. In between and at the end, the test tries what is called safe.
     pub fn of_seed(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let shape = Shape::random(&mut rng);
         let topics: Vec<Topic> = Topic::OF_THE_SITE.choose_multiple(&mut rng, 2).copied().collect();
-        let opening = rng.random_bool(0.5).then_some(Topic::Operations);
-        let count = rng.random_range(4..=7);
-        let mut drawn: Vec<Topic> = (0..count).map(|_| topics[rng.random_range(0..topics.len())]).collect();
-        if rng.random_bool(0.2) {
-            drawn.insert(rng.random_range(0..count), Topic::Operator);
+        let mut drawn: Vec<Topic> = rng.random_bool(0.3).then_some(Topic::Operations).into_iter().collect();
+        for _ in 0..rng.random_range(3..=5) {
+            drawn.push(topics[rng.random_range(0..topics.len())]);
+            drawn.extend(rng.random_bool(0.2).then_some(Topic::Trust));
         }
-        let steps = opening.into_iter().chain(drawn).filter_map(|topic| {
+        if rng.random_bool(0.15) {
+            drawn.insert(rng.random_range(0..drawn.len()), Topic::Operator);
+        }
+        drawn.push(Topic::Trust);
+        let steps = drawn.into_iter().filter_map(|topic| {
             let possible: Vec<&Action> =
                 topic.actions().iter().filter(|action| (action.fits)(&shape)).collect();
             Some(Step { action: possible.choose(&mut rng)?, pick: Pick(rng.random_range(0..1000)) })

@@ -14,7 +14,7 @@ use crate::error::Result;
 use crate::times::sleep;
 
 /// A site is stuck if it reports the same reasons for this long.
-const STUCK: Duration = Duration::from_secs(6 * 60);
+const STUCK: Duration = Duration::from_secs(5 * 60);
 const AT_MOST: Duration = Duration::from_secs(25 * 60);
 /// Like a person, the test acts only on advice that stays for a while, and does not repeat itself at once.
 const STEADY: Duration = Duration::from_secs(20);
@@ -99,8 +99,8 @@ async fn report(world: &World) -> Result<Report> {
                 let is_optional = message.contains("the rollout waits for the next change");
                 report.is_calm &=
                     is_true || is_optional || !["StorageRolloutReady", "NodeLocalPoolsReady"].contains(&kind);
-                report.reasons += &format!("{name} {kind} {reason}; ");
-                report.text += &format!("{name}: {kind} {reason}: {message}\n");
+                report.reasons.extend([name, kind, reason]);
+                report.text.extend([name, ": ", kind, " ", reason, ": ", message, "\n"]);
             }
             let is_busy = object["metadata"].get("deletionTimestamp").is_some()
                 || !status["memberRemoval"]["current"].is_null();

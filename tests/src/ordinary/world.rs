@@ -248,7 +248,7 @@ impl World {
         loop {
             match attempt().await {
                 Err(_) if Instant::now() < deadline && self.judge.fault().is_none() => {
-                    sleep(Duration::from_secs(3)).await
+                    sleep(Duration::from_secs(3)).await;
                 }
                 result => return result,
             }
@@ -429,7 +429,7 @@ impl World {
     pub(super) async fn healthy_roles(&self) -> Result<BTreeSet<String>> {
         let members = self.site.members(&self.bed).await?;
         for member in &members {
-            let health = self.site.ask(member, "GetClusterHealth").await?;
+            let health = self.site_as_known_to(member).await?.ask(member, "GetClusterHealth").await?;
             if health["status"] != "healthy" || health["storageNodes"] != members.len() {
                 return Err(Error::other(format!(
                     "{} Pods run, and {} says {health}",
@@ -438,7 +438,19 @@ impl World {
                 )));
             }
         }
-        self.site.role_ids(members.first().ok_or_else(|| Error::other("no member runs"))?).await
+        let first = members.first().ok_or_else(|| Error::other("no member runs"))?;
+        self.site_as_known_to(first).await?.role_ids(first).await
+    }
+
+    /// The site with the admin token that a member accepts. Until its restart, that is an earlier one.
+    async fn site_as_known_to(&self, member: &Member) -> Result<Site> {
+        for token in self.tokens.iter().rev() {
+            let site = Site { token: token.clone(), ..self.site.clone() };
+            if site.ask(member, "GetClusterHealth").await.is_ok() {
+                return Ok(site);
+            }
+        }
+        Err(Error::other(format!("{} answers to none of the admin tokens", member.pod)))
     }
 
     /// Waits until no other plan is in the middle of a step.

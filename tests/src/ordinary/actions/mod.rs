@@ -22,6 +22,7 @@ mod nodes;
 pub(super) mod operations;
 mod operator;
 mod site;
+mod trust;
 pub(super) mod volumes;
 
 #[derive(Debug)]
@@ -40,10 +41,11 @@ pub(super) enum Topic {
     Edits,
     Access,
     Operator,
+    Trust,
 }
 
 impl Topic {
-    /// The topics whose actions leave other sites alone.
+    /// The topics of which a plan draws two.
     pub(super) const OF_THE_SITE: [Self; 6] =
         [Self::Operations, Self::Nodes, Self::Site, Self::Volumes, Self::Edits, Self::Access];
 
@@ -56,12 +58,13 @@ impl Topic {
             Self::Edits => edits::ALL,
             Self::Access => access::ALL,
             Self::Operator => operator::ALL,
+            Self::Trust => trust::ALL,
         }
     }
 }
 
 pub(super) fn all() -> impl Iterator<Item = &'static Action> {
-    Topic::OF_THE_SITE.into_iter().chain([Topic::Operator]).flat_map(Topic::actions)
+    Topic::OF_THE_SITE.into_iter().chain([Topic::Operator, Topic::Trust]).flat_map(Topic::actions)
 }
 
 fn any(_: &Shape) -> bool {
