@@ -166,7 +166,10 @@ impl Provisioner {
         let mut volumes = self.lock();
         let Some(volume) = volumes.all.remove(name) else { return Ok(()) };
         self.judge.note(&format!("# the provisioner erases {name}, the volume of {}", volume.claim));
-        if !volumes.given_up.contains(name) {
+        // The scheduler can ask for a volume just before the claim binds to a reserved one. Such a spare was never used.
+        let directory = self.bed.disks.path(&volume.node, &volume.path);
+        let is_used = std::fs::read_dir(directory).doing(|| format!("reading {name}"))?.next().is_some();
+        if is_used && !volumes.given_up.contains(name) {
             self.judge.fail(
                 Invariant::Data,
                 format!("the volume of claim {} was erased, and nobody asked for that", volume.claim),
