@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::actions::{operations, volumes};
 use super::git::namespace_of;
 use super::judge::Invariant;
-use super::world::{MINUTE, SITE, World};
-use crate::error::Result;
+use super::world::{MINUTE, SITE, World, is_removing};
+use crate::error::{Error, Result};
 use crate::times::sleep;
 
 /// A site is stuck if it reports the same reasons for this long.
@@ -44,6 +44,8 @@ enum Remedy {
     NewDisks(String),
     /// `kubectl holdfast remove --withdraw`.
     Withdraw(String),
+    /// The manual's steps for the blocks of uploads that an outage has interrupted.
+    CleanUpUploads,
 }
 
 /// The `kubectl` commands in a text that change something and need nothing filled in.
@@ -71,6 +73,9 @@ fn remedies(text: &str, damaged: Option<&str>, leaving: Option<&str>) -> Vec<Rem
             .filter(|_| says(&["MemberRemoved Refused"]))
             .map(|member| Remedy::Withdraw(member.to_owned())),
     );
+    // The manual allows that only after a proof has synced the metadata.
+    let is_synced = says(&["proof    Settling", "proof    ScanningBlocks"]);
+    all.extend((is_synced && says(&["FullyReplicated BlockErrors"])).then_some(Remedy::CleanUpUploads));
     let Some(member) = damaged.filter(|member| text.contains(member)).map(str::to_owned) else { return all };
     if says(&[&format!("do not restart {member}: its claim")]) {
         all.push(Remedy::Rescue(member));
@@ -103,7 +108,7 @@ async fn report(world: &World) -> Result<Report> {
                 report.text.extend([name, ": ", kind, " ", reason, ": ", message, "\n"]);
             }
             let is_busy = object["metadata"].get("deletionTimestamp").is_some()
-                || !status["memberRemoval"]["current"].is_null();
+                || is_removing(&status["memberRemoval"]);
             report.is_calm &= is_ready && !is_busy;
         }
     }
@@ -124,6 +129,7 @@ async fn apply(world: &mut World, remedy: &Remedy) -> Result<()> {
         Remedy::Rescue(member) => volumes::rescue(world, member).await,
         Remedy::Replace(member) => world.holdfast("replace", &format!("{member} --yes")).await.map(drop),
         Remedy::Withdraw(member) => world.holdfast("remove", &format!("{member} --withdraw")).await.map(drop),
+        Remedy::CleanUpUploads => clean_up_uploads(world).await,
         Remedy::NewDisks(member) => {
             if operations::take_out(world, member, false).await? {
                 operations::swap(world, member, "all").await?;
@@ -131,6 +137,16 @@ async fn apply(world: &mut World, remedy: &Remedy) -> Result<()> {
             Ok(())
         }
     }
+}
+
+async fn clean_up_uploads(world: &World) -> Result<()> {
+    let members = world.site.members(&world.bed).await?;
+    let member = members.first().ok_or_else(|| Error::other("no member runs"))?;
+    let site = world.site_as_known_to(member).await?;
+    let bucket = site.ask(member, "GetBucketInfo?globalAlias=witness").await?;
+    site.tell(member, "CleanupIncompleteUploads", json!({"bucketId": bucket["id"], "olderThanSecs": 40}))
+        .await?;
+    site.tell(member, "RetryBlockResync?node=*", json!({"all": true})).await.map(drop)
 }
 
 /// Releases a hold, runs the commands that undo a step, and keeps those that fail for the next round.

@@ -344,7 +344,7 @@ impl World {
             return Ok(());
         };
         let removal = &self.cluster().await?["status"]["memberRemoval"];
-        if removal["current"].is_null()
+        if !is_removing(removal)
             && removal["removed"].as_array().into_iter().flatten().any(|one| one["nodeId"] == *identity)
         {
             self.judge.note(&format!("# {member} is removed"));
@@ -443,7 +443,7 @@ impl World {
     }
 
     /// The site with the admin token that a member accepts. Until its restart, that is an earlier one.
-    async fn site_as_known_to(&self, member: &Member) -> Result<Site> {
+    pub(super) async fn site_as_known_to(&self, member: &Member) -> Result<Site> {
         for token in self.tokens.iter().rev() {
             let site = Site { token: token.clone(), ..self.site.clone() };
             if site.ask(member, "GetClusterHealth").await.is_ok() {
@@ -570,4 +570,9 @@ pub(super) fn member_name(shape: &Shape, lane: &Lane, index: usize) -> String {
     } else {
         format!("disk-{index}")
     }
+}
+
+/// Whether `status.memberRemoval` shows a removal that has not ended.
+pub(super) fn is_removing(removal: &Value) -> bool {
+    removal["current"]["phase"].as_str().is_some_and(|phase| !["Removed", "Withdrawn"].contains(&phase))
 }
