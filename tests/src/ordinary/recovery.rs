@@ -51,7 +51,7 @@ enum Remedy {
 /// The `kubectl` commands in a text that change something and need nothing filled in.
 fn printed_commands(text: &str) -> Vec<String> {
     let quoted = text.lines().flat_map(|line| line.split('`').skip(1).step_by(2));
-    let trailing = text.lines().filter_map(|line| Some(line.split_once("run: ")?.1));
+    let trailing = text.lines().filter_map(|line| line.split_once("run: ")?.1.split(". ").next());
     let changes = |command: &&str| {
         let words: Vec<&str> = command.split(' ').collect();
         let is_placeholder = |word: &&str| {
@@ -258,7 +258,7 @@ mod tests {
 
     #[test]
     fn only_complete_commands_that_change_something_are_followed() {
-        let text = "see `kubectl get pods`, or `kubectl delete pod POD`, then `kubectl -n a delete pod b`\nto keep it, run: kubectl patch x y";
+        let text = "see `kubectl get pods`, or `kubectl delete pod POD`, then `kubectl -n a delete pod b`\nto keep it, run: kubectl patch x y. It stays";
         assert_eq!(printed_commands(text), ["kubectl -n a delete pod b", "kubectl patch x y"]);
     }
 
