@@ -118,13 +118,13 @@ ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (de
 	@cargo build --locked --workspace --bins
 	@"$(TARGET)/debug/holdfast-bed" ordinary --minutes $(or $(MINUTES),30) --seed $(or $(SEED),1) $(if $(PLAN),--plan '$(PLAN)')
 
-# Each part takes at most an hour on two cores and needs no other. A part that fails does not keep the later ones from running.
+# Each part aims to end within an hour on two cores, and needs no other. A part that fails does not keep the later ones from running.
 SOAK_PARTS := ordinary disruptions simulation memory rollouts disks removals refills clients standalone proofs waits rebuilds kubelets \
   compatibility
 SUITES := cargo test --locked --workspace --no-fail-fast
 
 .PHONY: soak $(addprefix soak-,$(SOAK_PARTS))
-soak: ## Run what is too long for every commit (PART runs one part of at most an hour; MINUTES and SEED vary the random ones)
+soak: ## Run what is too long for every commit (PART runs one part; MINUTES and SEED vary the random ones)
 	@: $(if $(filter-out $(SOAK_PARTS),$(PART)),$(error PART must be one of: $(SOAK_PARTS)))
 	@tests/needs.sh soak
 	@tests/assets.sh
