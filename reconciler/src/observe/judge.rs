@@ -6,7 +6,8 @@ use std::fmt;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 
 use super::garage::{
-    BlockErrors, Core, GarageView, HistoryStatus, NodeState, Partition, Silence, StagedChange, Worker,
+    BlockErrors, Core, GarageView, HistoryStatus, NodeState, Partition, Silence, StagedChange, Tracker,
+    Worker,
 };
 #[allow(deprecated)]
 pub use crate::compat::items::reporting;
@@ -133,6 +134,20 @@ pub fn settled_but_for(core: &Core, node: NodeId) -> Result<(), Unsettled> {
         }
         judged => judged,
     }
+}
+
+/// Whether this node alone keeps the current version from settling, and no node has left the layout. A dead node does so for good, whether
+/// it died before it acknowledged that version, which keeps the others from syncing it, or before its own sync.
+pub(crate) fn is_held_up_by(core: &Core, node: NodeId) -> bool {
+    let current = core.layout.version;
+    let agree = core.status_layout_version == current && core.history.current == current;
+    let Some(trackers) = core.history.trackers.as_ref().filter(|_| agree) else { return false };
+    let is_alone_in = |is_behind: fn(&Tracker, LayoutVersion) -> bool| {
+        trackers.iter().filter(|(_, tracker)| is_behind(tracker, current)).map(|(id, _)| *id).eq([node])
+    };
+    trackers.keys().eq(core.layout.roles.keys())
+        && (is_alone_in(|tracker, current| tracker.ack < current)
+            || is_alone_in(|tracker, current| tracker.sync < current))
 }
 
 /// Staged changes that an apply would turn into something: all but removals of an ID without a role, and

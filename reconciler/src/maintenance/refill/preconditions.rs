@@ -83,7 +83,8 @@ pub(super) fn judge(
     counts(facts, core, old)?;
     gateways(core)?;
     quorum(facts, core, old)?;
-    if let Some(why) = unsettled(core).filter(|_| !is_kept_by(core, old)) {
+    // Only the replacement settles a version that the dead identity holds up.
+    if let Some(why) = unsettled(core).filter(|_| !judge::is_held_up_by(core, old)) {
         return Err((Reason::WaitingForLayout, why));
     }
     let changes = match facts.taken_over_by() {
@@ -308,18 +309,6 @@ fn quorum(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
             health.partitions_quorum, health.partitions
         ))
     })
-}
-
-/// Whether only the dead identity holds up the current layout version, one of the same nodes with other tags or another capacity. Only
-/// the replacement ends that, so it does not wait for the layout to settle.
-fn is_kept_by(core: &Core, old: NodeId) -> bool {
-    let current = core.layout.version;
-    let agree = core.status_layout_version == current && core.history.current == current;
-    agree
-        && core.history.trackers.as_ref().is_some_and(|trackers| {
-            let late = trackers.iter().filter(|(_, tracker)| tracker.ack < current).map(|(id, _)| *id);
-            trackers.keys().eq(core.layout.roles.keys()) && late.eq([old])
-        })
 }
 
 /// Staging is empty, or exactly ours.

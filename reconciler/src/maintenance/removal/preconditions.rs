@@ -43,7 +43,7 @@ pub(super) fn check(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeI
     }
     nothing_is_missing(facts, core, id)?;
     // A role that is already gone may have left a version that only this removal can settle.
-    let is_kept_by_it = !core.layout.roles.contains_key(&id) || lost && is_the_only_one_behind(core, id);
+    let is_kept_by_it = !core.layout.roles.contains_key(&id) || lost && judge::is_held_up_by(core, id);
     if let Some(why) = unsettled(core).filter(|_| !is_kept_by_it) {
         return Err((Reason::WaitingForLayout, why));
     }
@@ -74,15 +74,6 @@ pub(super) fn roles_are_owned(facts: &Facts<'_>, core: &Core, own: Option<NodeId
 
 pub(super) const fn is_anything_staged(core: &Core) -> bool {
     !core.layout.staged.is_empty() || core.layout.staged_parameters.is_some()
-}
-
-/// Whether the dead member alone holds up a version that has the same nodes as the one before it.
-fn is_the_only_one_behind(core: &Core, id: NodeId) -> bool {
-    core.history.trackers.as_ref().is_some_and(|trackers| {
-        let late =
-            trackers.iter().filter(|(_, tracker)| tracker.ack < core.layout.version).map(|(id, _)| *id);
-        trackers.keys().eq(core.layout.roles.keys()) && late.eq([id])
-    })
 }
 
 /// Every other node of every active version is up in the view of every remaining storage node. Gateways count, because no

@@ -156,3 +156,13 @@ fn a_disk_like_the_old_one_is_taken_although_the_role_promises_more_and_that_of_
         assert_eq!(refused, !taken, "{told:?} {recorded:?} {total}");
     }
 }
+
+#[rstest]
+fn a_member_that_died_before_it_synced_a_layout_version_is_replaced(
+    #[values(false, true)] has_acknowledged: bool,
+) {
+    let mut world = World::new();
+    world.garage.hold_up(id(OLD), has_acknowledged);
+    world.run_to(Phase::Completed);
+    world.assert_replaced(&has_acknowledged);
+}

@@ -381,3 +381,13 @@ fn a_member_that_has_fallen_silent_keeps_its_role_although_it_still_counts_as_up
     let step = step(&world.facts(&view), world.stored.as_ref().unwrap());
     assert_eq!((reason(&step), step.actions.len()), (Reason::WaitingForNodes, 0), "{step:?}");
 }
+
+#[rstest]
+fn a_member_that_died_before_it_synced_a_layout_version_is_removed(
+    #[values(false, true)] has_acknowledged: bool,
+) {
+    let mut world = World::lost();
+    world.garage.hold_up(id(LEAVING), has_acknowledged);
+    world.run_to(Phase::Removed);
+    assert_removed(&world, &has_acknowledged);
+}
