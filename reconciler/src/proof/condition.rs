@@ -100,6 +100,10 @@ fn stalled(pass: &Pass<'_>, r: &Redundancy, errors: usize) -> Option<String> {
             erring(pass)
         ));
     }
+    // The other site reports its own outage, and this one only has to wait.
+    if pass.was_true() && pass.is_cut_off_from_another_site() {
+        return None;
+    }
     // An undisturbed quiet period is no stall, before its end.
     let quiet = pass.verification.phase == Phase::Settling && pass.evidence.quiet_since.is_some();
     if errors > 0 || (quiet && pass.notes.waits_for.is_none()) {

@@ -86,7 +86,7 @@ impl Pass<'_> {
             Phase::Idle | Phase::Pending => {}
             // The error list empties on a retry while the blocks are still missing, so True needs a whole new quiet period.
             Phase::Verified => {
-                if self.facts.local_block_errors().blocks > 0 {
+                if self.facts.local_block_errors().blocks > 0 || self.is_cut_off_from_another_site() {
                     self.enter(Phase::Settling);
                     self.drop_quiet_period();
                 }
@@ -117,6 +117,13 @@ impl Pass<'_> {
             self.verification.others_verified_at = None;
         }
         self.follow_drift();
+    }
+
+    /// Whether a local node does not see a node of another site. That one may be running, and its writes then miss this site. Only
+    /// its own counters show that, and they are not read here.
+    pub(super) fn is_cut_off_from_another_site(&self) -> bool {
+        let f = self.facts;
+        f.remote().any(|id| !f.up(id) || f.unseen.iter().any(|(_, unseen)| *unseen == id))
     }
 
     /// Whether this proof was completed, and only waits to be true again: nothing is launched for it.

@@ -87,14 +87,16 @@ pub struct Step {
 }
 
 /// Whether the next pass must ask each local storage node for its own view: while a proof is active,
-/// and in `Partial`, which may launch a retry. Passes that are idle or verified do without.
+/// in `Partial`, which may launch a retry, and while a proof stands beside other sites (P21). Other passes do without.
 pub fn needs_peer_views(site: &Site, status: Option<&Redundancy>) -> bool {
     if site.needed_since.is_some() {
         return true;
     }
     let Some(v) = status.and_then(|r| r.verification.as_ref()) else { return site.token.is_some() };
+    let has_other_sites = status.and_then(|r| r.storage_nodes).is_some_and(|nodes| nodes.remote > 0);
     v.phase.is_active()
         || v.phase == Phase::Partial
+        || v.phase == Phase::Verified && has_other_sites
         || site.token.as_deref().is_some_and(|token| RequestToken::is_new(token, v.request_token.as_deref()))
 }
 

@@ -61,9 +61,9 @@ impl Pass<'_> {
             }
         } else if self.evidence.unrecognized {
             // An unrecognized shape restarts the proof; a finished one proves nothing any more.
-            match (self.verification.phase, self.verification.trigger) {
+            match (self.verification.phase, self.verification.trigger.filter(|_| !self.was_true())) {
                 (Phase::Idle, _) => self.evidence = Evidence::default(),
-                (Phase::Verified, _) | (_, None) => {
+                (_, None) => {
                     self.stop("the evidence of the last proof cannot be read");
                 }
                 (_, Some(trigger)) => {
@@ -115,8 +115,7 @@ impl Pass<'_> {
         if self.verification.phase == Phase::Idle {
             return;
         }
-        let finished =
-            self.verification.phase == Phase::Verified || self.verification.others_verified_at.is_some();
+        let finished = self.was_true() || self.verification.others_verified_at.is_some();
         if let Some(trigger) = self.verification.trigger.filter(|_| !finished) {
             // It was asked for, and goes on about those who are there.
             self.restart(trigger);
@@ -191,7 +190,7 @@ impl Pass<'_> {
         let proven = local.iter().all(|id| {
             self.verification.completed_node_ids.contains(id) && self.evidence.incarnations.contains_key(id)
         });
-        if self.verification.phase == Phase::Verified && (local.is_empty() || !proven) {
+        if self.was_true() && (local.is_empty() || !proven) {
             self.stop("the storage nodes of this site changed after the last proof");
         }
     }

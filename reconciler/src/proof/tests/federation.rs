@@ -250,9 +250,18 @@ fn a_remote_node_that_goes_away_voids_nothing_and_a_local_one_does() {
     let mut w = federated(SiteRole::Writer);
     w.request("one");
     until(&mut w, Phase::Verified, 200);
+    let launched = w.launched;
     w.garage.kill(2);
-    w.run(600, 60).unwrap();
-    assert_eq!(w.phase(), Phase::Verified, "P16: links between sites flap");
+    w.run(7200, 60).unwrap();
+    assert_eq!(
+        (w.phase(), w.reason()),
+        (Phase::Settling, "Verifying"),
+        "P21: it may be behind a broken link"
+    );
+    assert!(message(&w).contains(&format!("remote storage node {} to be up", identity(2).short())));
+    w.garage.start(2, false);
+    until(&mut w, Phase::Verified, 200);
+    assert_eq!(w.launched, launched, "P16: links between sites flap");
     w.garage.kill(1);
     w.run(60, 60).unwrap();
     assert_eq!(w.phase(), Phase::Idle, "P16");
@@ -269,4 +278,26 @@ fn with_scope_local_blocks_turns_wait_for_the_other_sites_anti_entropy() {
         w.run(60, 60).unwrap();
     }
     assert!(w.garage.now - begin >= 660, "F6: {}", w.garage.now - begin);
+}
+
+/// The world fails if the condition is True while a local node lacks one of these writes.
+#[test]
+fn a_site_that_is_cut_off_from_another_is_not_verified_until_it_has_the_writes_of_that_site() {
+    for (local, remote) in [(1, 2), (2, 1)] {
+        let mut w = World::new(Garage::new(3, GarageVersion::V250, local, remote), SiteRole::Writer);
+        w.request("one");
+        until(&mut w, Phase::Verified, 200);
+        // Without the counters, as for writes that only the other site has sent.
+        w.garage.metrics = false;
+        w.garage.cut(local - 1, 2);
+        w.run(180, 60).unwrap();
+        while w.garage.missing(local - 1) == 0 {
+            assert!(w.garage.written < 16, "no write has missed the node");
+            w.garage.write();
+        }
+        w.run(180, 60).unwrap();
+        assert_eq!(w.phase(), Phase::Settling);
+        w.garage.heal();
+        until(&mut w, Phase::Verified, 200);
+    }
 }
