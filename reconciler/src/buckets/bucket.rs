@@ -332,9 +332,9 @@ pub(crate) fn blocked(bucket: &GarageBucket, info: &BucketInfo, directory: &Dire
     let content =
         if info.objects <= 0 && has_content(info) { "has unfinished uploads" } else { "is not empty" };
     format!(
-        "bucket {} ({}) {content}, so it stays in Garage and keeps working. To release this object and keep the bucket, run: kubectl \
-         patch garagebucket {name} -n {namespace} --type merge -p '{{\"spec\":{{\"deletionPolicy\":\"Retain\"}}}}'. A GarageBucket \
-         with that alias in this namespace takes the bucket up again{}",
+        "bucket {} ({}) {content}, so it stays in Garage and keeps working. A GarageBucket with that alias in this namespace takes \
+         the bucket up again{}. To release this object and keep the bucket, run: kubectl patch garagebucket {name} -n {namespace} \
+         --type merge -p '{{\"spec\":{{\"deletionPolicy\":\"Retain\"}}}}'",
         bucket.current_alias().unwrap_or(bucket.alias()),
         info.id,
         asking.unwrap_or_default()

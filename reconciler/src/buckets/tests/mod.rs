@@ -381,3 +381,10 @@ fn an_incomplete_comparison_is_a_difference() {
     complete.unreadable = ["data".to_owned(), "app".to_owned()].into();
     assert_eq!(counts(&complete), [1, 1]);
 }
+
+#[test]
+fn nothing_follows_the_command_that_releases_a_bucket_with_content() {
+    let (bucket, key) = recorded(json!({}), json!({}));
+    let message = bucket::blocked(&bucket, &infos(READ).0, &indexed(&catalog(&bucket, &key)));
+    assert!(message.ends_with(r#"-p '{"spec":{"deletionPolicy":"Retain"}}'"#), "{message}");
+}
