@@ -218,6 +218,7 @@ fn plan(
         plan_workloads(&on_claims, &mut step, &mut problems);
         if may_start {
             step.actions.extend(restart::replace_stranded(kubernetes));
+            node_local::resync::plan(site, &pools, kubernetes, &mut step.actions);
         }
     }
     step.obstacle = restart::of_site(kubernetes, |member| members.starts(member));

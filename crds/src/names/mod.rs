@@ -143,6 +143,8 @@ pub mod annotation {
             ACTIVATION_VALUE = "node-local-pool-activation-value";
             /// The disk layout, compact JSON.
             DISK_LAYOUT = "storage-disk-layout";
+            /// On a DaemonSet: a digest that the operator changes to make Kubernetes count the Nodes again.
+            RESYNC_REQUESTED = "resync-requested";
             /// SHA-256 of garage.toml; 64 hex characters; on a Pod.
             CONFIG_HASH = "config-hash";
             /// On a Pod: 16 hex characters in garage-operator's format. This operator never compares it.

@@ -7,6 +7,7 @@ pub(crate) mod pins;
 pub(crate) mod placement;
 pub mod records;
 pub mod render;
+pub(crate) mod resync;
 pub(crate) mod roster;
 pub(crate) mod switch;
 mod unscheduled;

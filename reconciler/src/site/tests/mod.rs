@@ -7,6 +7,7 @@ mod extras;
 mod hands;
 mod live_template;
 mod reasons;
+mod resync;
 mod returns;
 mod speed;
 mod tokens;
