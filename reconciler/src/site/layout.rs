@@ -156,7 +156,9 @@ pub(crate) fn plan(
                 .to_owned(),
         ));
         due.retain(|change| !is_manual(change.id));
-        if staged_for_them || due.is_empty() {
+        // The other members cannot make the first layout if they are too few.
+        let is_first = !core.layout.roles.values().any(Role::is_storage);
+        if staged_for_them || due.is_empty() || is_first && due.len() < site.factor {
             return;
         }
     }

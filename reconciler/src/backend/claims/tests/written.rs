@@ -167,3 +167,19 @@ fn a_stateful_set_is_recreated_only_when_it_owns_no_claim() {
     );
     assert!(world.get(Kind::StatefulSet, "n-0").unwrap().to_string().contains("\"new\""));
 }
+
+#[test]
+fn a_first_layout_that_needs_a_pool_member_is_left_to_the_administrator_and_the_condition_says_so() {
+    let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
+    for node in ["kn-1", "kn-2"] {
+        world.edit(Kind::Node, node, |node| node["metadata"]["labels"] = json!({}));
+    }
+    edit(&mut world, |spec| spec["layoutPolicy"] = json!("Manual"));
+    for name in ["n-0", "n-1"] {
+        add_node(&mut world, name, &json!({ "metadata": sized(), "data": sized() }));
+    }
+    world.settle();
+    assert_eq!((world.running().len(), world.layout.roles.len()), (3, 0));
+    let advice = "members are not in the layout and the layout policy is Manual: apply the layout manually";
+    assert_eq!(said(&world), ("WaitingForLayoutSync", advice.to_owned()));
+}
