@@ -275,22 +275,7 @@ impl Soak {
                 let next = layout["version"].as_u64().unwrap_or_default() + 1;
                 self.site.tell(&member, "ApplyClusterLayout", json!({"version": next})).await?;
             }
-            Disruption::LoseBlocks => {
-                self.verify().await?;
-                let blocks = bed.disks.blocks(node, &self.site.pools[0].data())?;
-                let lost: Vec<_> = blocks.iter().step_by(5).collect();
-                for block in &lost {
-                    Disks::remove_block(block)?;
-                }
-                self.verify().await?;
-                let missing = lost.iter().filter(|block| !block.exists()).count();
-                if missing > 0 {
-                    return Err(Error::other(format!(
-                        "True, and {missing} of {} blocks are missing",
-                        lost.len()
-                    )));
-                }
-            }
+            Disruption::LoseBlocks => self.lose_blocks(node).await?,
             Disruption::KeepDisk => {
                 self.hold(node).await?;
                 sleep(away).await;
@@ -344,6 +329,28 @@ impl Soak {
         }
         self.site.wait(&self.bed, "FullyReplicated=True", PROOF, |object| answered(object, &token)).await?;
         self.proofs += 1;
+        Ok(())
+    }
+
+    /// Deletes a fifth of a member's block files. After the next proof, it must have each one that is still in use.
+    async fn lose_blocks(&mut self, node: &str) -> Result<()> {
+        self.verify().await?;
+        let blocks = self.bed.disks.blocks(node, &self.site.pools[0].data())?;
+        let lost: Vec<_> = blocks.iter().step_by(5).collect();
+        for block in &lost {
+            Disks::remove_block(block)?;
+        }
+        self.verify().await?;
+        let member = self.site.member(&self.bed, node).await?;
+        for block in lost.iter().filter(|block| !block.exists()) {
+            // The load also overwrites and deletes objects, and Garage does not fetch their blocks again.
+            let hash = block.file_stem().unwrap_or_default().to_string_lossy();
+            let info = self.site.tell(&member, "GetBlockInfo?node=self", json!({"blockHash": hash})).await?;
+            let mut answers = info["success"].as_object().into_iter().flat_map(|nodes| nodes.values());
+            if !answers.any(|answer| answer["refcount"] == 0) {
+                return Err(Error::other(format!("True, and block {hash} is missing on {node}: {info}")));
+            }
+        }
         Ok(())
     }
 

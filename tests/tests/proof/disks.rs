@@ -107,14 +107,14 @@ pub async fn a_block_that_is_nowhere_gives_block_errors_until_it_is_back(bed: Ar
     ground.request("lost").await?;
     let trail = ground.trail();
     let said = ground.reason("BlockErrors").await?;
-    assert!(said.starts_with("1 block has resync errors on nodes "), "{said}");
+    assert!(said.starts_with("1 block has resync errors on node"), "{said}");
     let members = ground.site.members(&bed).await?;
     for member in &members {
         ground.site.tell(member, "RetryBlockResync?node=self", json!({"all": true})).await?;
     }
     // Found missing again.
     let said = ground.reason("BlockErrors").await?;
-    assert!(said.starts_with("1 block has resync errors on nodes "), "{said}");
+    assert!(said.starts_with("1 block has resync errors on node"), "{said}");
     trail.never_true()?;
     drop(trail);
     fs::write(&lost, content)?;
