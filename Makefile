@@ -116,7 +116,8 @@ ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (de
 	@tests/needs.sh test
 	@tests/assets.sh demo
 	@cargo build --locked --workspace --bins
-	@"$(TARGET)/debug/holdfast-bed" ordinary --minutes $(or $(MINUTES),30) --seed $(or $(SEED),1) $(if $(PLAN),--plan '$(PLAN)')
+	@"$(TARGET)/debug/holdfast-bed" ordinary --minutes $(or $(MINUTES),30) --seed $(or $(SEED),1) $(if $(PLAN),--plan '$(PLAN)') \
+	  $(if $(WITHOUT),--without '$(WITHOUT)')
 
 # Each part aims to end within an hour on two cores, and needs no other. A part that fails does not keep the later ones from running.
 SOAK_PARTS := ordinary disruptions simulation memory rollouts disks removals refills clients standalone proofs waits rebuilds kubelets \

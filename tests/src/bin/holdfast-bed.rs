@@ -69,6 +69,9 @@ struct Ordinary {
     /// Play these plans instead, as a failure prints them; separate several with semicolons
     #[arg(long, value_delimiter = ';')]
     plan: Vec<Plan>,
+    /// Leave these actions out of the generated plans; separate several with commas
+    #[arg(long, value_delimiter = ',')]
+    without: Vec<String>,
     /// How many sites run at once
     #[arg(long, default_value_t = 4)]
     sites: usize,
@@ -82,7 +85,8 @@ impl Ordinary {
         let player = Player::new(Arc::new(bed), self.sites).await?;
         let end = Instant::now() + Duration::from_secs(60 * self.minutes);
         let mut outcomes = if self.plan.is_empty() {
-            player.play((self.seed..).map(Plan::of_seed).take_while(|_| Instant::now() < end)).await?
+            let plans = (self.seed..).map(|seed| Plan::of_seed(seed).without(&self.without));
+            player.play(plans.take_while(|_| Instant::now() < end)).await?
         } else {
             player.play(self.plan.iter().cloned()).await?
         };

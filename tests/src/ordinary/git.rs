@@ -59,6 +59,12 @@ pub(super) fn claim(site: &Site, name: &str) -> Value {
     })
 }
 
+/// The grant with which a namespace lets a bucket move to another.
+pub(super) fn consent(bucket: &str, from: &str, to: &str) -> Value {
+    let spec = json!({"from": [{"kind": BUCKET, "namespace": to}], "to": [{"kind": BUCKET, "name": bucket, "handOver": true}]});
+    object(GRANT, from, &format!("move-{bucket}-to-{to}-namespace"), &spec)
+}
+
 /// One Node for each member.
 pub(super) fn anti_affinity() -> Value {
     let term = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {format!("{GROUP}/cluster"): SITE}}});
@@ -166,7 +172,9 @@ pub(super) fn name(object: &Value) -> &str {
 }
 
 fn is_same(one: &Value, other: &Value) -> bool {
-    one["kind"] == other["kind"] && name(one) == name(other)
+    one["kind"] == other["kind"]
+        && name(one) == name(other)
+        && one["metadata"]["namespace"] == other["metadata"]["namespace"]
 }
 
 fn apply_line<'a>(objects: impl Iterator<Item = &'a Value>, flags: &str) -> Option<String> {

@@ -144,6 +144,13 @@ impl Plan {
         Self { seed: Some(seed), steps: steps.collect(), shape }
     }
 
+    /// The same plan without the steps of these actions. A known fault then hides no other.
+    #[must_use]
+    pub fn without(mut self, actions: &[String]) -> Self {
+        self.steps.retain(|step| !actions.iter().any(|name| name == step.action.name));
+        self
+    }
+
     /// The plans that lack a half of the steps, and then those that lack one step.
     pub(super) fn shorter(&self) -> Vec<Self> {
         let (count, half) = (self.steps.len(), self.steps.len() / 2);

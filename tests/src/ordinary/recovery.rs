@@ -44,6 +44,8 @@ enum Remedy {
     NewDisks(String),
     /// `kubectl holdfast remove --withdraw`.
     Withdraw(String),
+    /// `kubectl holdfast remove --lost`.
+    GiveUp(String),
     /// The manual's steps for the blocks of uploads that an outage has interrupted.
     CleanUpUploads,
 }
@@ -77,7 +79,12 @@ fn remedies(text: &str, damaged: Option<&str>, leaving: Option<&str>) -> Vec<Rem
     let is_synced = says(&["proof    Settling", "proof    ScanningBlocks"]);
     all.extend((is_synced && says(&["FullyReplicated BlockErrors"])).then_some(Remedy::CleanUpUploads));
     let Some(member) = damaged.filter(|member| text.contains(member)).map(str::to_owned) else { return all };
-    if says(&[&format!("do not restart {member}: its claim")]) {
+    if leaving == Some(&member)
+        && says(&["MemberRemoved MemberDown", "MemberRemoved Stalled"])
+        && says(&["--lost"])
+    {
+        all.push(Remedy::GiveUp(member));
+    } else if says(&[&format!("do not restart {member}: its claim")]) {
         all.push(Remedy::Rescue(member));
     } else if says(&["holdfast replace ", "node-local-replace-identity="]) && !says(&["WaitingForNewProcess"])
     {
@@ -129,6 +136,7 @@ async fn apply(world: &mut World, remedy: &Remedy) -> Result<()> {
         Remedy::Rescue(member) => volumes::rescue(world, member).await,
         Remedy::Replace(member) => world.holdfast("replace", &format!("{member} --yes")).await.map(drop),
         Remedy::Withdraw(member) => world.holdfast("remove", &format!("{member} --withdraw")).await.map(drop),
+        Remedy::GiveUp(member) => world.holdfast("remove", &format!("{member} --lost --yes")).await.map(drop),
         Remedy::CleanUpUploads => clean_up_uploads(world).await,
         Remedy::NewDisks(member) => {
             if operations::take_out(world, member, false).await? {
@@ -268,5 +276,13 @@ mod tests {
         assert_eq!(remedies(text, Some("disk-1"), None), [Remedy::NewDisks("disk-1".to_owned())]);
         assert_eq!(remedies(text, Some("disk-2"), None), []);
         assert_eq!(remedies(text, None, None), []);
+    }
+
+    #[test]
+    fn only_a_damaged_member_is_removed_as_lost() {
+        let text =
+            "MemberRemoved MemberDown: keep the disk of disk-1: run `kubectl holdfast remove` with --lost";
+        assert_eq!(remedies(text, Some("disk-1"), Some("disk-1")), [Remedy::GiveUp("disk-1".to_owned())]);
+        assert_eq!(remedies(text, None, Some("disk-1")), []);
     }
 }

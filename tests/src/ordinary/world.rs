@@ -382,10 +382,21 @@ impl World {
         self.applied.get(CLUSTER, SITE).is_some()
     }
 
-    /// The administrator stops a member without being told that this is safe, and so answers for an outage and for doomed volumes.
+    /// The administrator stops members without being told that this is safe, and so answers for an outage and for doomed volumes.
     pub(super) fn force(&mut self) -> Result<()> {
+        self.answer_for(self.doomed.clone())
+    }
+
+    /// The same for what runs on one Node. The doomed volumes of other Nodes must survive.
+    pub(super) fn force_on(&mut self, node: &str) -> Result<()> {
+        let volumes = self.provisioner.volumes();
+        let is_there = |name: &&String| volumes.get(*name).is_some_and(|volume| volume.node == node);
+        self.answer_for(self.doomed.iter().filter(is_there).cloned().collect())
+    }
+
+    fn answer_for(&mut self, volumes: Vec<String>) -> Result<()> {
         self.clients()?.force();
-        self.provisioner.give_up(self.doomed.clone());
+        self.provisioner.give_up(volumes);
         self.noticed_within(NOTICED_WITHIN);
         Ok(())
     }

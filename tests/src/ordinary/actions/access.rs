@@ -13,6 +13,7 @@ use crate::error::{Error, Result};
 pub(super) const ALL: &[Action] = &[
     action!("rename-bucket", any, rename_bucket),
     action!("rename-key", any, rename_key),
+    action!("move-bucket", any, move_bucket),
     action!("prune-bucket", any, prune_bucket),
     action!("prune-key", any, prune_key),
     action!("withdraw-grant", any, withdraw_grant),
@@ -52,6 +53,35 @@ async fn rename_key(world: &mut World, mut pick: Pick) -> Result<()> {
     let app = *pick.of(&APPS);
     let Some(name) = next_name(world, KEY, app) else { return Ok(()) };
     world.commit_in_order(Intent::Meant, pick.coin(), |git| rename(git, KEY, app, &name)).await.map(drop)
+}
+
+/// The bucket `photos` moves to the other application's namespace and back, each time with the consent that the manual asks for.
+async fn move_bucket(world: &mut World, mut pick: Pick) -> Result<()> {
+    let Some(name) = world.applied.get(BUCKET, "photos").map(|bucket| git::name(bucket).to_owned()) else {
+        return Ok(());
+    };
+    if world.applied.get(GRANT, "shop").is_none() {
+        return Ok(());
+    }
+    let [home, shop] = APPS.map(|app| namespace_of(&world.site, app));
+    for (from, to) in [(&home, &shop), (&shop, &home)] {
+        let consent = git::consent(&name, from, to);
+        let edit = |git: &mut Manifests| {
+            git.remove(GRANT, git::name(&consent));
+            git.0.push(consent.clone());
+            git.merge(BUCKET, "photos", &json!({"metadata": {"namespace": to}}));
+            git.each(KEY, "", |key| {
+                let permissions = key["spec"]["bucketPermissions"].as_array_mut().into_iter().flatten();
+                let references = permissions.map(|permission| &mut permission["bucketRef"]);
+                references.filter(|it| it["name"] == *name).for_each(|it| it["namespace"] = json!(to));
+            });
+        };
+        if !world.commit_in_order(Intent::Meant, pick.coin(), edit).await? {
+            break;
+        }
+        world.pause(*pick.of(&[15, 30])).await;
+    }
+    Ok(())
 }
 
 fn interrupt(world: &World, app: &str) -> Result<()> {
@@ -130,12 +160,19 @@ async fn rotate_key(world: &mut World, _: Pick) -> Result<()> {
         let new = world.credentials("photos").await?;
         if new == old { Err(Error::other("the Secret has the old credentials")) } else { Ok(new) }
     };
-    if let Ok(new) = world.retry(MINUTE / 2, changed).await {
-        world.judge.note("# the application takes the new credentials");
-        clients.change_app("photos", |app| {
-            app.revoked.push(old.clone());
-            (app.credentials, app.expected) = (new.clone(), before);
-        });
+    let is_due = before == Expected::Working && is_operating(world).await?;
+    match world.retry(if is_due { 2 * MINUTE } else { MINUTE / 2 }, changed).await {
+        Ok(new) => {
+            world.judge.note("# the application takes the new credentials");
+            clients.change_app("photos", |app| {
+                app.revoked.push(old.clone());
+                (app.credentials, app.expected) = (new.clone(), before);
+            });
+        }
+        Err(error) if is_due && is_operating(world).await? => {
+            world.judge.fail(Invariant::Credentials, format!("two minutes after the rotation, {error}"));
+        }
+        Err(_) => world.judge.note("# the rotation waits"),
     }
     Ok(())
 }
