@@ -203,14 +203,13 @@ fn quiet(f: &Facts<'_>, e: &Evidence, compared: &BTreeSet<NodeId>) -> Result<Com
             quiet_node(*id, node, e)?;
         }
     }
+    if let Some(id) = f.remote().find(|id| !f.up(*id)) {
+        return Err(format!("remote storage node {} to be up", id.short()));
+    }
     if let Some(id) = f.blind.as_ref().and_then(|blind| blind.difference(&f.unasked).next()) {
         return Err(format!("node {} to see every storage node up", id.short()));
     }
     if !f.is_whole(&f.core.health) {
-        // In a federation this may be a remote node; it is named below where the list shows it.
-        if let Some(id) = f.remote().find(|id| !f.up(*id)) {
-            return Err(format!("remote storage node {} to be up", id.short()));
-        }
         return Err("every partition to have all its nodes up".to_owned());
     }
     let mut seen = Compared { errors: BTreeMap::new(), busy: None, unhashed: None };

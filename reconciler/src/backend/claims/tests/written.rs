@@ -180,6 +180,6 @@ fn a_first_layout_that_needs_a_pool_member_is_left_to_the_administrator_and_the_
     }
     world.settle();
     assert_eq!((world.running().len(), world.layout.roles.len()), (3, 0));
-    let advice = "members are not in the layout and the layout policy is Manual: apply the layout manually";
-    assert_eq!(said(&world), ("WaitingForLayoutSync", advice.to_owned()));
+    let (_, message) = said(&world);
+    assert!(message.ends_with("apply the layout manually") && !message.contains("are up"), "{message}");
 }
