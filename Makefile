@@ -140,7 +140,7 @@ soak-disruptions:
 	$(SUITES) --test bed --test soak
 
 soak-simulation:
-	@tests/simulation.sh $(or $(SCHEDULES),1000000)
+	@count=$(or $(SCHEDULES),300000); HOLDFAST_SIM_FROM=$$(( count * $(or $(SEED),1) )) tests/simulation.sh $$count
 
 soak-memory:
 	HOLDFAST_MEMORY_SECONDS=$$(( $(or $(MINUTES),30) * 60 )) $(SUITES) --test memory

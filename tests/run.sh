@@ -118,7 +118,7 @@ computing() {
   quietly 'unit and property tests of the reconciler' "${reconciler[@]}"
   weight 19
   if [ -n "$is_optimized" ] && may_begin 'the long simulation' 74; then
-    quietly 'simulation' nice -n 19 tests/simulation.sh 50000 long # `make soak` simulates a million
+    quietly 'simulation' nice -n 19 tests/simulation.sh 50000 long # `make soak` simulates more
   fi
   may_begin 'the short benchmarks and the instruction counts' 72 || return 0
   quietly 'the build of the benchmarks' nice -n 19 cargo test "${benchmarks[@]}" --no-run

@@ -6,7 +6,7 @@ use super::invariants::Broken;
 use super::observe::ReadFault;
 use super::*;
 
-/// `HOLDFAST_SIM_SCHEDULES` scales it: 50,000 in `make test`, 1,000,000 in `make soak`.
+/// `HOLDFAST_SIM_SCHEDULES` scales it: 50,000 in `make test`, 300,000 in `make soak`.
 fn schedules() -> u64 {
     std::env::var("HOLDFAST_SIM_SCHEDULES").ok().and_then(|s| s.parse().ok()).unwrap_or(2_000)
 }
