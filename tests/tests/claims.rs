@@ -203,7 +203,7 @@ async fn an_existing_claim_beside_a_pool_is_replaced_when_its_node_is_deleted(be
     site.pools = vec![Pool::new("fast", &["kn-11"])];
     site.claim_nodes = vec!["kn-12".to_owned(), "kn-13".to_owned()];
     // Without `layoutPolicy: Manual`, with which the pool's member would get no role.
-    site.spec = json!({"network": {"rpcTimeout": "10s"}});
+    site.spec = json!({"storage": {"replicas": 0}, "network": {"rpcTimeout": "10s"}});
     site.prepare(&bed).await?;
     bed.apply(&site.manifest()?).await?;
     for (name, node) in [("attic", "kn-12"), ("cellar", "kn-13")] {
