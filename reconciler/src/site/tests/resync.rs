@@ -46,7 +46,7 @@ fn a_daemon_set_that_counts_the_node_or_does_not_tolerate_it_is_left_alone() {
     assert_eq!(updates(&site(3)), []);
     let mut world = site(2);
     world.edit(Kind::Node, "kn-3", |node| {
-        node["spec"] = json!({"taints": [{"key": "db", "effect": "NoSchedule"}]})
+        node["spec"] = json!({"taints": [{"key": "db", "effect": "NoSchedule"}]});
     });
     assert_eq!(updates(&world), []);
 }
