@@ -4,24 +4,60 @@
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use holdfast_tests::bed::{self, Bed};
+use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::ordinary::{Plan, Player};
+use holdfast_tests::site::Site;
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::test;
 
 const PLANS: [&str; 3] = [
     "group,budget,delete-claims size-typo:0 suspend:0 drain-all:0",
     "written rename-key:0 rename-bucket:0 rotate-key:0 restart-if-allowed:6",
-    // The site is applied again while its old Pods still terminate (N41).
     "pool prune-site:21",
 ];
 
 fn main() -> ExitCode {
     let options = bed::Options { long_tests: true, ..bed::Options::default() };
-    suite::run("ordinary", &options, vec![test!(fixed_plans_of_ordinary_actions_break_no_invariant)])
+    suite::run(
+        "ordinary",
+        &options,
+        vec![
+            test!(fixed_plans_of_ordinary_actions_break_no_invariant),
+            test!(a_pool_that_is_applied_again_while_its_old_pods_terminate_starts),
+        ],
+    )
 }
 
 async fn fixed_plans_of_ordinary_actions_break_no_invariant(bed: Arc<Bed>) -> TestResult {
     let plans = PLANS.into_iter().map(str::parse).collect::<Result<Vec<Plan>, _>>()?;
     Ok(Player::new(bed, plans.len()).await?.check(plans.into_iter()).await?)
+}
+
+/// A finalizer keeps the old Pods until their Nodes are active again, which a plan achieves only by chance.
+async fn a_pool_that_is_applied_again_while_its_old_pods_terminate_starts(bed: Arc<Bed>) -> TestResult {
+    bed.stand().await?;
+    let site = Site::new(assets::GARAGE);
+    site.prepare(&bed).await?;
+    bed.apply(&site.manifest()?).await?;
+    site.wait_up(&bed).await?;
+    let kubectl = format!("kubectl -n {}", site.namespace);
+    let old = bed.shell(&format!("{kubectl} get pods -o name")).await?.replace('\n', " ");
+    let set_finalizers = |finalizers: &str| {
+        format!(r#"{kubectl} patch {old} --type=merge -p '{{"metadata":{{"finalizers":{finalizers}}}}}'"#)
+    };
+    bed.shell(&set_finalizers(r#"["example.org/slow"]"#)).await?;
+    bed.shell(&format!("{kubectl} delete garagecluster {} --timeout=5m", site.name)).await?;
+    let set = format!("daemonset/{}-storage-{}", site.name, site.pools[0].name);
+    bed.shell(&format!("{kubectl} wait {set} --for=delete --timeout=5m")).await?;
+    bed.shell(&format!("{kubectl} wait {old} --for=jsonpath={{.metadata.deletionTimestamp}} --timeout=5m"))
+        .await?;
+
+    bed.apply(&site.manifest()?).await?;
+    bed.shell(&format!("{kubectl} wait {set} --for=create --timeout=5m")).await?;
+    bed.shell(&format!(
+        "{kubectl} wait {set} --for=jsonpath={{.status.desiredNumberScheduled}}=3 --timeout=5m"
+    ))
+    .await?;
+    bed.shell(&set_finalizers("null")).await?;
+    Ok(site.wait_up(&bed).await?)
 }
