@@ -455,7 +455,9 @@ async fn leader(bed: &Bed) -> Result<String> {
 
 /// Waits until every replica of the product is ready: one may have died with the disruption before.
 async fn wait_replicas(bed: &Bed) -> Result<()> {
-    bed.kubectl(&["-n", NAMESPACE, "rollout", "status", DEPLOYMENT, "--timeout=600s"]).await.map(drop)
+    bed.kubectl(&["-n", NAMESPACE, "rollout", "status", DEPLOYMENT, "--timeout=600s"]).await?;
+    // After an outage of the API server, the status does not show yet that the leader has lost its Lease and restarts.
+    bed.wait_serving(STEP).await
 }
 
 /// Asks for a new CA, and waits until the replicas serve certificates of it.
