@@ -16,6 +16,9 @@ use crate::site::pods::{is_pool_pod, target_node};
 
 /// Changes an annotation of each DaemonSet that counts fewer Nodes than are active. Any change makes Kubernetes count again.
 pub(crate) fn plan(site: &Site, members: &Members<'_>, view: &KubernetesView, actions: &mut Vec<Action>) {
+    if members.all.values().all(|member| member.pod.is_some()) {
+        return;
+    }
     let mut pools: BTreeMap<&str, Vec<&Member<'_>>> = BTreeMap::new();
     for member in members.all.values().filter(|member| member.is_active(site) && member.unmade.is_none()) {
         pools.entry(member.pair.pool.as_str()).or_default().push(member);
