@@ -87,7 +87,7 @@ pub struct Step {
 }
 
 /// Whether the next pass must ask each local storage node for its own view: while a proof is active,
-/// in `Partial`, which may launch a retry, and while a proof stands beside other sites (P21). Other passes do without.
+/// in `Partial`, which may launch a retry, and while a federated site is verified (P21). Other reconciles do not ask.
 pub fn needs_peer_views(site: &Site, status: Option<&Redundancy>) -> bool {
     if site.needed_since.is_some() {
         return true;
