@@ -287,7 +287,7 @@ pub async fn a_retained_bucket_and_key_are_taken_up_again_by_their_namespace(bed
         .until(BUCKET, "shop/orders", |bucket| condition(bucket, "DeletionBlocked")["status"] == "True")
         .await?;
     let message = condition(&blocked, "DeletionBlocked")["message"].as_str().unwrap();
-    let command = message.split_once("run: ").and_then(|(_, rest)| rest.split_once(". ")).ok_or(message)?.0;
+    let command = message.split_once("run: ").ok_or(message)?.1;
     world.bed.shell(command).await?;
     world.gone(BUCKET, "shop/orders").await?;
     world.says(KEY, "shop/orders", "does not exist").await?;
