@@ -70,7 +70,7 @@ struct Ordinary {
     #[arg(long, value_delimiter = ';')]
     plan: Vec<Plan>,
     /// Leave these actions out of the generated plans; separate several with commas
-    #[arg(long, value_delimiter = ',')]
+    #[arg(long, value_delimiter = ',', value_parser = Plan::action_name)]
     without: Vec<String>,
     /// How many sites run at once
     #[arg(long, default_value_t = 4)]

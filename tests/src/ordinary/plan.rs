@@ -144,6 +144,15 @@ impl Plan {
         Self { seed: Some(seed), steps: steps.collect(), shape }
     }
 
+    /// Accepts the name of an action, and lists all names otherwise.
+    pub fn action_name(name: &str) -> Result<String> {
+        let known: Vec<&str> = actions::all().map(|action| action.name).collect();
+        if known.contains(&name) {
+            return Ok(name.to_owned());
+        }
+        Err(Error::other(format!("{name:?} is not an action; use {}", known.join(", "))))
+    }
+
     /// The same plan without the steps of these actions. A known fault then hides no other.
     #[must_use]
     pub fn without(mut self, actions: &[String]) -> Self {
@@ -234,6 +243,14 @@ mod tests {
             let error = text.parse::<Plan>().unwrap_err().to_string();
             assert!(error.contains(word), "{error}");
         }
+    }
+
+    #[test]
+    fn only_known_actions_can_be_left_out() {
+        let plan: Plan = "pool hold:1 crash:2 hold:3".parse().unwrap();
+        assert_eq!(plan.without(&[Plan::action_name("hold").unwrap()]).to_string(), "pool crash:2");
+        let error = Plan::action_name("holt").unwrap_err().to_string();
+        assert!(error.contains("\"holt\"") && error.contains("hold, "), "{error}");
     }
 
     #[test]
