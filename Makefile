@@ -120,8 +120,8 @@ ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (de
 	  $(if $(WITHOUT),--without '$(WITHOUT)')
 
 # Each part aims to end within an hour on two cores, and needs no other. A part that fails does not keep the later ones from running.
-SOAK_PARTS := ordinary disruptions simulation memory rollouts disks removals refills clients standalone proofs waits rebuilds kubelets \
-  compatibility
+SOAK_PARTS := ordinary disruptions simulation memory rollouts disks removals refills clients standalone sizes proofs waits rebuilds \
+  kubelets compatibility
 SUITES := cargo test --locked --workspace --no-fail-fast
 
 .PHONY: soak $(addprefix soak-,$(SOAK_PARTS))
@@ -162,8 +162,10 @@ soak-clients:
 	$(SUITES) --test traffic --test clients --test claims --test snapshots
 
 soak-standalone:
-	$(SUITES) --test alone --test outside -- --include-ignored --skip a_queue_of_millions --skip three_sizes
+	$(SUITES) --test alone -- --include-ignored --skip a_queue_of_millions --skip three_sizes
 	$(SUITES) --test alone -- --ignored a_queue_of_millions
+
+soak-sizes:
 	$(SUITES) --test alone -- --ignored three_sizes
 
 soak-proofs:
@@ -187,3 +189,4 @@ soak-compatibility:
 	@tests/assets.sh cert-manager
 	$(SUITES) --test cert_manager
 	tests/oldest-rust.sh
+	$(SUITES) --test outside -- --ignored

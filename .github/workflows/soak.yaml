@@ -26,6 +26,7 @@ jobs:
           - refills
           - clients
           - standalone
+          - sizes
           - proofs
           - waits
           - rebuilds
