@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use holdfast_tests::bed::{self, Bed, Component, Disks, wait};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::proxy::{AdminProxy, Fault};
@@ -264,9 +265,7 @@ async fn a_member_that_was_away_for_days_deletes_what_was_finished_meanwhile(bed
     agent.power_off().await;
     agent.set_clock(0)?;
     agent.power_on();
-    ready(&bed, &site, 3).await?;
-    health(&site, &members[0], "healthy", 3).await?;
-    Ok(())
+    reconnect(&bed, &site).await
 }
 
 async fn an_admin_api_can_refuse_delay_hang_and_lie(bed: Arc<Bed>) -> TestResult {
@@ -361,9 +360,8 @@ async fn a_disk_can_go_away_under_the_running_garage(bed: Arc<Bed>) -> TestResul
     health_now(&site, &members[0], "healthy", 3).await?;
     // A new Pod mounts it anew.
     bed.kubectl(&["-n", &site.namespace, "delete", "pod", &members[2].pod]).await?;
+    reconnect(&bed, &site).await?;
     let members = ready(&bed, &site, 3).await?;
-    site.tell(&members[0], "ConnectClusterNodes", json!([peer(&site, &members[2]).await?])).await?;
-    health(&site, &members[0], "healthy", 3).await?;
     assert_eq!(total(&members[2]).await?, Some(site.pools[0].data_size));
     Ok(())
 }
@@ -445,6 +443,37 @@ async fn id(site: &Site, member: &Member) -> Result<String, holdfast_tests::Erro
 
 async fn peer(site: &Site, member: &Member) -> Result<String, holdfast_tests::Error> {
     Ok(format!("{}@{}:3901", id(site, member).await?, member.ip))
+}
+
+/// Introduces the members to each other, as the operator would, until each gets an answer from all three.
+///
+/// Health does not show that. After a member has moved to a new address, its peers count the dead connection as up until five pings
+/// have failed, and until then `ConnectClusterNodes` succeeds without connecting.
+async fn reconnect(bed: &Bed, site: &Site) -> TestResult {
+    let attempt = async || -> TestResult {
+        let members = ready(bed, site, 3).await?;
+        let peers = try_join_all(members.iter().map(|member| peer(site, member))).await?;
+        for member in &members {
+            site.tell(member, "ConnectClusterNodes", json!(peers)).await?;
+            let answer = site.ask(member, "GetNodeInfo?node=*").await?;
+            if answer["success"].as_object().map(serde_json::Map::len) != Some(3) {
+                return Err(
+                    format!("{} does not reach every member: {}", member.node, answer["error"]).into()
+                );
+            }
+            health_now(site, member, "healthy", 3).await?;
+        }
+        Ok(())
+    };
+    let deadline = tokio::time::Instant::now() + 5 * MINUTE;
+    loop {
+        match attempt().await {
+            Err(_) if tokio::time::Instant::now() < deadline => {
+                holdfast_tests::times::sleep(Duration::from_secs(2)).await;
+            }
+            result => return result,
+        }
+    }
 }
 
 /// Waits until the DaemonSet has so many ready Pods that all answer.
