@@ -143,6 +143,10 @@ impl Scene {
         for agent in others {
             agent.power_on();
         }
+        // The volumes of a removed member may stay unbound.
+        if self.removed.is_none() {
+            self.follow("Start on a new Kubernetes", 2).await?;
+        }
         Ok(())
     }
 
