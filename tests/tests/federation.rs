@@ -33,6 +33,7 @@ fn main() -> ExitCode {
         vec![
             test!(two_sites_of_one_layout_are_told_apart_and_without_a_role_nothing_runs),
             test!(a_follower_waits_for_the_writer_and_each_repairs_its_own_nodes_alone),
+            test!(a_site_is_not_verified_while_a_node_of_another_site_is_unreachable),
         ],
     )
 }
@@ -230,5 +231,25 @@ async fn a_follower_waits_for_the_writer_and_each_repairs_its_own_nodes_alone(be
         assert!((3..=9).contains(&launched.tables), "{launched:?}");
         assert_eq!(site.deleted_block(bed)?, None);
     }
+    Ok(())
+}
+
+async fn a_site_is_not_verified_while_a_node_of_another_site_is_unreachable(bed: Arc<Bed>) -> TestResult {
+    let [Place { bed, site }, south] = places(&bed).await?;
+    site.wait_reason(&bed, REPLICATED, "VerifiedLocal", PROOF).await?;
+    let (launched, remote) = (site.launches(&bed)?, south.site.identity(&south.bed, "south-1").await?);
+
+    south.bed.network.set_node_link("south-1", false)?;
+    let awaited = format!("fast/south-1 of another site ({remote:.16}) to be up");
+    site.wait(&bed, "a condition that names the remote node", STEP, |object| {
+        let replicated = condition(object, REPLICATED);
+        let waits = replicated["status"] == "False" && replicated["message"].to_string().contains(&awaited);
+        if waits { Ok(()) } else { Err(replicated.to_string()) }
+    })
+    .await?;
+
+    south.bed.network.set_node_link("south-1", true)?;
+    site.wait_reason(&bed, REPLICATED, "VerifiedLocal", PROOF).await?;
+    assert_eq!(site.launches(&bed)?, launched, "the return of a remote node starts no repair");
     Ok(())
 }
