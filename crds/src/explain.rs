@@ -281,7 +281,7 @@ table! {
             "Bring the other nodes back and fix the network between them. If a gateway is permanently gone, see 'A gateway is down' in the disk replacement runbook.";
         WaitingForLayout False Waiting
             "The layout is not settled."
-            "Wait for the layout to settle.";
+            "Wait for the layout to settle. If a member died just after a fourth one was added, see 'A member dies while the site grows' in the disk replacement runbook.";
         BothIdentitiesInLayout False Act
             "An external change put both the old and the new identity in the layout. The layout cannot settle while the old identity is down."
             "Remove the old identity's role manually. See 'Both identities are in the layout' in the disk replacement runbook. The replacement then continues.";
@@ -314,7 +314,7 @@ table! {
             "Keep every other node up, and wait. Until the layout settles, one more failure stops the site.";
         Settling False Working
             "The new layout version is applied. The operator is skipping the dead identity, so that Garage can retire the old version."
-            "Keep every other node up, and wait.";
+            "Keep every other node up, and wait. If a member died just after a fourth one was added, see 'A member dies while the site grows' in the disk replacement runbook.";
         SettlingBlocked False Act
             "Another node is down, so skipping the dead identity would risk data. The old layout version stays active."
             "Bring the named node back immediately. Until then, one more failure stops reads and writes. If it is the new node and its disk is lost too, see 'The new disk dies as well' in the disk replacement runbook.";
@@ -615,7 +615,7 @@ table! {
             "Bring the node back, or wait until it has its blocks. To replace its disk, withdraw the removal first.";
         WaitingForLayout False Waiting
             "The layout is still changing, or another client has staged changes."
-            "Wait, or apply or revert the staged changes.";
+            "Wait, or apply or revert the staged changes. If a member died just after a fourth one was added, see 'A member dies while the site grows' in the disk replacement runbook.";
         MemberDown False Waiting
             "The member is down and may still have data to hand over."
             "Start it again. Only if its disk is lost, acknowledge that with `kubectl holdfast remove CLUSTER MEMBER --lost`.";
@@ -624,7 +624,7 @@ table! {
             "Wait.";
         Settling False Working
             "The old layout version is still active."
-            "Wait, and do not stop another node.";
+            "Wait, and do not stop another node. If a member died just after a fourth one was added, see 'A member dies while the site grows' in the disk replacement runbook.";
         MovingData False Working
             "The member has no role, but still has metadata or blocks that the other nodes may need."
             "Keep it running. This takes at least ten minutes.";

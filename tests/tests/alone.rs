@@ -10,6 +10,8 @@ mod access;
 mod calls;
 #[path = "../../standalone/src/bin/holdfast-try/garages.rs"]
 mod garages;
+#[path = "alone/growth.rs"]
+mod growth;
 #[path = "alone/long_queue.rs"]
 mod long_queue;
 #[path = "alone/lost_metadata.rs"]
@@ -104,6 +106,7 @@ fn main() -> ExitCode {
         replacing::one_of_four_nodes_is_replaced_with_a_scoped_token,
         replacing::nothing_is_replaced_while_a_second_node_is_down_or_with_a_disk_that_has_a_past,
         replacing::with_two_copies_the_administrator_moves_the_role,
+        growth::a_node_that_died_while_a_fourth_was_added_is_removed_after_the_steps_of_the_runbook,
         access::access_problems_name_their_cause_on_the_oldest_garage,
         a_garage_that_restarts_or_hangs_in_the_middle_is_noticed_and_the_proof_ends_true,
         three_programs_at_once_leave_each_other_alone,
