@@ -51,7 +51,7 @@ pub async fn full_data_and_metadata_disks_are_named_and_mended_before_it_is_true
     if std::env::var("HOLDFAST_GARAGE").is_ok_and(|garage| garage.starts_with("2.0.")) {
         // What it calls present may be an empty file, until a scrub has read everything.
         ground.reason_with("PreconditionsNotMet", &[&full_id[..16], "failed block writes", "scrub"]).await?;
-        ground.give_back();
+        // No later test could prove this site, so it is not given back.
         return Ok(());
     }
     ground.proven("full").await?;
