@@ -10,7 +10,7 @@ use holdfast_tests::bed::{assets, product_program};
 use tokio::process::Command;
 
 use crate::garages::{Error, TOKEN};
-use crate::{Ground, evidence};
+use crate::{Ground, OBJECT, evidence};
 
 const SIZES: [usize; 3] = [3, 12, 30];
 /// How often the evidence is read.
@@ -19,7 +19,14 @@ const EVERY: Duration = Duration::from_millis(250);
 pub async fn sites_of_three_sizes_are_proven_with_one_scan_of_each_node() -> Result<(), Error> {
     let mut grounds = Vec::new();
     for nodes in SIZES {
-        grounds.push(Ground::new(assets::GARAGE, nodes).await?);
+        let ground = Ground::new(assets::GARAGE, nodes).await?;
+        // A proof does not scan a node that has no block.
+        for node in &ground.garages.nodes {
+            while node.blocks()?.is_empty() {
+                ground.load.write(10, OBJECT).await?;
+            }
+        }
+        grounds.push(ground);
     }
     println!("\nseconds of a proof on Garage {}\nnodes {}", assets::GARAGE, Spent::HEADING);
     // Beside each other, since they mostly wait.
