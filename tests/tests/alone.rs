@@ -349,7 +349,18 @@ async fn falls_with_a_restart(mut ground: Ground) -> Result<(), Error> {
 async fn a_garage_that_restarts_or_hangs_in_the_middle_is_noticed_and_the_proof_ends_true()
 -> Result<(), Error> {
     let mut ground = Ground::new(assets::GARAGE, 3).await?;
-    let program = ground.verify("state.json").spawn()?;
+    let mut ended = std::pin::pin!(end(ground.verify("state.json").spawn()?));
+    tokio::select! {
+        disturbed = restart_two_nodes_and_freeze_the_third(&mut ground) => disturbed?,
+        early = &mut ended => return Err(format!("verify ended before its proof: {:?}", early?).into()),
+    }
+    let (code, said, log) = ended.await?;
+    assert_eq!(code, Some(0), "{said}{log}");
+    assert_eq!(ground.load.verify().await? as u64, OBJECTS);
+    Ok(())
+}
+
+async fn restart_two_nodes_and_freeze_the_third(ground: &mut Ground) -> Result<(), Error> {
     for (n, phase) in [(0, "SyncingMetadata"), (1, "ScanningBlocks")] {
         ground.phase("state.json", phase).await?;
         let before =
@@ -370,11 +381,7 @@ async fn a_garage_that_restarts_or_hangs_in_the_middle_is_noticed_and_the_proof_
     sleep(Duration::from_secs(40)).await;
     let seen = evidence(&ground.state("state.json"));
     assert_ne!(seen["redundancy"]["verification"]["phase"], "Verified", "{seen}");
-    kill(frozen, Signal::SIGCONT)?;
-    let (code, said, log) = end(program).await?;
-    assert_eq!(code, Some(0), "{said}{log}");
-    assert_eq!(ground.load.verify().await? as u64, OBJECTS);
-    Ok(())
+    Ok(kill(frozen, Signal::SIGCONT)?)
 }
 
 /// Two with one file: the second says whose it is. Two with files of their own, as on two machines: each waits while the other's
