@@ -253,12 +253,35 @@ pub fn is_unfinished(record: &Record) -> bool {
     record.request.is_some() && phase.is_some_and(|phase| phase.is_active() || phase == Phase::Partial)
 }
 
-/// Whether any repair was asked for in this proof.
+/// Whether this proof has begun its repairs. The evidence alone does not show that, because the restart of a node can erase it.
 pub fn has_launched(redundancy: Option<&Redundancy>) -> bool {
     let v = redundancy.and_then(|r| r.verification.as_ref());
     v.is_some_and(|v| {
         let e = v.evidence.as_ref();
-        e.is_some_and(|e| e.launches.unwrap_or(0) > 0 || !e.tables_done_node_ids.is_empty())
+        !matches!(v.phase, Phase::Idle | Phase::Pending)
+            || e.is_some_and(|e| e.launches.unwrap_or(0) > 0 || !e.tables_done_node_ids.is_empty())
             || !v.completed_node_ids.is_empty()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn a_proof_stays_launched_when_a_restart_takes_its_evidence_back() {
+        for (phase, is_launched) in [
+            ("Idle", false),
+            ("Pending", false),
+            ("SyncingMetadata", true),
+            ("ScanningBlocks", true),
+            ("Settling", true),
+            ("Partial", true),
+        ] {
+            let status = serde_json::json!({"verification": {"phase": phase, "evidence": {}}});
+            let redundancy: Redundancy = serde_json::from_value(status).unwrap();
+            assert_eq!(has_launched(Some(&redundancy)), is_launched, "{phase}");
+        }
+    }
 }
