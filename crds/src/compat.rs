@@ -6,6 +6,9 @@ use std::borrow::Cow;
 use crate::names::{ClusterId, PREFIX, h16, sha256_hex};
 use crate::validate::Annotations;
 
+/// The earlier name of [`crate::ids::MemberName`].
+pub type Pair = crate::ids::MemberName;
+
 /// The finalizers that garage-operator adds and removes.
 #[deprecated(note = "use `names::previous`")]
 pub mod finalizer {

@@ -7,6 +7,10 @@ use std::str::FromStr;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
+mod member;
+
+pub use self::member::{MemberName, MemberRef};
+pub use crate::compat::Pair;
 pub use crate::requests::{HoldRequest, InvalidRequest, ReplaceRequest, RequestToken};
 
 /// Why a value could not be read. Its text names the rule and the offending value, and says how to write it.
@@ -132,7 +136,7 @@ impl fmt::Display for Quoted<'_> {
     }
 }
 
-/// Shows a whole value that a person is told to write or to keep: a part of it would be copied.
+/// Shows a value in full, for messages that ask the user to copy it.
 pub struct Whole<'a>(pub &'a str);
 
 impl fmt::Display for Whole<'_> {
@@ -219,50 +223,6 @@ pub fn is_dns_subdomain(s: &str) -> bool {
 /// Whether `s` is a DNS-1123 label.
 pub fn is_dns_label(s: &str) -> bool {
     s.len() <= 63 && is_label_chars(s)
-}
-
-/// The name of a member: `pool/kubernetes-node` for a member of a pool, and the name of its GarageNode for a member on
-/// PersistentVolumeClaims.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Pair {
-    /// The pool. Empty for a member on claims.
-    pub pool: PoolName,
-    /// The Kubernetes Node. A member on claims can move between Nodes, and has the name of its GarageNode here.
-    pub node: KubernetesNodeName,
-}
-
-impl Pair {
-    /// The member on claims that this GarageNode describes; `None` if that is not a valid name.
-    pub fn on_claims(garage_node: &str) -> Option<Self> {
-        Some(Self { pool: PoolName(String::new()), node: garage_node.parse().ok()? })
-    }
-
-    /// The member that a status record names, by its GarageNode or else by pool and Node.
-    pub(crate) fn of_record(garage_node: Option<&str>, pool: &str, node: &str) -> Option<Self> {
-        match garage_node {
-            Some(name) => Self::on_claims(name),
-            None => Some(Self { pool: pool.parse().ok()?, node: node.parse().ok()? }),
-        }
-    }
-
-    /// The name of the GarageNode and of the StatefulSet of a member on claims; `None` for a member of a pool.
-    pub fn garage_node(&self) -> Option<&str> {
-        self.pool.0.is_empty().then_some(self.node.as_str())
-    }
-
-    /// The Kubernetes Node of a member of a pool; `None` for a member on claims.
-    pub fn fixed_node(&self) -> Option<&str> {
-        self.garage_node().is_none().then_some(self.node.as_str())
-    }
-}
-
-impl fmt::Display for Pair {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.garage_node() {
-            Some(name) => f.write_str(name),
-            None => write!(f, "{}/{}", self.pool, self.node),
-        }
-    }
 }
 
 /// Whether a text names this place, and not one whose name begins or ends the same.

@@ -3,6 +3,8 @@
 //! `tests/tests/public_paths.rs` checks that they resolve.
 #![allow(deprecated)]
 
+pub(crate) mod hold_inputs;
+pub(crate) mod member;
 pub mod pool;
 
 pub use crate::controllers::cluster as controller;

@@ -10,13 +10,12 @@ use futures::StreamExt;
 use holdfast_crds::ids::{KubernetesNodeName, NodeId};
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service};
 use k8s_openapi::api::events::v1::Event;
 use kube::api::{Api, ListParams};
 use serde::de::DeserializeOwned;
 
-use crate::backend::claims;
+use crate::backend::{objects, restart};
 use crate::garage::Http;
 use crate::observe::kubernetes::{Stores, container_port, ready_condition, started_at};
 use crate::observe::{Endpoint, KubernetesView};
@@ -24,7 +23,7 @@ use crate::operate::secrets_to_read;
 use crate::site::running::{self, Source};
 pub(crate) use crate::site::tokens::ADMIN_TOKEN;
 use crate::site::tokens::{METRICS_TOKEN, token_key};
-use crate::site::{Incarnation, Memory, Settings, identity, pods, restart};
+use crate::site::{Incarnation, Memory, Settings, identity};
 
 /// How long one read of a Secret may take.
 const SECRET_DEADLINE: Duration = Duration::from_secs(5);
@@ -69,8 +68,7 @@ pub async fn load(
     if settings.manage {
         view.refused_pods = refused_pods(&view, client, &namespace).await;
         let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), &namespace);
-        let missing = claims::opt_in::is_allowed(&view).then(|| claims::volumes::not_cached(&view));
-        match read_by_name(&api, missing.unwrap_or_default()).await {
+        match read_by_name(&api, objects::claims_to_read(&view)).await {
             Ok(read) if read.is_empty() => {}
             Ok(read) => Arc::make_mut(&mut view.claims).extend(read),
             Err(why) => {
@@ -128,9 +126,7 @@ pub(crate) async fn deleted(
     settings: &Settings,
 ) -> Result<KubernetesView, String> {
     let mut view = cached(cluster, stores);
-    if let Some(id) =
-        view.cluster.id().filter(|_| settings.manage && claims::retention::has_finalizer(&view.cluster))
-    {
+    if let Some(id) = view.cluster.id().filter(|_| settings.manage && objects::has_finalizer(&view.cluster)) {
         let name = id.headless_service();
         let found = list_one::<Service>(&Api::namespaced(client.clone(), &id.namespace), &name).await?;
         view.services = Arc::new(found.map(|service| (name, service)).into_iter().collect());
@@ -214,24 +210,9 @@ async fn refused_pods(
     client: &kube::Client,
     namespace: &str,
 ) -> BTreeMap<String, String> {
-    let lacks = |set: &DaemonSet| {
-        set.status
-            .as_ref()
-            .is_some_and(|status| status.current_number_scheduled < status.desired_number_scheduled)
-    };
     let api: Api<Event> = Api::namespaced(client.clone(), namespace);
     let mut refused = BTreeMap::new();
-    let of_pools = view
-        .daemon_sets
-        .iter()
-        .filter(|(_, set)| lacks(set))
-        .map(|(name, _)| ("DaemonSet", name, name.clone()));
-    let has_pod = |name: &str| view.pods.iter().any(|pod| pods::garage_node(pod) == Some(name));
-    let on_claims =
-        view.stateful_sets.iter().filter(|(name, set)| claims::switch::replicas(set) > 0 && !has_pod(name));
-    let on_claims = on_claims.map(|(name, _)| ("StatefulSet", name, claims::roster::refusal_key(name)));
-    let lacking: Vec<_> = of_pools.chain(on_claims).collect();
-    for (kind, name, key) in lacking {
+    for (kind, name, key) in objects::workloads_without_pods(view) {
         let of = format!("regarding.kind={kind},regarding.name={name},reason=FailedCreate");
         let of = ListParams::default().fields(&of);
         let asked = api.list(&of);

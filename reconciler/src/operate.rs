@@ -7,27 +7,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_crds::conditions::{OF_THE_FULL_OPERATOR, PoolsReason};
-use holdfast_crds::ids::Pair;
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
-use serde_json::json;
 
 use crate::act::Action;
-use crate::backend::node_local::membership::Members;
-use crate::backend::{claims, node_local};
+pub use crate::backend::keep;
+use crate::backend::{self, Declared, Members, restart};
 use crate::observe::KubernetesView;
 use crate::rollout;
-use crate::site::condition::{self, Problem};
-use crate::site::member::Roster;
+use crate::site::condition::{self, Condition, Problem};
+use crate::site::connect::{self, Apart};
 use crate::site::model::Site;
-use crate::site::record::{self, Record};
 use crate::site::recovery::Recovery;
 use crate::site::secrets::{self, Ready};
 use crate::site::{
-    Input, PoolStep, Settings, adoption, clients, connect, eviction, image, last_run, layout,
-    lifecycle_guard, node_status, objects, owners, pods, removed, restart, rolling, running,
-    snapshot_default, snapshot_status, spec, speed, status, tokens, upgrade, workers,
+    Input, PoolStep, Settings, adoption, clients, eviction, last_run, layout, lifecycle_guard, node_status,
+    objects, owners, removed, rolling, running, snapshot_default, snapshot_status, spec, speed, status,
+    tokens, upgrade, workers,
 };
 
 /// The names of the Secrets that a reconcile must read for this cluster, given those that it has. None if the operator runs no
@@ -50,83 +47,20 @@ pub fn secrets_to_read(
     forms().chain(&defaulted).flat_map(|site| secrets::to_read(site, have)).collect()
 }
 
-/// Takes back what the spec asks for where it would cost data, and says so.
-pub fn keep(
-    site: &mut Site,
-    kubernetes: &KubernetesView,
-    records: &BTreeMap<Pair, Record>,
-    problems: &mut Vec<Problem>,
-) {
-    adoption::keep_config(site, kubernetes);
-    image::keep(site, kubernetes, records, problems);
-    node_local::disks::keep(site, kubernetes, records, problems);
-    running::keep(site, kubernetes, records, problems);
-    running::keep_logging(site, kubernetes, problems);
-    node_local::placement::keep(site, kubernetes, records, problems);
-    upgrade::keep(site, kubernetes, records);
-    snapshot_default::keep(site, kubernetes, claims::render::configuration_names);
-}
-
-/// A site as it is to be run, and the GarageNodes of its members.
-pub(crate) struct Declared {
-    pub(crate) site: Site,
-    pub(crate) records: BTreeMap<Pair, Record>,
-    /// Whether the members on claims are part of it.
-    runs_claims: bool,
-}
-
-impl Declared {
-    /// Completes the site with its members on claims, and applies the guards. The error says what could not be read.
-    pub(crate) fn read(
-        mut site: Site,
-        input: &Input<'_>,
-        problems: &mut Vec<Problem>,
-    ) -> Result<Self, String> {
-        let (view, settings) = (&input.observation.kubernetes, input.settings);
-        let runs_claims = settings.manage && claims::opt_in::is_allowed(view);
-        let records = if runs_claims { record::read_both_kinds(view) } else { record::read_all(view) };
-        let mut records = records.ok_or_else(|| "the GarageNodes could not be read".to_owned())?;
-        if runs_claims {
-            site.claims = claims::spec::read(&site, view, settings, problems);
-        }
-        claims::guards::keep(&mut site, view, &records, input.held, problems);
-        let excluded = removed::excluded(view);
-        records.retain(|member, record| !excluded.contains(member) || record.is_deleted());
-        site.claims.retain(|spec| !excluded.contains(&spec.pair));
-        keep(&mut site, view, &records, problems);
-        Ok(Self { site, records, runs_claims })
-    }
-
-    /// The pool members as their backend knows them, and the members of both kinds.
-    pub(crate) fn members<'a>(
-        &'a self,
-        input: &Input<'a>,
-        now: Timestamp,
-        problems: &mut Vec<Problem>,
-    ) -> (Members<'a>, Roster<'a>) {
-        let mut pools = Members::read(&self.site, input, &self.records, problems);
-        let mut roster = node_local::roster::roster(&self.site, &pools, now);
-        claims::roster::add(&mut roster, &self.site, input, &self.records, now, problems);
-        // Beside another operator, what a new Pod needs is not read.
-        if input.settings.manage {
-            roster.find_obstacles(&input.observation.kubernetes, problems);
-        }
-        pools.stopped = roster.stopped;
-        (pools, roster)
-    }
-}
-
 /// Plans one reconcile of a site's members.
 pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
     let kubernetes = &input.observation.kubernetes;
     let cluster = spec::ClusterView::new(&kubernetes.cluster);
-    let has_members = cluster.has_pools() || claims::opt_in::is_asked(kubernetes);
-    if !input.settings.manage || cluster.is_deleted() || cluster.is_handle() || !has_members {
+    if !input.settings.manage
+        || cluster.is_deleted()
+        || cluster.is_handle()
+        || !backend::has_members(kubernetes)
+    {
         return PoolStep::default();
     }
     let site = spec::read(&cluster, input.settings);
     let tokens = site.as_ref().ok().and_then(|site| tokens::read(site, kubernetes, cluster.is_suspended()));
-    let mut step = plan(input, &cluster, site, now);
+    let mut step = plan(input, &cluster, site, now).unwrap_or_else(refused);
     if let Some(rolling) = &mut step.rolling {
         rolling.tokens = tokens;
     }
@@ -134,24 +68,18 @@ pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
     // N74: protection does not depend on whether the site is operated.
     if step.status.is_none() {
         step.obstacle = restart::of_site(kubernetes, |_| false);
-        if has_members_on_claims(kubernetes) {
+        if backend::objects::has_evictable_pods(kubernetes) {
             step.eviction = eviction::Guard::read(input, step.obstacle.as_ref(), &mut Vec::new());
         }
     }
     step.actions.extend(last_run::plan(kubernetes));
-    if claims::opt_in::is_allowed(kubernetes) {
-        step.actions.extend(claims::retention::plan(kubernetes));
-    }
+    step.actions.extend(backend::objects::plan_retention(kubernetes));
     step
-}
-
-fn has_members_on_claims(view: &KubernetesView) -> bool {
-    claims::opt_in::is_allowed(view) && view.pods.iter().any(|pod| pods::garage_node(pod).is_some())
 }
 
 /// What remains to be done for a deleted cluster.
 pub(crate) fn on_deletion(view: &KubernetesView, settings: &Settings) -> Vec<Action> {
-    let mut actions = claims::retention::on_deletion(view, settings.manage);
+    let mut actions = backend::objects::on_deletion(view, settings.manage);
     if settings.manage
         && actions.is_empty()
         && let Some(nodes) = &view.garage_nodes
@@ -161,120 +89,178 @@ pub(crate) fn on_deletion(view: &KubernetesView, settings: &Settings) -> Vec<Act
     actions
 }
 
+/// Why the operator changes nothing on a site.
+type Refusal = (PoolsReason, String);
+
+/// The actions are performed in the order of these steps.
 fn plan(
     input: &Input<'_>,
     cluster: &spec::ClusterView<'_>,
-    site: Result<Site, (PoolsReason, String)>,
+    site: Result<Site, Refusal>,
     now: Timestamp,
-) -> PoolStep {
-    let kubernetes = &input.observation.kubernetes;
+) -> Result<PoolStep, Refusal> {
+    let (mut step, mut problems) = (PoolStep::default(), Vec::new());
+    let declared = read_declared(input, cluster, site, &mut problems)?;
+    let secrets = plan_secrets(&declared.site, input, cluster, &mut step, &mut problems);
+    let members = Members::read(&declared, input, now, &mut problems);
+    let planner = Planner::new(input, cluster, &declared, &members, now);
+
+    members.plan_workloads(secrets.as_ref(), planner.may_start(), &mut step, &mut problems);
+    planner.budgets(secrets.is_some(), &mut step, &mut problems);
+    planner.processes(&mut step, &mut problems);
+    let refills = speed::plan(&declared.site, &members.roster, input, now, &mut step);
+    planner.layout(&mut step, &mut problems);
+    clients::plan(&members.roster, input, now, &mut step, &mut problems);
+    planner.status(&mut step, problems);
+    node_status::plan(&declared.site, &members.roster, input, &refills, now, &mut step.actions);
+    planner.ownership(&mut step);
+    Ok(step)
+}
+
+/// The site as it is to be run. Reports the parts of it that the operator does not or cannot run.
+fn read_declared(
+    input: &Input<'_>,
+    cluster: &spec::ClusterView<'_>,
+    site: Result<Site, Refusal>,
+    problems: &mut Vec<Problem>,
+) -> Result<Declared, Refusal> {
+    let view = &input.observation.kubernetes;
     if cluster.is_suspended() {
-        return refused(
-            PoolsReason::Suspended,
-            "maintenance.suspended is set: the operator changes nothing and launches no repair; unset it \
-             to continue",
-        );
+        let why = "maintenance.suspended is set: the operator changes nothing and launches no repair; unset it to continue";
+        return Err((PoolsReason::Suspended, why.to_owned()));
     }
-    let site = match site {
-        Ok(site) => site,
-        Err((reason, message)) => return refused(reason, &message),
-    };
-    if let Some(why) = &kubernetes.unread {
-        return refused(PoolsReason::NotObserved, why);
+    let site = site?;
+    if let Some(why) = &view.unread {
+        return Err((PoolsReason::NotObserved, why.clone()));
     }
-    let mut step = PoolStep::default();
-    let mut problems: Vec<Problem> = Vec::new();
-    let declared = match Declared::read(site, input, &mut problems) {
-        Ok(declared) => declared,
-        Err(why) => return refused(PoolsReason::NotObserved, &why),
-    };
-    let Declared { site, records, runs_claims } = &declared;
-    let is_withheld = !runs_claims && claims::opt_in::is_asked(kubernetes);
-    if is_withheld {
-        problems.push(claims::opt_in::withheld(kubernetes));
-    }
-    if !site.not_managed.is_empty() {
-        let what = site.not_managed.join(" and ");
+    let declared = Declared::read(site, input, problems).map_err(|why| (PoolsReason::NotObserved, why))?;
+    problems.extend(declared.withheld(view));
+    if !declared.site.not_managed.is_empty() {
+        let what = declared.site.not_managed.join(" and ");
         let message = format!("this operator does not run {what}; the storage members are unaffected");
         problems.push(Problem::new(PoolsReason::NotManaged, message));
     }
     problems.extend(input.memory.refused.iter().map(|(target, why)| {
         Problem::new(PoolsReason::ConfigurationInvalid, format!("the API server refuses {target}: {why}"))
     }));
+    Ok(declared)
+}
 
-    let secrets = plan_secrets(site, input, cluster, &mut step, &mut problems);
-    let (pools, members) = declared.members(input, now, &mut problems);
-    let mut hands = condition::other_hands(cluster, records);
-    hands.extend(node_local::roster::retiring(&pools));
-    let recovery = Recovery::read(&site.id, input);
-    hands.extend(recovery.pause());
-    let may_start = hands.is_empty() && !members.stopped;
-    if *runs_claims {
-        let may_change = may_start && secrets.is_some();
-        claims::group::plan(site, kubernetes, records, may_change, &mut step.actions, &mut problems);
+/// What the steps of [`plan`] share.
+struct Planner<'a> {
+    input: &'a Input<'a>,
+    cluster: &'a spec::ClusterView<'a>,
+    declared: &'a Declared,
+    members: &'a Members<'a>,
+    recovery: Recovery<'a>,
+    /// The members that do not see each other.
+    apart: Vec<Apart<'a>>,
+    /// Why no member is started and no role is assigned: another operator is at work, or the records are being restored.
+    pauses: Vec<Problem>,
+    now: Timestamp,
+}
+
+impl<'a> Planner<'a> {
+    fn new(
+        input: &'a Input<'a>,
+        cluster: &'a spec::ClusterView<'a>,
+        declared: &'a Declared,
+        members: &'a Members<'a>,
+        now: Timestamp,
+    ) -> Self {
+        let recovery = Recovery::read(&declared.site.id, input);
+        let mut pauses = condition::other_hands(cluster, &declared.records);
+        pauses.extend(members.external_operations());
+        pauses.extend(recovery.pause());
+        let apart = connect::apart(&members.roster, input);
+        Self { input, cluster, declared, members, recovery, apart, pauses, now }
     }
-    if let Some(ready) = &secrets {
-        let on_claims = claims::workloads::Planner { site, ready, members: &members, input, may_start, now };
-        plan_workloads(&on_claims, &mut step, &mut problems);
-        if may_start {
-            step.actions.extend(restart::replace_stranded(kubernetes));
-            node_local::resync::plan(site, &pools, kubernetes, &mut step.actions);
+
+    fn may_change(&self) -> bool {
+        self.pauses.is_empty()
+    }
+
+    fn may_start(&self) -> bool {
+        self.may_change() && !self.members.roster.stopped
+    }
+
+    /// Protects the members from evictions and reboots.
+    fn budgets(&self, has_secrets: bool, step: &mut PoolStep, problems: &mut Vec<Problem>) {
+        let (site, roster, view) =
+            (&self.declared.site, &self.members.roster, &self.input.observation.kubernetes);
+        step.obstacle = restart::of_site(view, |member| roster.starts(member));
+        if self.declared.is_evictable() {
+            step.eviction = eviction::Guard::read(self.input, step.obstacle.as_ref(), problems);
+        } else if has_secrets && !roster.stopped {
+            objects::budget(site, roster.all.len(), view, &mut step.actions, problems);
+            step.actions.extend(eviction::leftovers(&site.id, view));
         }
     }
-    step.obstacle = restart::of_site(kubernetes, |member| members.starts(member));
-    if !site.claims.is_empty() {
-        step.eviction = eviction::Guard::read(input, step.obstacle.as_ref(), &mut problems);
-    } else if secrets.is_some() && !members.stopped {
-        objects::budget(site, members.all.len(), kubernetes, &mut step.actions, &mut problems);
-        step.actions.extend(eviction::leftovers(&site.id, kubernetes));
-    }
-    problems.extend(hands.iter().cloned());
-    pools.plan(site, input, hands.is_empty(), &mut step, &mut problems);
-    if hands.is_empty() {
-        lifecycle_guard::plan(site, &members, input, now, &mut step.actions);
-    }
-    let apart = connect::apart(&members, input);
-    connect::plan(&members, &apart, &recovery, input, &mut step.actions);
-    workers::plan(site, &members, input, &mut step);
-    let refills = speed::plan(site, &members, input, now, &mut step);
-    let doubt = recovery.doubt(input);
-    let may_assign = hands.is_empty() && doubt.is_none();
-    problems.extend(doubt);
-    layout::plan(site, &members, input, cluster, may_assign, &mut step.actions, &mut problems);
-    recovery.plan(&members, input, &mut step);
-    clients::plan(&members, input, now, &mut step, &mut problems);
-    if let Some(time) = condition::waiting(&members, input, &mut problems) {
-        step.wake_within(time);
+
+    /// Activates the members, connects their processes and configures their workers.
+    fn processes(&self, step: &mut PoolStep, problems: &mut Vec<Problem>) {
+        let (site, roster, input) = (&self.declared.site, &self.members.roster, self.input);
+        problems.extend(self.pauses.iter().cloned());
+        self.members.plan_activation(self.may_change(), step, problems);
+        if self.may_change() {
+            lifecycle_guard::plan(site, roster, input, self.now, &mut step.actions);
+        }
+        connect::plan(roster, &self.apart, &self.recovery, input, &mut step.actions);
+        workers::plan(site, roster, input, step);
     }
 
-    step.rolling = Some(rolling::read(site, &members, input.observation, &step.actions, &problems));
-    let mut condition = condition::from_problems(problems, members.all.len());
-    condition::note_outdated(&mut condition, &members);
-    lifecycle_guard::note(&mut condition, site, &members, input, now);
-    upgrade::note(&mut condition, site, &members, kubernetes);
-    snapshot_status::note(&mut condition, site, &members, input.observation);
-    claims::volumes::note(&mut condition, site, input);
-    condition::note_small(&mut condition, &members, &input.observation.garage);
-    removed::note(&mut condition, kubernetes);
-    condition::note_apart(&mut condition, &apart);
-    condition::note_ignored(&mut condition, cluster.annotations());
-    if !is_withheld && site.not_managed.is_empty() && hands.is_empty() {
-        step.left_behind = &OF_THE_FULL_OPERATOR;
+    /// Assigns roles, and keeps the records of who had which.
+    fn layout(&self, step: &mut PoolStep, problems: &mut Vec<Problem>) {
+        let (site, roster, input) = (&self.declared.site, &self.members.roster, self.input);
+        let doubt = self.recovery.doubt(input);
+        let may_assign = self.may_change() && doubt.is_none();
+        problems.extend(doubt);
+        layout::plan(site, roster, input, self.cluster, may_assign, &mut step.actions, problems);
+        self.recovery.plan(roster, input, step);
     }
-    let mut status = status::fill(site, &members, input, &condition, cluster, now);
-    status.fields.insert("runsClaimMembers".to_owned(), (*runs_claims).into());
-    if *runs_claims {
-        let members = claims::group::members(site, kubernetes, records);
-        status.fields.insert("groupMembers".to_owned(), json!(Some(members).filter(|it| !it.is_empty())));
+
+    /// Fills in the GarageCluster's status and what a rollout has to know.
+    fn status(&self, step: &mut PoolStep, mut problems: Vec<Problem>) {
+        let (site, roster, input) = (&self.declared.site, &self.members.roster, self.input);
+        let view = &input.observation.kubernetes;
+        if let Some(time) = condition::waiting(roster, input, &mut problems) {
+            step.wake_within(time);
+        }
+        step.rolling = Some(rolling::read(site, roster, input.observation, &step.actions, &problems));
+        if self.declared.withheld(view).is_none() && site.not_managed.is_empty() && self.may_change() {
+            step.left_behind = &OF_THE_FULL_OPERATOR;
+        }
+        let condition = self.condition(problems);
+        let mut status = status::fill(site, roster, input, &condition, self.cluster, self.now);
+        self.declared.fill_status(view, &mut status.fields);
+        step.status = Some(status);
+        step.condition = Some(condition);
     }
-    step.status = Some(status);
-    step.condition = Some(condition);
-    node_status::plan(site, &members, input, &refills, now, &mut step.actions);
-    if hands.is_empty() {
-        adoption::plan(input.observation, records, &mut step.actions);
-        owners::plan(site, kubernetes, &mut step.actions);
+
+    /// `NodeLocalPoolsReady`, with its remarks in the order in which they are shown.
+    fn condition(&self, problems: Vec<Problem>) -> Condition {
+        let (site, roster, observation) = (&self.declared.site, &self.members.roster, self.input.observation);
+        let mut condition = condition::from_problems(problems, roster.all.len());
+        condition::note_outdated(&mut condition, roster);
+        lifecycle_guard::note(&mut condition, site, roster, self.input, self.now);
+        upgrade::note(&mut condition, roster, &observation.kubernetes);
+        snapshot_status::note(&mut condition, site, roster, observation);
+        self.members.note(&mut condition);
+        condition::note_small(&mut condition, roster, &observation.garage);
+        removed::note(&mut condition, &observation.kubernetes);
+        condition::note_apart(&mut condition, &self.apart);
+        condition::note_ignored(&mut condition, self.cluster.annotations());
+        condition
     }
-    step
+
+    /// Adopts the objects that another operator or an earlier GarageCluster left.
+    fn ownership(&self, step: &mut PoolStep) {
+        if self.may_change() {
+            let observation = self.input.observation;
+            adoption::plan(observation, &self.declared.records, &mut step.actions);
+            owners::plan(&self.declared.site, &observation.kubernetes, &mut step.actions);
+        }
+    }
 }
 
 /// The site's Secrets, once they all exist.
@@ -306,26 +292,10 @@ fn plan_secrets(
     }
 }
 
-/// The Services, and each backend's workloads with their configuration.
-fn plan_workloads(
-    on_claims: &claims::workloads::Planner<'_>,
-    step: &mut PoolStep,
-    problems: &mut Vec<Problem>,
-) {
-    let (site, ready, view) = (on_claims.site, on_claims.ready, &on_claims.input.observation.kubernetes);
-    let mut current = objects::plan_shared(site, ready, view, &mut step.actions, problems);
-    let held = on_claims.input.held;
-    let pools_current =
-        node_local::workloads::plan(site, ready, view, held, &mut current, &mut step.actions, problems);
-    if on_claims.plan(&mut current, step, problems) && pools_current {
-        objects::drop_old_configs(site, &current, view, &mut step.actions);
-    }
-}
-
-/// Nothing is done, and why.
-fn refused(reason: PoolsReason, message: &str) -> PoolStep {
+/// A step that changes nothing and reports why.
+fn refused((reason, message): Refusal) -> PoolStep {
     PoolStep {
-        condition: Some(condition::from_problems(vec![Problem::new(reason, message.to_owned())], 0)),
+        condition: Some(condition::from_problems(vec![Problem::new(reason, message)], 0)),
         rolling: Some(rollout::Pools::default()),
         ..PoolStep::default()
     }

@@ -15,7 +15,13 @@ use membership::Members;
 /// For planners that neither explain why a member is missing nor assign roles.
 fn as_they_run<'a>(members: &Members<'a>) -> Roster<'a> {
     let all = members.all.iter().map(|(pair, member)| (pair.clone(), roster::as_it_runs(member))).collect();
-    Roster { all, stopped: members.stopped, conflict: members.conflict, lost: members.lost }
+    Roster {
+        all,
+        stopped: members.stopped,
+        conflict: members.conflict,
+        lost: members.lost,
+        images: Vec::new(),
+    }
 }
 
 /// See [`crate::site::clients`].

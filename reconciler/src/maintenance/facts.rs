@@ -9,27 +9,22 @@ use holdfast_crds::requests::Acknowledgement;
 use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use holdfast_crds::validate::{self, ClusterView, Fact, Lookup};
-use k8s_openapi::api::core::v1::{Node, Pod};
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
-use super::member::{self, Seen};
-use super::{Input, Pairs, keep};
-use crate::backend::claims::switch::{self, RUNNING};
+use super::{Check, Input, keep, member};
+use crate::backend::{self, LiveObjects, LiveState, SiteState};
 use crate::caches::ended;
 use crate::cluster_facts;
 use crate::disruption;
-use crate::maintenance::hold::{Facts, Judged, NodeFacts, Others, PairPod, Request};
-use crate::observe::kubernetes::ready_condition;
+use crate::maintenance::hold::{Annotation, HoldFacts, MemberPod, Others};
 use crate::observe::{Core, GarageView, KubernetesView, judge};
 use crate::site::clients;
 use crate::site::last_run;
 use crate::site::member::Member;
-use crate::site::pods;
-use crate::site::restart::Cause;
+use crate::site::obstacle::Cause;
 use crate::site::running;
 
-/// Kubernetes' own statement that a machine is off.
-const OUT_OF_SERVICE_TAINT: &str = holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
 /// Said where it could not be kept.
 const TAKEN_AWAY: &str = "Flux applies this GarageCluster and removes what plain kubectl sets, and the operator could not \
      protect the hold from that (see its log): add the annotation in Git";
@@ -40,22 +35,17 @@ pub(super) fn of_hold(
     input: &Input<'_>,
     pair: &Pair,
     service: &NodeLocalService,
-    request: Request,
+    request: Annotation,
     now: Time,
-) -> Facts {
+) -> HoldFacts {
     let kubernetes = &input.observation.kubernetes;
     let garage = &input.observation.garage;
     let cluster = &kubernetes.cluster;
-    let label_key = cluster
-        .id()
-        .filter(|_| pair.fixed_node().is_some())
-        .map(|id| id.activation_label(&pair.pool))
-        .unwrap_or_default();
     let live = input.live.filter(|live| live.pair == *pair);
-    let mut facts = Facts {
+    let mut facts = HoldFacts {
         now,
         clock: kubernetes.clock,
-        pair: pair.clone(),
+        member: pair.clone(),
         namespace: kubernetes.cluster.namespace().unwrap_or_default(),
         request,
         kept: keep(cluster, input.stored).map_or(Ok(()), |_| Err(TAKEN_AWAY.to_owned())),
@@ -71,17 +61,17 @@ pub(super) fn of_hold(
         rest_layout: unasked(),
         members: Err("the members of the pools are not known".to_owned()),
         cordoned: Vec::new(),
-        room: unasked(),
+        free_space: unasked(),
         proof: proof(input),
         one_copy: has_one_copy(kubernetes),
         rest: Err("the members of the pools are not known".to_owned()),
         rest_proof: rest_proof(input, service.garage_node_id),
-        broken: None,
+        fault: None,
         others: others(garage, &BTreeSet::new(), input.proof),
-        node: node(live, &label_key),
-        label_key,
-        token: Err("the members of the pools are not known".to_owned()),
-        pools_managed: input.settings.manage,
+        state: state(input, pair, None),
+        shared_with: None,
+        startable: Err("the members of the pools are not known".to_owned()),
+        manages: input.settings.manage,
         pods: pods(live, now),
         process_ended: has_ended(kubernetes, live, service.pod_uid.as_deref())
             || had_ended_before(kubernetes, live, service),
@@ -102,7 +92,7 @@ pub(super) fn of_hold(
             _ => why,
         });
         facts.layout = judge::settled(core).map_err(|why| judge::way_to_settle(core, &why));
-        facts.room = room(core, &storage, facts.identity);
+        facts.free_space = free_space(core, &storage, facts.identity);
         if let Some(id) = facts.identity {
             let other = facts.other_identity.or(service.returned_as).filter(|id| !elsewhere.contains(id));
             let is_up = judge::is_seen_up(garage, core, id);
@@ -110,7 +100,7 @@ pub(super) fn of_hold(
             facts.is_up = Some(is_up || other.is_some_and(|id| judge::is_seen_up(garage, core, id)));
             let within = silent_after(service, now);
             facts.is_silent = !other.iter().chain([&id]).any(|id| judge::is_heard(garage, core, *id, within));
-            facts.broken = broken(garage, core, id).map(str::to_owned);
+            facts.fault = fault(garage, core, id).map(str::to_owned);
             facts.rest_layout = judge::settled_but_for(core, id).map_err(|why| why.to_string());
             facts.other_serves = other.is_some_and(|id| storage.contains(&id));
             facts.is_back = is_back(garage, core, &storage, id);
@@ -139,7 +129,7 @@ fn acknowledged(cluster: &GarageCluster) -> Option<NodeId> {
 }
 
 /// Whether the kubelet of this Pod has said that all of it ended.
-fn has_ended(kubernetes: &KubernetesView, live: Option<&Pairs>, pod: Option<&str>) -> bool {
+fn has_ended(kubernetes: &KubernetesView, live: Option<&LiveObjects>, pod: Option<&str>) -> bool {
     let Some(uid) = pod else { return false };
     let pods = live.and_then(|live| live.pods.as_ref().ok()).into_iter().flatten();
     kubernetes.ended_pods.iter().any(|ended| ended == uid)
@@ -147,7 +137,11 @@ fn has_ended(kubernetes: &KubernetesView, live: Option<&Pairs>, pod: Option<&str
 }
 
 /// H3: whether the member had no process when its hold began, and has had none since.
-fn had_ended_before(kubernetes: &KubernetesView, live: Option<&Pairs>, service: &NodeLocalService) -> bool {
+fn had_ended_before(
+    kubernetes: &KubernetesView,
+    live: Option<&LiveObjects>,
+    service: &NodeLocalService,
+) -> bool {
     let is_beginning = service.phase == ServicePhase::Deactivating
         && service.activation_returns.is_none_or(|returns| returns == 0)
         && service.pod_uid.is_none();
@@ -170,32 +164,31 @@ fn silent_after(service: &NodeLocalService, now: Time) -> u64 {
 }
 
 /// What is wrong with the member itself, where Garage shows it.
-fn broken(garage: &GarageView, core: &Core, id: NodeId) -> Option<&'static str> {
+fn fault(garage: &GarageView, core: &Core, id: NodeId) -> Option<&'static str> {
     if !judge::is_seen_up(garage, core, id) {
         return Some("this member is down");
     }
     clients::wrong_with_database(garage, core, id).map(|_| "this member fails client requests")
 }
 
-/// Whether the activation label is back on the pair's Node: until then the hold puts it there.
+/// Whether the member is switched on again. Until then, the hold is responsible for that.
 pub(super) fn is_active_again(input: &Input<'_>, pair: &Pair) -> bool {
-    let Some(id) = input.observation.kubernetes.cluster.id() else { return false };
-    let live = input.live.filter(|live| live.pair == *pair);
-    node(live, &id.activation_label(&pair.pool)).is_ok_and(|node| node.label.is_some())
+    input.observation.kubernetes.cluster.id().is_some()
+        && state(input, pair, None).is_ok_and(|state| state.switch.is_on())
 }
 
 /// Whether no Node is left that its activation could return to, and another member may take its role over.
 pub(super) fn is_gone(input: &Input<'_>, pair: &Pair) -> bool {
-    let live = input.live.filter(|live| live.pair == *pair && pair.fixed_node().is_some());
+    let live = input.live.filter(|live| live.pair == *pair && backend::of(pair).succession().is_some());
     input.settings.manage && live.is_some_and(|live| matches!(live.node, Ok(None)))
 }
 
-fn unasked() -> Judged {
+fn unasked() -> Check {
     Err("Garage was not observed".to_owned())
 }
 
 /// Whether admission would accept what stands, by its own rules.
-pub(super) fn allowed(input: &Input<'_>) -> Judged {
+pub(super) fn allowed(input: &Input<'_>) -> Check {
     let stored = input.stored.to_string();
     let view = ClusterView::from_json("the GarageCluster", &stored).map_err(|error| error.to_string())?;
     let members = match &input.observation.kubernetes.garage_nodes {
@@ -214,7 +207,7 @@ fn has_one_copy(kubernetes: &KubernetesView) -> bool {
 }
 
 /// `FullyReplicated` is True/Verified for the layout that this pass saw.
-fn proof(input: &Input<'_>) -> Judged {
+fn proof(input: &Input<'_>) -> Check {
     let stands = input.proof.condition.as_ref().is_some_and(|condition| {
         condition.status == ConditionStatus::True && condition.reason == FullyReplicatedReason::Verified
     });
@@ -267,64 +260,19 @@ fn rest_proof(input: &Input<'_>, out: Option<NodeId>) -> Result<bool, String> {
     })
 }
 
-fn node(live: Option<&Pairs>, key: &str) -> Result<NodeFacts, String> {
-    let live = live.ok_or_else(|| "the Node was not read".to_owned())?;
-    let node = live.node.as_ref().map_err(Clone::clone)?;
-    let machine = node.as_ref().map(|node| node_facts(node, key)).unwrap_or_default();
-    let Some(on_claims) = &live.on_claims else { return Ok(machine) };
-    let set = on_claims.stateful_set.as_ref().map_err(Clone::clone)?.as_deref();
-    Ok(NodeFacts {
-        uid: set.and_then(kube::ResourceExt::uid).unwrap_or_default(),
-        resource_version: set.and_then(kube::ResourceExt::resource_version).unwrap_or_default(),
-        label: set
-            .map(switch::replicas)
-            .filter(|replicas| *replicas > 0)
-            .map(|replicas| replicas.to_string()),
-        name: on_claims.machine.clone(),
-        is_deleted: on_claims.machine.is_some() && node.is_none(),
-        ..machine
-    })
+fn state(input: &Input<'_>, pair: &Pair, site: Option<&SiteState<'_>>) -> Result<LiveState, String> {
+    let live =
+        input.live.filter(|live| live.pair == *pair).ok_or_else(|| "the Node was not read".to_owned())?;
+    backend::of(pair).state(&input.observation.kubernetes, live, site)
 }
 
-fn node_facts(node: &Node, key: &str) -> NodeFacts {
-    let ready = ready_condition(node);
-    let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
-    NodeFacts {
-        name: None,
-        is_deleted: false,
-        shared_with: None,
-        uid: node.uid().unwrap_or_default(),
-        resource_version: node.resource_version().unwrap_or_default(),
-        label: node.labels().get(key).cloned(),
-        has_labels: node.metadata.labels.is_some(),
-        ready: ready.is_some_and(|condition| condition.status == "True"),
-        ready_since: ready.and_then(|c| c.last_transition_time.as_ref()).map(|t| Time::new(t.0)),
-        heartbeat: ready.and_then(|condition| condition.last_heartbeat_time.as_ref()).map(|t| Time::new(t.0)),
-        boot_id: boot_id(node),
-        out_of_service: taints.any(|taint| taint.key == OUT_OF_SERVICE_TAINT),
-    }
-}
-
-fn boot_id(node: &Node) -> Option<String> {
-    let info = node.status.as_ref()?.node_info.as_ref()?;
-    Some(info.boot_id.clone()).filter(|id| !id.is_empty())
-}
-
-fn pods(live: Option<&Pairs>, now: Time) -> Result<Vec<PairPod>, String> {
-    let pods =
-        live.ok_or_else(|| "the Pods were not read".to_owned())?.pods.as_ref().map_err(Clone::clone)?;
-    let machine = live.and_then(|live| live.on_claims.as_ref()).map(|it| it.machine.as_deref());
-    let never_ran = |pod: &Pod| match (pods::node_name(pod), machine) {
-        (None, None) => pods::is_gated(pod),
-        (None, Some(_)) => true,
-        (Some(_), None) => false,
-        // Had Garage started in it, its Node would be the machine.
-        (node, Some(machine)) => node != machine,
-    };
-    let pair_pod = |pod: &Pod| PairPod {
+fn pods(live: Option<&LiveObjects>, now: Time) -> Result<Vec<MemberPod>, String> {
+    let live = live.ok_or_else(|| "the Pods were not read".to_owned())?;
+    let pods = live.pods.as_ref().map_err(Clone::clone)?;
+    let describe = |pod: &Pod| MemberPod {
         name: pod.name_any(),
         uid: pod.uid().unwrap_or_default(),
-        gated: never_ran(pod),
+        gated: backend::of(&live.pair).never_ran(live, pod),
         deleting: pod.metadata.deletion_timestamp.is_some(),
         // The deletion's time is the end of its grace.
         overdue: pod
@@ -333,7 +281,7 @@ fn pods(live: Option<&Pairs>, now: Time) -> Result<Vec<PairPod>, String> {
             .as_ref()
             .is_some_and(|end| now.seconds_since(Time::new(end.0)) > OVERDUE),
     };
-    Ok(pods.iter().map(pair_pod).collect())
+    Ok(pods.iter().map(describe).collect())
 }
 
 #[derive(Default)]
@@ -345,14 +293,16 @@ struct Known {
 }
 
 /// What the backends know of the pair and of the others.
-fn with_members(input: &Input<'_>, facts: &mut Facts) -> Known {
+fn with_members(input: &Input<'_>, facts: &mut HoldFacts) -> Known {
     let now = facts.now.timestamp();
     let mut known = Known::default();
-    let read = member::with_site(input, now, |seen| {
-        let Seen { members, problems, .. } = seen;
-        let absent = seen.absent(input, &facts.pair);
-        if let Some(member) = members.all.get(&facts.pair) {
-            facts.token = token(seen, &facts.pair);
+    let read = member::with_site(input, now, |site| {
+        let SiteState { members, problems, .. } = site;
+        let backend = backend::of(&facts.member);
+        let absent = backend.absent(site);
+        facts.state = state(input, &facts.member, Some(site));
+        if let Some(member) = members.all.get(&facts.member) {
+            facts.startable = backend.check_workload(site);
             facts.identity = facts.identity.or(member.recorded).or_else(|| member.record?.node_id());
             let answered = member.process.as_ref().and_then(|process| process.id);
             facts.other_identity =
@@ -360,14 +310,12 @@ fn with_members(input: &Input<'_>, facts: &mut Facts) -> Known {
             known.hindered = member.hindrance().map(|problem| problem.message);
         }
         let core = input.observation.garage.core.as_ref().ok();
-        let others = || members.all.values().filter(|member| member.pair != facts.pair);
+        let others = || members.all.values().filter(|member| member.pair != facts.member);
         facts.cordoned =
             others().filter(|it| it.is_cordoned()).filter_map(|it| it.node_name()?.parse().ok()).collect();
         facts.cordoned.dedup();
-        if let (Ok(node), Some(own)) =
-            (&mut facts.node, members.all.get(&facts.pair).and_then(Member::node_name))
-        {
-            node.shared_with = others().find(|it| it.node_name() == Some(own)).map(|it| it.pair.clone());
+        if let Some(own) = members.all.get(&facts.member).and_then(Member::node_name) {
+            facts.shared_with = others().find(|it| it.node_name() == Some(own)).map(|it| it.pair.clone());
         }
         known.elsewhere = others().filter_map(|member| member.process.as_ref()?.id).collect();
         let wrong = others().find_map(|member| wrong_with(member, core));
@@ -378,18 +326,17 @@ fn with_members(input: &Input<'_>, facts: &mut Facts) -> Known {
         } else if let Some(why) = &absent {
             Err(why.clone())
         } else {
-            let own = members.all.get(&facts.pair).and_then(|it| it.obstacle.as_ref());
+            let own = members.all.get(&facts.member).and_then(|it| it.obstacle.as_ref());
             let own = own.filter(|it| forbids_hold(it.cause, facts.acknowledged.is_some()));
             own.map(|it| it.message.clone()).or(wrong).map_or(Ok(()), Err)
         };
         // Where the pools put the label back, what keeps them from it is what a person has to mend.
-        let alone = || seen.left_alone(&facts.pair);
-        if let Some(why) = absent.or_else(|| alone().filter(|_| facts.pools_managed)) {
-            facts.token = Err(why);
+        if let Some(why) = absent.or_else(|| backend.blocked(site).filter(|_| facts.manages)) {
+            facts.startable = Err(why);
         }
     });
     if let Err(why) = read {
-        (facts.members, facts.rest, facts.token) = (Err(why.clone()), Err(why.clone()), Err(why));
+        (facts.members, facts.rest, facts.startable) = (Err(why.clone()), Err(why.clone()), Err(why));
     }
     known
 }
@@ -401,15 +348,6 @@ const fn forbids_hold(cause: Cause, is_unverified: bool) -> bool {
         Cause::Missing => true,
         Cause::Placement | Cause::NodeClosed => false,
     }
-}
-
-/// The state of a member's switch while it runs, or why there is none to return to.
-fn token(seen: &Seen<'_>, pair: &Pair) -> Result<String, String> {
-    let Some(member) = seen.pools.all.get(pair) else { return Ok(RUNNING.to_string()) };
-    member.token.clone().ok_or_else(|| match member.daemon_set {
-        None => format!("the DaemonSet of pool {} does not exist yet", pair.pool),
-        Some(_) => "its DaemonSet has no activation token yet".to_owned(),
-    })
 }
 
 fn wrong_with(member: &Member<'_>, core: Option<&Core>) -> Option<String> {
@@ -434,7 +372,7 @@ fn is_down(garage: &GarageView, core: &Core, own: Option<NodeId>) -> bool {
 }
 
 /// The site is whole, in the view of every storage node.
-fn health(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, own: Option<NodeId>) -> Judged {
+fn health(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, own: Option<NodeId>) -> Check {
     if let Some(id) = own.filter(|id| storage.contains(id) && is_down(garage, core, own)) {
         return Err(format!("the member itself ({}) is already down", id.short()));
     }
@@ -453,7 +391,7 @@ fn health(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, own: Opt
     ))
 }
 
-fn room(core: &Core, storage: &BTreeSet<NodeId>, own: Option<NodeId>) -> Judged {
+fn free_space(core: &Core, storage: &BTreeSet<NodeId>, own: Option<NodeId>) -> Check {
     for id in storage.iter().filter(|id| Some(**id) != own) {
         let state = core.nodes.get(id).map(judge::room);
         match state {
@@ -481,7 +419,7 @@ fn seen_since(core: &Core, id: NodeId, now: Time, since: Option<Time>) -> bool {
 
 /// Up in the view of every storage node that lives. One that died during the hold sees nobody, and its own
 /// replacement waits for this return.
-fn is_back(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, id: NodeId) -> Judged {
+fn is_back(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, id: NodeId) -> Check {
     if !core.layout.roles.contains_key(&id) {
         return Err(format!("its identity ({}) has no role in the layout", id.short()));
     }
@@ -527,13 +465,13 @@ fn runs_and_is_needed(pair: &Pair, why: &str) -> String {
     )
 }
 
-fn see_each_other(garage: &GarageView, rest: &BTreeSet<NodeId>) -> Judged {
+fn see_each_other(garage: &GarageView, rest: &BTreeSet<NodeId>) -> Check {
     let missed = judge::peers_missed(garage.peer_views.as_ref(), rest.iter().copied(), rest);
     missed.first().map_or(Ok(()), |missed| Err(missed.to_string()))
 }
 
 /// Without the member: the others see each other, and every partition has its quorum.
-fn keeps_quorum(garage: &GarageView, core: &Core, rest: &BTreeSet<NodeId>) -> Judged {
+fn keeps_quorum(garage: &GarageView, core: &Core, rest: &BTreeSet<NodeId>) -> Check {
     see_each_other(garage, rest)?;
     // What a broken member thinks of the site says nothing of the others.
     let of_rest = |id: &NodeId| rest.contains(id);

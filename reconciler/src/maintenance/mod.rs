@@ -24,9 +24,12 @@ use crate::backend;
 use crate::observe::KubernetesView;
 
 pub use crate::maintenance::member::{Input, Pairs, absent, left_alone, live, with_members};
-use hold::Request;
+use hold::Annotation;
 pub use keep::keep;
 use requests::{Requests, spent};
+
+/// A precondition. The error says why it does not hold, in words that do not change between reconciles.
+pub(crate) type Check = Result<(), String>;
 
 /// What [`step`] decided.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -101,7 +104,8 @@ pub fn held(kubernetes: &KubernetesView) -> Option<Pair> {
     if service.is_some_and(was_active) {
         return None;
     }
-    backend::is_stopped(kubernetes, &pair).then_some(pair)
+    let is_stopped = backend::of(&pair).is_stopped(kubernetes);
+    is_stopped.then_some(pair)
 }
 
 /// A replacement that only waited and was withdrawn leaves its member where the hold before it left it.
@@ -139,9 +143,9 @@ pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
             }
             (Some(pair), hold, _) => {
                 let request = match hold {
-                    None => Request::Gone,
-                    Some(Ok(asked)) if *asked == pair => Request::Stands,
-                    Some(_) => Request::Differs,
+                    None => Annotation::Absent,
+                    Some(Ok(asked)) if *asked == pair => Annotation::Matches,
+                    Some(_) => Annotation::Differs,
                 };
                 hold_step(input, &pair, service, request, now)
             }
@@ -162,7 +166,7 @@ pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
                     begun = hold::begin(pair, now);
                     &begun
                 };
-                hold_step(input, pair, service, Request::Stands, now)
+                hold_step(input, pair, service, Annotation::Matches, now)
             }
             (None, Some(Ok(_))) => refill_step(input, previous, &requests, now),
             // What is finished stays on record; what only waited is forgotten with its request.
@@ -236,11 +240,11 @@ fn hold_step(
     input: &Input<'_>,
     pair: &Pair,
     service: &NodeLocalService,
-    request: Request,
+    request: Annotation,
     now: Time,
 ) -> ServiceStep {
     let facts = facts::of_hold(input, pair, service, request, now);
-    let step = hold::step(&facts, service);
+    let step = hold::plan(&facts, service);
     ServiceStep {
         service: step.service,
         spent: SpentRequests::default(),

@@ -146,5 +146,5 @@ fn is_new(cluster: &GarageCluster) -> bool {
 /// disk in hand still.
 fn is_known(kubernetes: &KubernetesView, pair: &Pair) -> bool {
     let Some(nodes) = &kubernetes.garage_nodes else { return true };
-    nodes.values().any(|node| node.member().as_ref() == Some(pair)) || backend::has_disks(kubernetes, pair)
+    nodes.values().any(|node| node.member().as_ref() == Some(pair)) || backend::of(pair).has_disks(kubernetes)
 }

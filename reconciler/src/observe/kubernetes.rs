@@ -7,7 +7,7 @@ use holdfast_crds::node::GarageNode;
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::{DaemonSet, StatefulSet};
-use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, Pod, Secret, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, Node, PersistentVolumeClaim, Pod, PodSpec, Secret, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 
 use crate::caches::Objects;
@@ -47,6 +47,15 @@ pub struct KubernetesView {
     pub unread: Option<String>,
     /// Why nothing may be counted by this process' clock in this pass.
     pub clock: Option<&'static str>,
+}
+
+impl KubernetesView {
+    /// The Pod template of each workload.
+    pub(crate) fn templates(&self) -> impl Iterator<Item = &PodSpec> {
+        let of_pools = self.daemon_sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref());
+        of_pools
+            .chain(self.stateful_sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref()))
+    }
 }
 
 /// Start of the running `garage` container.

@@ -309,7 +309,7 @@ fn stuck<'a>(
     record: &MemberRollout,
 ) -> Option<(&'a Member, &'a PodName)> {
     let is_tried =
-        |pair: &Pair| members.iter().any(|it| it.pair.pool == pair.pool && it.is_current && it.is_up);
+        |pair: &Pair| members.iter().any(|it| it.pair.is_in_group_of(pair) && it.is_current && it.is_up);
     let may = |pair: &Pair| match &record.member {
         Some(last) => last.pair().as_ref() == Some(pair),
         None => {
@@ -425,14 +425,8 @@ fn renew(
 }
 
 fn renewed(facts: &Facts<'_>, member: &Member, pod: &PodName, phase: Phase) -> RenewedMember {
-    RenewedMember {
-        pool: member.pair.pool.to_string(),
-        kubernetes_node: member.pair.fixed_node().unwrap_or_default().to_owned(),
-        garage_node: member.pair.garage_node().map(str::to_owned),
-        pod_uid: pod.uid.clone(),
-        phase,
-        since: facts.now,
-    }
+    let (garage_node, pool, kubernetes_node) = member.pair.to_record();
+    RenewedMember { pool, kubernetes_node, garage_node, pod_uid: pod.uid.clone(), phase, since: facts.now }
 }
 
 fn delete(facts: &Facts<'_>, member: &Member, pod: &PodName, step: &mut Step) {

@@ -123,13 +123,11 @@ pub(crate) fn note_small(condition: &mut Condition, members: &Roster<'_>, garage
         disk.is_some_and(|disk| judge::is_clearly_smaller(disk.total, member.capacity))
     };
     let small = members.all.values().filter(is_small).take(NAMED);
+    // Of members with different backends, the one with the most to say decides the advice.
+    let profile = small.clone().map(|member| member.profile).max_by_key(|it| it.lower_capacity.len());
     let small: BTreeSet<Pair> = small.map(|member| member.pair.clone()).collect();
-    if condition.reason == PoolsReason::Converged && !small.is_empty() {
-        let (whose, how) = if small.iter().all(|pair| pair.fixed_node().is_some()) {
-            ("the pool's", "")
-        } else {
-            ("its", ", in the default group with spec.storage.capacityReservePercent")
-        };
+    if let Some(profile) = profile.filter(|_| condition.reason == PoolsReason::Converged) {
+        let (whose, how) = (profile.capacity_owner, profile.lower_capacity);
         let _ = write!(
             condition.message,
             "; {} a data disk that is clearly smaller than {whose} capacity: lower the capacity to the \

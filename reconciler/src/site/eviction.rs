@@ -12,8 +12,8 @@ use kube::ResourceExt as _;
 use serde_json::json;
 
 use super::condition::Problem;
+use super::obstacle::{Cause, Obstacle};
 use super::render::services;
-use super::restart::{Cause, Obstacle};
 use super::{Input, identity, objects, pods, spec};
 use crate::act::{Action, Object, PatchBuilder};
 use crate::observe::{KubernetesView, Observation, Role};

@@ -8,6 +8,7 @@ use kube::ResourceExt as _;
 use super::model::Site;
 use super::recovery::Lineage;
 use super::{Incarnation, Input, Memory};
+pub use crate::compat::member::has_a_past;
 use crate::observe::{KubernetesView, Role};
 
 /// The run of a Pod's `garage` process; `None` while it does not run or has no address.
@@ -59,24 +60,6 @@ pub fn succession(input: &Input<'_>) -> Option<(Pair, Pair)> {
     let service = input.observation.kubernetes.cluster.service();
     let service = service.filter(|service| service.moves_identity())?;
     Some((service.pair()?, service.successor()?))
-}
-
-/// Why a disk gets no role: that of its identity went to another member (R12).
-pub fn has_a_past(pair: &Pair, id: NodeId) -> String {
-    if pair.garage_node().is_some() {
-        return format!(
-            "{pair} runs with an identity ({}) whose role went to another member while it was down. It gets no role, because \
-             its volumes have no record of what was deleted since. To add it as a new member, give it new claims",
-            id.short()
-        );
-    }
-    format!(
-        "{pair} runs with an identity ({}) whose role went to another member while it was down. It gets no \
-         role, because its disk has no record of what was deleted since. To add it as a new member, delete \
-         everything in its metadata directory except the marker file, then delete its Pod. Otherwise, \
-         remove the pool's labels from its Node",
-        id.short()
-    )
 }
 
 /// The identity of a replacement that holds the role now: a Node that is recreated meanwhile is claimed for it.

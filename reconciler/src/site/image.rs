@@ -1,87 +1,15 @@
-//! Chooses the Garage image of the members (N19). A site that names no image keeps the running one. No member starts
-//! an older Garage than the one that wrote its disk, because the older one may be unable to read it.
+//! Which Garage version an image has, and which one has run as each member.
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::Pair;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodSpec};
 
-use super::condition::Problem;
-use super::model::{AskedImage, Site};
+use super::pods;
 use super::record::Record;
-use super::{pods, scope};
+pub use crate::compat::member::keep_images as keep;
 use crate::garage::Version;
-use crate::garage::version::{repository, tag};
 use crate::observe::KubernetesView;
-
-/// Gives each workload its image, and says where that is not the one that the spec names.
-pub fn keep(
-    site: &mut Site,
-    kubernetes: &KubernetesView,
-    records: &BTreeMap<Pair, Record>,
-    problems: &mut Vec<Problem>,
-) {
-    let wrote = newest(kubernetes, records);
-    let by_hand = site.by_hand;
-    for choice in scope::choices(site) {
-        let stands = choice.scope.template_to_follow(kubernetes).and_then(of_garage);
-        let asked = choice.asked.of_pool(stands);
-        let newest =
-            wrote.iter().filter(|(pair, _)| choice.scope.has(pair)).max_by_key(|(_, version)| *version);
-        *choice.newest = newest.map(|(_, version)| version.clone());
-        let Some((pair, version)) = newest else {
-            *choice.image = asked;
-            continue;
-        };
-        // Members of two major versions do not work together: all start the other one at once, and a person sees to that.
-        let is_other = |image: &str| Version::of_image(image).is_some_and(|other| !other.works_with(version));
-        let is_older = is_before(&asked, version);
-        if !is_older && (by_hand || !is_other(&asked)) {
-            *choice.image = asked;
-            continue;
-        }
-        let fits = |image: &&str| {
-            Version::of_image(image).is_some() && !is_before(image, version) && !is_other(image)
-        };
-        *choice.image = match stands.filter(fits) {
-            Some(stands) => stands.to_owned(),
-            None => format!("{}:v{version}", repository(&asked)),
-        };
-        if !matches!(choice.asked, AskedImage::Named(_)) {
-            continue;
-        }
-        let why = if is_older {
-            format!(
-                "but Garage {version} has written the disk of {pair}, and an older version may be unable \
-                 to read it. {} keeps {}; set spec.image to Garage {version} or newer",
-                choice.scope, choice.image
-            )
-        } else {
-            format!(
-                "which has a different major version from Garage {version}, and different major versions \
-                 cannot work together. {} keeps {}. Follow Garage's migration guide; with \
-                 spec.updateStrategy.type OnDelete, each Pod starts the new version when you delete it",
-                choice.scope, choice.image
-            )
-        };
-        problems.push(Problem::new(PoolsReason::UnsafeChange, format!("spec.image is {asked}, {why}")));
-    }
-}
-
-impl AskedImage {
-    /// The image for a pool whose DaemonSet has this one.
-    fn of_pool(&self, stands: Option<&str>) -> String {
-        match (self, stands) {
-            (Self::Default(_), Some(stands)) => stands.to_owned(),
-            (Self::From(image), Some(stands)) => match tag(stands) {
-                Some(tag) => format!("{}:{tag}", repository(image)),
-                None => image.clone(),
-            },
-            _ => self.as_str().to_owned(),
-        }
-    }
-}
 
 /// Whether an image certainly has an older Garage. One whose tag names no version is believed.
 pub fn is_before(image: &str, version: &Version) -> bool {

@@ -10,7 +10,6 @@ use holdfast_crds::names::tag;
 
 use super::Input;
 use super::condition::Problem;
-use super::identity;
 use super::member::{Member, Roster};
 use super::model::Site;
 use super::removed;
@@ -70,7 +69,7 @@ pub(crate) fn plan(
     for member in members.all.values().filter(|member| !member.skipped) {
         let Some(id) = member.identity() else { continue };
         if cluster.gave_its_role_away(id) && !core.layout.roles.contains_key(&id) {
-            let why = identity::has_a_past(&member.pair, id);
+            let why = (member.profile.replaced_identity)(&member.pair, id);
             problems.push(Problem::new(PoolsReason::RemovalNotManaged, why));
             continue;
         }
@@ -144,9 +143,9 @@ pub(crate) fn plan(
     let withdrawn = removed::withdrawn(&input.observation.kubernetes);
     let is_manual = |id: NodeId| {
         Some(id) != withdrawn
-            && ours
-                .iter()
-                .any(|(member, change)| change.id == id && cluster.layout_is_manual_for(&member.pair))
+            && ours.iter().any(|(member, change)| {
+                change.id == id && cluster.layout_is_manual(member.profile.has_manual_roles)
+            })
     };
     let staged_for_them = core.layout.staged.iter().any(|change| is_manual(change.id));
     if staged_for_them || due.iter().any(|change| is_manual(change.id)) {
@@ -247,9 +246,9 @@ pub(crate) fn plan(
 
 /// What to do where a storage node's machine never comes back.
 fn replacement_of(id: NodeId, role: &Role, members: &Roster<'_>) -> String {
-    let on_claims = |member: &&Member<'_>| member.recorded == Some(id) && member.pair.garage_node().is_some();
-    if let Some(member) = members.all.values().find(on_claims) {
-        return format!("if its volumes are permanently gone, hold {} and give it new claims", member.pair);
+    let mut recorded = members.all.values().filter(|member| member.recorded == Some(id));
+    if let Some(advice) = recorded.find_map(|member| Some(member.profile.if_lost?(&member.pair))) {
+        return advice;
     }
     let tagged = |prefix: &str| role.tags.iter().find_map(|tag| tag.strip_prefix(prefix));
     let pair = tagged(tag::NODE_LOCAL_POOL).zip(tagged(tag::KUBERNETES_NODE));

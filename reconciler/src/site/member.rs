@@ -11,11 +11,11 @@ use serde_json::{Map, Value};
 
 use super::condition::Problem;
 use super::model::Site;
+use super::obstacle::{Cause, Obstacle};
 use super::record::Record;
-use super::restart::{self, Cause, Obstacle};
 use super::{Incarnation, Input, identity};
+use crate::observe::Role;
 use crate::observe::kubernetes::{container_port, ready_condition};
-use crate::observe::{KubernetesView, Role};
 
 /// Every member of a site.
 #[derive(Default)]
@@ -28,6 +28,26 @@ pub(crate) struct Roster<'a> {
     pub(crate) conflict: bool,
     /// A pool member with a role has no Node any more, so the next new member may be meant to get its role.
     pub(crate) lost: bool,
+    /// The image of each workload, and the one that is withheld from it.
+    pub(crate) images: Vec<(&'a String, Option<&'a String>)>,
+}
+
+/// What all members of one backend have in common.
+pub(crate) struct Profile {
+    /// `layoutPolicy: Manual` leaves a member's role to the administrator.
+    pub(crate) has_manual_roles: bool,
+    /// A member's GarageNode has a recovery pin, which is written before its `status.nodeId`.
+    pub(crate) has_recovery_pin: bool,
+    /// Whose capacity a member's role has, as in "the pool's capacity".
+    pub(crate) capacity_owner: &'static str,
+    /// A clause to append that says how to lower that capacity; may be empty.
+    pub(crate) lower_capacity: &'static str,
+    /// Where the manual describes a new data disk beside the old metadata.
+    pub(crate) new_data_disk: &'static str,
+    /// R12: why a member whose identity was replaced gets no role, with the next step.
+    pub(crate) replaced_identity: fn(&Pair, NodeId) -> String,
+    /// The next step if a member is permanently lost; `None` if that follows from the tags of its role.
+    pub(crate) if_lost: Option<fn(&Pair) -> String>,
 }
 
 /// One member.
@@ -35,6 +55,8 @@ pub(crate) struct Roster<'a> {
 pub(crate) struct Member<'a> {
     /// Its name.
     pub(crate) pair: Pair,
+    /// What its backend says about all of its members.
+    pub(crate) profile: &'static Profile,
     /// Its GarageNode.
     pub(crate) record: Option<&'a Record>,
     /// The Node on which it runs, or last ran.
@@ -154,18 +176,6 @@ impl<'a> Roster<'a> {
     /// Whether the operator would start a new Pod of this member.
     pub(crate) fn starts(&self, pair: &Pair) -> bool {
         !self.stopped && self.all.get(pair).is_some_and(|member| !member.is_left_alone())
-    }
-
-    /// Records for each member why it would not start again, and reports a deleted claim.
-    pub(crate) fn find_obstacles(&mut self, view: &KubernetesView, problems: &mut Vec<Problem>) {
-        let find = |member: &Member<'_>| restart::obstacle(view, member.pod?, self.starts(&member.pair));
-        let found: Vec<_> = self.all.values().map(find).collect();
-        for (member, obstacle) in self.all.values_mut().zip(found) {
-            member.obstacle = obstacle;
-            problems.extend(
-                member.deleted_claim().map(|why| Problem::new(PoolsReason::UnsafeChange, why.clone())),
-            );
-        }
     }
 
     /// Adds a member. One that has the identity of another stops all work on the site (N9).

@@ -21,17 +21,16 @@ pub mod model;
 pub(crate) mod monitoring;
 pub(crate) mod node_status;
 pub(crate) mod objects;
+pub(crate) mod obstacle;
 pub(crate) mod owners;
 pub(crate) mod pods;
 pub mod record;
 pub mod recovery;
 pub(crate) mod removed;
 pub mod render;
-pub(crate) mod restart;
 pub(crate) mod rolling;
 pub(crate) mod running;
 pub(crate) mod scheduling;
-mod scope;
 pub mod secrets;
 pub(crate) mod snapshot_default;
 pub(crate) mod snapshot_status;
@@ -128,7 +127,7 @@ pub struct PoolStep {
     /// What decides about evictions on a site with members on claims.
     pub eviction: Option<eviction::Guard>,
     /// Why no member may be evicted and no machine rebooted: one would not start again.
-    pub obstacle: Option<restart::Obstacle>,
+    pub obstacle: Option<obstacle::Obstacle>,
     /// The next [`Memory::seen`].
     pub seen: clients::Seen,
     /// The next [`Memory::requests`].

@@ -65,7 +65,7 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
     }
     // A GarageNode that was deleted and made again: what its Node still records, or no replacement could name the
     // identity that is to go.
-    let is_pinned = member.pair.garage_node().is_some() || record.pin() == member.recorded;
+    let is_pinned = !member.profile.has_recovery_pin || record.pin() == member.recorded;
     // N123: an empty disk can report its identity before the other members show whose role it lacks.
     let is_superseded = record.node_id().is_some() && !record.in_layout() && record.pin().is_none();
     if !refilling && id.is_none() && (record.node_id().is_none() && is_pinned || is_superseded) {

@@ -68,7 +68,7 @@ pub(crate) fn is_member_pod(pod: &Pod) -> bool {
 /// The member that a Pod belongs to.
 pub(crate) fn member_of(pod: &Pod) -> Option<Pair> {
     match pod.labels().get(label::NODE_LOCAL_POOL) {
-        Some(pool) => Some(Pair { pool: pool.parse().ok()?, node: target_node(pod)?.parse().ok()? }),
+        Some(pool) => Pair::in_pool(pool, target_node(pod)?),
         None => Pair::on_claims(garage_node(pod)?),
     }
 }

@@ -49,7 +49,7 @@ pub(crate) fn read(
         refused: refused.map(|problem| problem.message.clone()),
         obstacle: rolled().filter(|it| !it.is_current).find_map(|it| Some(it.obstacle.clone()?.message)),
         by_hand: site.by_hand,
-        upgrade: upgrade::read(site, members, observation),
+        upgrade: upgrade::read(members, observation),
         written_nodes: written_nodes(site),
         // `operate::step` reads them, also for a site that is not operated.
         tokens: None,

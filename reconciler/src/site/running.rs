@@ -61,12 +61,7 @@ pub(super) fn setting<'a>(text: &'a str, key: &str) -> Option<&'a str> {
 
 /// Every configuration that a Pod of the site mounts or that a new Pod would mount.
 pub(crate) fn sources(view: &KubernetesView) -> impl Iterator<Item = Source<'_>> {
-    view.pods.iter().filter_map(|pod| pod.spec.as_ref()).chain(templates(view)).filter_map(Source::of)
-}
-
-fn templates(view: &KubernetesView) -> impl Iterator<Item = &PodSpec> {
-    let of_pools = view.daemon_sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref());
-    of_pools.chain(view.stateful_sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref()))
+    view.pods.iter().filter_map(|pod| pod.spec.as_ref()).chain(view.templates()).filter_map(Source::of)
 }
 
 /// The configuration of each Pod that is past its scheduling gate; `None` where it cannot be read.
@@ -107,7 +102,7 @@ pub(crate) fn keep(
     if site.by_hand || !records.values().any(Record::has_data) {
         return;
     }
-    let of_template = || templates(view).find_map(|pod| Source::of(pod)?.config(view));
+    let of_template = || view.templates().find_map(|pod| Source::of(pod)?.config(view));
     let Some(running) = observe(view).or_else(of_template) else { return };
     for difference in differences(site, &running) {
         let message = format!("{}. The operator keeps {}", difference.refusal(), difference.running);

@@ -42,11 +42,23 @@ fn add(site: &mut Site) {
     site.has_default_snapshots = true;
 }
 
+/// How to ask the backends about the workloads of a site.
+pub(crate) struct Workloads {
+    /// The names of their configurations.
+    pub(crate) configuration_names: fn(&Site, &Ready) -> Vec<String>,
+    pub(crate) disks: fn(&Site) -> Vec<Disks<'_>>,
+}
+
+/// Where one workload can write.
+pub(crate) struct Disks<'a> {
+    /// Its lines of garage.toml that replace the site's.
+    pub(crate) own_settings: &'a [(&'static str, String)],
+    pub(crate) mounts: Vec<String>,
+}
+
 /// Applies the default unless the site already runs without it. Runs after everything else that changes garage.toml.
-///
-/// `on_claims` names the configurations of the members on claims.
-pub(crate) fn keep(site: &mut Site, view: &KubernetesView, on_claims: fn(&Site, &Ready) -> Vec<String>) {
-    if !is_unset(&view.cluster) || !has_usable_directories(site) {
+pub(crate) fn keep(site: &mut Site, view: &KubernetesView, workloads: &Workloads) {
+    if !is_unset(&view.cluster) || !has_usable_directories(site, workloads) {
         return;
     }
     let has_interval = |text: &str| running::setting(text, INTERVAL).is_some();
@@ -56,7 +68,7 @@ pub(crate) fn keep(site: &mut Site, view: &KubernetesView, on_claims: fn(&Site, 
         stored(view).all(has_interval)
     } else if readable.is_empty() {
         // The objects were deleted, but the name of each is a hash of its text.
-        let names = names(&with_default(site), view, on_claims);
+        let names = names(&with_default(site), view, workloads);
         let is_named = |(Source::ConfigMap(name) | Source::Secret(name)): &Source<'_>| {
             names.iter().any(|known| known == name)
         };
@@ -75,32 +87,24 @@ fn stored(view: &KubernetesView) -> impl Iterator<Item = &str> {
     maps.chain(view.secrets.keys().filter_map(|name| Source::Secret(name).text(view)))
 }
 
-fn names(site: &Site, view: &KubernetesView, on_claims: fn(&Site, &Ready) -> Vec<String>) -> Vec<String> {
+fn names(site: &Site, view: &KubernetesView, workloads: &Workloads) -> Vec<String> {
     let annotations = view.cluster.metadata.annotations.clone().unwrap_or_default();
     let ready = match secrets::plan(site, &annotations, &view.secrets, &[0; 32], "") {
         secrets::Plan::Ready(ready, _) => ready,
         _ => Ready { mounted: Mounted { files: Vec::new() }, token_key: None, consul_token: None },
     };
-    let mut names = on_claims(site, &ready);
-    names.extend(site.pools.iter().map(|pool| secrets::pool_config(site, pool, &ready).name));
-    names
+    (workloads.configuration_names)(site, &ready)
 }
 
 /// After each snapshot Garage deletes other entries of the directory (G62), so it must be a subdirectory of a disk.
-fn has_usable_directories(site: &Site) -> bool {
+fn has_usable_directories(site: &Site, workloads: &Workloads) -> bool {
     let find = |lines: &[(&str, String)]| {
         let (_, value) = lines.iter().find(|(key, _)| *key == DIRECTORY)?;
         Some(serde_json::from_str::<String>(value).unwrap_or_default())
     };
     let shared = find(&site.toml.after_consistency_mode);
-    let pools = site.pools.iter().filter_map(|pool| {
-        Some((shared.clone()?, pool.volumes().into_iter().map(|volume| volume.mount).collect()))
-    });
-    let claims =
-        site.claims.iter().filter(|member| member.volumes.is_some()).filter_map(|member| {
-            Some((find(&member.own_settings).or_else(|| shared.clone())?, member.mounts()))
-        });
-    pools
-        .chain(claims)
-        .all(|(directory, mounts): (String, Vec<String>)| mount_of(&mounts, &directory).is_some())
+    (workloads.disks)(site).iter().all(|disks| {
+        let directory = find(disks.own_settings).or_else(|| shared.clone());
+        directory.is_none_or(|directory| mount_of(&disks.mounts, &directory).is_some())
+    })
 }

@@ -55,16 +55,15 @@ impl<'a> ClusterView<'a> {
         self.cluster.metadata.resource_version.as_deref().unwrap_or_default()
     }
 
-    /// Whether the administrator assigns this member's role. That is so with `layoutManagement.autoApply: false`, and for a pool
-    /// member with `layoutPolicy: Manual` in either place. For a member on claims, `Manual` only means that its GarageNode is
-    /// written by hand.
-    pub(crate) fn layout_is_manual_for(&self, member: &Pair) -> bool {
+    /// Whether the administrator assigns a member's role. That is so with `layoutManagement.autoApply: false`, and with
+    /// `layoutPolicy: Manual` in either place if the member's backend `has_manual_roles`.
+    pub(crate) fn layout_is_manual(&self, has_manual_roles: bool) -> bool {
         let spec = &self.cluster.spec;
         // The tier's is any word in v1beta1, and conversion keeps it.
         let of_tier = json(spec.storage.as_ref().and_then(|storage| storage.layout_policy.as_ref()));
         let is_manual = spec.layout_policy == Some(LayoutPolicy::Manual)
             || of_tier.is_some_and(|policy| policy == "Manual");
-        is_manual && member.fixed_node().is_some()
+        is_manual && has_manual_roles
             || spec.layout_management.as_ref().and_then(|management| management.auto_apply) == Some(false)
     }
 

@@ -8,7 +8,7 @@ use kube::ResourceExt as _;
 
 use super::condition::Problem;
 use super::image::of_garage;
-use super::member::Process;
+use super::member::{Process, Profile};
 use super::render::pod::POSTPONE_LIFECYCLE;
 use crate::garage::Version;
 
@@ -115,7 +115,7 @@ fn not_created(pair: &Pair, node: &str, pod: &Pod) -> Option<Problem> {
 }
 
 /// Reads the status of a Pod that is scheduled on `node` and does not run Garage.
-pub(crate) fn not_running(pair: &Pair, node: &str, pod: &Pod) -> NotRunning {
+pub(crate) fn not_running(pair: &Pair, profile: &Profile, node: &str, pod: &Pod) -> NotRunning {
     if let Some(problem) = without_own_image(pair, node, pod).or_else(|| not_created(pair, node, pod)) {
         return NotRunning::Known(problem);
     }
@@ -160,10 +160,7 @@ pub(crate) fn not_running(pair: &Pair, node: &str, pod: &Pod) -> NotRunning {
         ));
     }
     if let Some(ended) = ended.filter(|ended| made && ended.exit_code != 0) {
-        let steps = match pair.garage_node() {
-            Some(_) => "'A data claim was replaced manually' in the runbook for claims",
-            None => "the disk replacement runbook",
-        };
+        let steps = profile.new_data_disk;
         return NotRunning::Known(Problem::new(
             PoolsReason::WaitingForMembers,
             format!(

@@ -1,12 +1,10 @@
-//! Keeps another Garage version out of a Pod template until its members have metadata snapshots (N51), and tells the rollout
-//! which members need one and whether it fits (N52).
+//! Tells the rollout which members need a metadata snapshot before they start another Garage version, and whether it fits (N52).
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use holdfast_crds::claims::METADATA_MOUNT;
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::annotation::cluster::UPGRADE_WITHOUT_SNAPSHOT;
 use holdfast_crds::names::clean_path;
 use k8s_openapi::api::core::v1::Pod;
@@ -14,74 +12,11 @@ use k8s_openapi::api::core::v1::Pod;
 use super::condition::Condition;
 use super::image;
 use super::member::{Member, Roster};
-use super::model::Site;
 use super::record::Record;
 use super::running::{self, Source};
-use super::scope::{self, Choice};
-use crate::garage::version::repository;
 use crate::garage::{TableSizes, Version};
 use crate::observe::{KubernetesView, Observation, Partition, judge};
 use crate::rollout::{Pending, Space, Upgrade};
-
-/// Moves each workload's image to its `withheld_image` if it is not prepared. Runs after everything else that chooses the image.
-pub(crate) fn keep(site: &mut Site, kubernetes: &KubernetesView, records: &BTreeMap<Pair, Record>) {
-    let rollout = kubernetes.cluster.status.as_ref().and_then(|status| status.member_rollout.as_ref());
-    let prepared = rollout.and_then(|rollout| rollout.prepared_image.as_deref());
-    let wrote = image::newest(kubernetes, records);
-    let by_hand = site.by_hand;
-    for choice in scope::choices(site) {
-        let in_template = choice.scope.template(kubernetes).and_then(image::of_garage);
-        if choice.stays {
-            if let Some(image) = in_template {
-                image.clone_into(choice.image);
-            }
-            continue;
-        }
-        let version = Version::of_image(choice.image);
-        let is_new_to = |(pair, record): (&Pair, &Record)| {
-            let has_data = choice.scope.has(pair) && record.has_data();
-            has_data && (version.is_none() || wrote.get(pair) != version.as_ref())
-        };
-        if prepared == Some(choice.image.as_str())
-            || is_waived(kubernetes, choice.image)
-            || !records.iter().any(is_new_to)
-        {
-            continue;
-        }
-        let current = current_image(&choice, in_template, by_hand, kubernetes);
-        if let Some(current) = current.filter(|current| image::is_another_version(current, choice.image)) {
-            *choice.withheld_image = Some(std::mem::replace(choice.image, current));
-        }
-    }
-}
-
-/// The image that new Pods get in the meantime: that of the template, unless it is gone or may not start on these disks (N19, N36).
-fn current_image(
-    choice: &Choice<'_>,
-    in_template: Option<&str>,
-    by_hand: bool,
-    kubernetes: &KubernetesView,
-) -> Option<String> {
-    let fits = |image: &&str| match (Version::of_image(image), &*choice.newest) {
-        (Some(version), Some(newest)) => {
-            !version.is_before(newest) && (by_hand || version.works_with(newest))
-        }
-        _ => true,
-    };
-    let pods = || kubernetes.pods.iter().map(AsRef::as_ref).filter(|pod| choice.scope.owns(pod));
-    let has_started = |pod: &&Pod| image::garage_status(pod).is_some_and(image::was_started);
-    let started = || pods().filter(has_started).filter_map(|pod| image::of_garage(pod.spec.as_ref()?));
-    // An image that the spec has dropped and that no member ever started may be a typo: no member could return with it.
-    let is_usable = |image: &&str| {
-        !image::is_another_version(image, choice.image)
-            || started().any(|other| other == *image)
-            || choice.newest.is_some() && *choice.newest == Version::of_image(image)
-    };
-    let usable = in_template.filter(is_usable).into_iter().chain(started());
-    let in_pods = pods().filter_map(|pod| image::of_garage(pod.spec.as_ref()?));
-    let found = usable.chain(in_template).chain(in_pods).find(fits).map(str::to_owned);
-    found.or_else(|| Some(format!("{}:v{}", repository(choice.image), choice.newest.as_ref()?)))
-}
 
 fn is_suspect(kubernetes: &KubernetesView, node: NodeId) -> bool {
     let redundancy = kubernetes.cluster.status.as_ref().and_then(|status| status.redundancy.as_ref());
@@ -89,7 +24,7 @@ fn is_suspect(kubernetes: &KubernetesView, node: NodeId) -> bool {
     records.any(|record| record.node_id == node && record.suspected_loss.is_some())
 }
 
-fn is_waived(kubernetes: &KubernetesView, image: &str) -> bool {
+pub(crate) fn is_waived(kubernetes: &KubernetesView, image: &str) -> bool {
     kubernetes.cluster.annotation(UPGRADE_WITHOUT_SNAPSHOT) == Some(image)
 }
 
@@ -101,16 +36,10 @@ pub(crate) fn is_unwanted(wanted: &str, newest: Option<&Version>, pod: &Pod) -> 
     !is_on_disk && image::is_another_version(image, wanted)
 }
 
-/// The image of each workload, and the one that is withheld from it.
-fn images(site: &Site) -> impl Iterator<Item = (&String, Option<&String>)> {
-    let pools = site.pools.iter().map(|pool| (&pool.image, pool.withheld_image.as_ref()));
-    pools.chain(site.claims.iter().map(|member| (&member.image, member.withheld_image.as_ref())))
-}
-
 /// What the rollout has to know.
-pub(crate) fn read(site: &Site, members: &Roster<'_>, observation: &Observation) -> Upgrade {
+pub(crate) fn read(members: &Roster<'_>, observation: &Observation) -> Upgrade {
     Upgrade {
-        withheld: images(site).find_map(|(_, withheld)| withheld.cloned()),
+        withheld: members.images.iter().copied().find_map(|(_, withheld)| withheld.cloned()),
         pending: members.all.values().filter_map(|member| pending(member, observation)).collect(),
     }
 }
@@ -209,16 +138,12 @@ pub(super) fn mount_of<'a>(mounts: &'a [String], directory: &str) -> Option<&'a 
 }
 
 /// Adds what would weaken or stop the next upgrade.
-pub(crate) fn note(
-    condition: &mut Condition,
-    site: &Site,
-    members: &Roster<'_>,
-    kubernetes: &KubernetesView,
-) {
+pub(crate) fn note(condition: &mut Condition, members: &Roster<'_>, kubernetes: &KubernetesView) {
     if condition.reason != PoolsReason::Converged {
         return;
     }
-    let mut images = images(site).flat_map(|(image, withheld)| withheld.into_iter().chain([image]));
+    let mut images =
+        members.images.iter().copied().flat_map(|(image, withheld)| withheld.into_iter().chain([image]));
     if let Some(image) = images.find(|image| Version::of_image(image).is_none()) {
         let _ = write!(
             condition.message,

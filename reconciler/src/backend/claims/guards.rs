@@ -12,7 +12,7 @@ use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt as _;
 use serde_json::json;
 
-use super::{switch, volumes};
+use super::volumes;
 use crate::observe::KubernetesView;
 use crate::site::condition::Problem;
 use crate::site::model::{OnClaims, Site};
@@ -31,7 +31,7 @@ pub(crate) fn keep(
     for member in &mut site.claims {
         let Some(record) = records.get(&member.pair).filter(|record| record.has_data()) else { continue };
         // A held member has no Pod, and may be given other disks on another Node.
-        let is_held = switch::is_stopped(view, member.name()) && held == Some(&member.pair);
+        let is_held = crate::backend::of(&member.pair).is_stopped(view) && held == Some(&member.pair);
         keep_volumes(member, view, record, is_held, problems);
         if !is_held && !by_hand {
             keep_placement(member, view, record, problems);

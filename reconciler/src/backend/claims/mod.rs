@@ -5,9 +5,12 @@
 
 pub(crate) mod group;
 pub(crate) mod guards;
+pub(crate) mod live;
+mod member;
 pub(crate) mod opt_in;
 pub(crate) mod render;
 pub(crate) mod retention;
+mod retirement;
 pub(crate) mod roster;
 mod source;
 pub(crate) mod spec;
@@ -16,3 +19,5 @@ pub(crate) mod switch;
 mod tests;
 pub(crate) mod volumes;
 pub(crate) mod workloads;
+
+pub(super) use member::ClaimsMember;

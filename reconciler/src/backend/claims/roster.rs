@@ -16,12 +16,29 @@ use serde_json::{Map, Value, json};
 use super::{switch, volumes, workloads};
 use crate::observe::{KubernetesView, Role};
 use crate::site::condition::Problem;
-use crate::site::member::{self, Member, Process, Recorded, Roster};
+use crate::site::member::{self, Member, Process, Profile, Recorded, Roster};
 use crate::site::model::{OnClaims, Site};
 use crate::site::record::Record;
 use crate::site::recovery::Lineage;
 use crate::site::start::{self, NotRunning, waits};
 use crate::site::{Input, identity, pods};
+
+pub(super) const PROFILE: Profile = Profile {
+    // `Manual` only means that the GarageNodes are written by hand.
+    has_manual_roles: false,
+    has_recovery_pin: false,
+    capacity_owner: "its",
+    lower_capacity: ", in the default group with spec.storage.capacityReservePercent",
+    new_data_disk: "'A data claim was replaced manually' in the runbook for claims",
+    replaced_identity: |name, id| {
+        format!(
+            "{name} runs with an identity ({}) whose role went to another member while it was down. It gets no role, because \
+             its volumes have no record of what was deleted since. To add it as a new member, give it new claims",
+            id.short()
+        )
+    },
+    if_lost: Some(|name| format!("if its volumes are permanently gone, hold {name} and give it new claims")),
+};
 
 /// The key in [`KubernetesView::refused_pods`] for a StatefulSet.
 pub(crate) fn refusal_key(name: &str) -> String {
@@ -74,6 +91,7 @@ fn describe<'a>(
     let template = set.and_then(|set| Some(&set.spec.as_ref()?.template));
     Member {
         pair: spec.pair.clone(),
+        profile: &PROFILE,
         record: Some(record),
         node,
         pod,
@@ -266,7 +284,7 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
                     None => unscheduled,
                 }
             }
-            Some(node) => match start::not_running(pair, node, pod) {
+            Some(node) => match start::not_running(pair, &PROFILE, node, pod) {
                 NotRunning::Known(problem) => problem,
                 NotRunning::Mounting { problem, since } => {
                     let hint = format!(

@@ -1,13 +1,10 @@
 //! Stops a member on claims by scaling its StatefulSet, and moves the records of its identity.
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::names::label;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use kube::ResourceExt as _;
 
 use crate::act::{Action, Kind, PatchBuilder, Target};
-use crate::backend::{Pins, Words, Write};
-use crate::observe::KubernetesView;
+use crate::backend::{Pins, Start, Words, Write};
 use crate::site::record::Record;
 
 /// The replicas of a member that is in service.
@@ -22,7 +19,31 @@ pub(crate) const WORDS: Words = Words {
     leaves: "leaves it running",
     stays: "its StatefulSet stays scaled up",
     already_stopped: "its StatefulSet was already scaled to 0 when the hold was requested, and is not scaled up",
+    if_node_deleted: ". If that machine is permanently gone, give the member new claims with `kubectl holdfast replace-claims --new all`, \
+         which keeps the old volumes",
+    without_restart: ". To continue without a restart, run `kubectl holdfast replace-claims` with --new all, which keeps the old volumes",
 };
+
+/// The replicas of a member's StatefulSet, as they were read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Replicas {
+    pub(crate) namespace: String,
+    pub(crate) name: String,
+    /// The UID of the StatefulSet; empty if it does not exist.
+    pub(crate) uid: String,
+    pub(crate) count: i32,
+}
+
+impl Replicas {
+    pub(crate) fn stop(&self) -> Action {
+        stop(&self.namespace, &self.name, &self.uid)
+    }
+
+    /// Only the reconcile of the workload scales a StatefulSet up or creates it.
+    pub(crate) fn start(&self) -> Start {
+        if !self.uid.is_empty() && self.count == RUNNING { Start::Done } else { Start::Pending(Vec::new()) }
+    }
+}
 
 /// The replicas that a StatefulSet asks for.
 pub(crate) fn replicas(set: &StatefulSet) -> i32 {
@@ -38,14 +59,6 @@ pub(crate) fn stop(namespace: &str, name: &str, uid: &str) -> Action {
         .add(["spec", "replicas"], 0);
     let target = Target::namespaced(Kind::StatefulSet, namespace, name);
     Action::Patch { target, status: false, patch: patch.build(), dry_run: false }
-}
-
-pub(crate) fn is_stopped(view: &KubernetesView, name: &str) -> bool {
-    view.stateful_sets.get(name).is_none_or(|set| replicas(set) == 0)
-}
-
-pub(crate) fn has_disks(view: &KubernetesView, name: &str) -> bool {
-    view.claims.values().any(|claim| claim.labels().get(label::NODE).is_some_and(|node| node == name))
 }
 
 /// The member's records, and the writes that move them to an identity.

@@ -8,10 +8,28 @@ use kube::ResourceExt as _;
 use super::membership::{Member, Members};
 use super::{gate, records};
 use crate::site::condition::Problem;
-use crate::site::member::{self, Roster};
+use crate::site::member::{self, Profile, Roster};
 use crate::site::model::Site;
 use crate::site::start::{self, NotRunning, waits};
 use crate::site::{identity, image, pods};
+
+pub(super) const PROFILE: Profile = Profile {
+    has_manual_roles: true,
+    has_recovery_pin: true,
+    capacity_owner: "the pool's",
+    lower_capacity: "",
+    new_data_disk: "the disk replacement runbook",
+    replaced_identity: |name, id| {
+        format!(
+            "{name} runs with an identity ({}) whose role went to another member while it was down. It gets no \
+             role, because its disk has no record of what was deleted since. To add it as a new member, delete \
+             everything in its metadata directory except the marker file, then delete its Pod. Otherwise, \
+             remove the pool's labels from its Node",
+            id.short()
+        )
+    },
+    if_lost: None,
+};
 
 /// The pool members. Their identities have already been compared.
 pub(crate) fn roster<'a>(site: &Site, members: &Members<'a>, now: Timestamp) -> Roster<'a> {
@@ -20,6 +38,7 @@ pub(crate) fn roster<'a>(site: &Site, members: &Members<'a>, now: Timestamp) -> 
         stopped: members.stopped,
         conflict: members.conflict,
         lost: members.lost,
+        images: Vec::new(),
     }
 }
 
@@ -45,6 +64,7 @@ pub(crate) fn as_it_runs<'a>(member: &Member<'a>) -> member::Member<'a> {
     let pool = member.pool;
     member::Member {
         pair: member.pair.clone(),
+        profile: &PROFILE,
         record: member.record,
         node: Some(member.node),
         pod: member.pod,
@@ -120,7 +140,7 @@ fn lacks(
     if let Some(process) = &member.process {
         return start::unidentified(pair, pod, process);
     }
-    Some(match start::not_running(pair, pair.node.as_str(), pod) {
+    Some(match start::not_running(pair, &PROFILE, pair.node.as_str(), pod) {
         NotRunning::Known(problem) => problem,
         NotRunning::Mounting { problem, .. } if member.pool.markers().is_empty() => problem,
         NotRunning::Mounting { problem, since } => {

@@ -1,11 +1,10 @@
 //! Stops and starts a pool member by the activation label on its Node. The pool's DaemonSet selects Nodes by that label.
 
-use holdfast_crds::ids::Pair;
-use kube::ResourceExt as _;
+use holdfast_crds::ids::KubernetesNodeName;
 
+use super::absence;
 use crate::act::{Action, PatchBuilder, Target};
-use crate::backend::{Switch, Words};
-use crate::observe::KubernetesView;
+use crate::backend::{Start, Words};
 
 pub(crate) const WORDS: Words = Words {
     stopping: "removing the activation label from its Node",
@@ -16,42 +15,54 @@ pub(crate) const WORDS: Words = Words {
     leaves: "leaves the label in place",
     stays: "the activation label stays in place",
     already_stopped: "its activation label was already missing when the hold was requested, and is not restored",
+    if_node_deleted: "",
+    without_restart: "",
 };
 
-pub(crate) fn stop(switch: &Switch<'_>) -> Action {
-    let label = ["metadata", "labels", switch.label_key];
-    let patch =
-        PatchBuilder::new().test(["metadata", "uid"], switch.uid).test(label, switch.state).remove(label);
-    on_node(switch, patch)
+/// The activation label on a member's Node, as it was read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ActivationLabel {
+    pub(crate) node: KubernetesNodeName,
+    /// The UID of the Node; empty if it does not exist.
+    pub(crate) uid: String,
+    pub(crate) resource_version: String,
+    /// Whether the Node has any labels.
+    pub(crate) has_labels: bool,
+    pub(crate) key: String,
+    pub(crate) value: Option<String>,
+    /// The value that the pool's DaemonSet selects, if that is known.
+    pub(crate) token: Option<String>,
 }
 
-pub(crate) fn start(switch: &Switch<'_>, token: &str) -> Action {
-    let patch = PatchBuilder::new()
-        .unchanged(switch.uid, switch.resource_version)
-        .ensure_map("labels", switch.has_labels)
-        .set_entry("labels", switch.label_key, switch.state, token.to_owned());
-    on_node(switch, patch)
-}
+impl ActivationLabel {
+    pub(crate) fn stop(&self) -> Action {
+        let label = ["metadata", "labels", &self.key];
+        let same_node = PatchBuilder::new().test(["metadata", "uid"], self.uid.as_str());
+        self.patch(same_node.test(label, self.value.as_deref()).remove(label))
+    }
 
-fn on_node(switch: &Switch<'_>, patch: PatchBuilder) -> Action {
-    let target = Target::node(switch.member.node.as_str());
-    Action::Patch { target, status: false, patch: patch.build(), dry_run: false }
-}
+    /// Beside another operator, no reconcile of the pool restores the label.
+    pub(crate) fn start(&self, manages: bool) -> Start {
+        match &self.token {
+            _ if self.uid.is_empty() => Start::Impossible(absence::no_node(&self.node)),
+            Some(_) if self.value == self.token => Start::Done,
+            Some(token) if !manages => {
+                let patch = PatchBuilder::new()
+                    .unchanged(&self.uid, &self.resource_version)
+                    .ensure_map("labels", self.has_labels)
+                    .set_entry("labels", &self.key, self.value.as_deref(), token.clone());
+                Start::Pending(vec![self.patch(patch)])
+            }
+            _ => Start::Pending(Vec::new()),
+        }
+    }
 
-/// Whether the member's Node exists and lacks the label.
-pub(crate) fn is_stopped(view: &KubernetesView, member: &Pair) -> bool {
-    let label = view.cluster.id().map(|id| id.activation_label(&member.pool));
-    view.nodes
-        .get(member.node.as_str())
-        .zip(label)
-        .is_some_and(|(node, label)| !node.labels().contains_key(&label))
-}
-
-/// Whether the member's Node has a HostPath claim of its pool.
-pub(crate) fn has_disks(view: &KubernetesView, member: &Pair) -> bool {
-    let claim = view.cluster.id().map(|id| id.host_path_claim_annotation(&member.pool));
-    view.nodes
-        .get(member.node.as_str())
-        .zip(claim)
-        .is_some_and(|(node, claim)| node.annotations().contains_key(&claim))
+    fn patch(&self, patch: PatchBuilder) -> Action {
+        Action::Patch {
+            target: Target::node(self.node.as_str()),
+            status: false,
+            patch: patch.build(),
+            dry_run: false,
+        }
+    }
 }

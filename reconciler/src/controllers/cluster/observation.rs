@@ -74,13 +74,7 @@ pub(super) async fn observe(
 /// What a hold or a refill looks at closely, where one stands.
 pub(super) async fn pairs(shared: &Shared, view: &KubernetesView) -> Option<Pairs> {
     let pair = maintenance::looked_at(&view.cluster)?;
-    // StatefulSets can be read only where the operator runs them.
-    let is_readable = shared.settings.pools.manage || pair.garage_node().is_none();
-    if is_readable {
-        Some(maintenance::live::fetch_member(&shared.context.client, view, &pair).await)
-    } else {
-        None
-    }
+    crate::backend::of(&pair).fetch(&shared.context.client, view, shared.settings.pools.manage).await
 }
 
 /// Without a process that could be asked.

@@ -17,7 +17,7 @@ use super::{
     Error, Shared, disruption_pass, ledger_pass, monitoring_pass, removal_pass, rollout_pass, service_pass,
 };
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
-use crate::backend::claims::retention;
+use crate::backend::objects::remove_finalizer;
 use crate::finalizers::waits_for;
 use crate::last_check::may_launch;
 use crate::node_names::Places;
@@ -59,7 +59,7 @@ pub(super) async fn run(
     if let Some(why) = unreadable {
         close_budgets(shared, &live).await?;
         write(shared, &live, &unwatched(&live.raw["status"], &why), memory, now).await?;
-        if let Some(action) = retention::remove_finalizer(&live.cluster).filter(|_| is_deleted) {
+        if let Some(action) = remove_finalizer(&live.cluster).filter(|_| is_deleted) {
             shared.context.write(&action).await?;
         }
         return Err(Error::Load(why));

@@ -17,7 +17,7 @@ use kube::{Api, ResourceExt as _};
 use super::read::{self, Live, target};
 use super::{Error, Shared};
 use crate::act::{Event, Outcome};
-use crate::backend::claims::group;
+use crate::backend::objects::has_existing_claims;
 use crate::garage::Client;
 use crate::node_names::Places;
 use crate::observe::{self, KubernetesView, Observation};
@@ -167,7 +167,7 @@ pub(super) fn judge(observation: &Observation, input: &Input<'_>, now: Timestamp
         copies: &input.copies.now(),
     };
     let previous = status.and_then(|status| status.member_rollout.as_ref());
-    let existing = group::has_existing_claims(&observation.kubernetes);
+    let existing = has_existing_claims(&observation.kubernetes);
     let mut step =
         rollout::step(&facts, previous.map(|record| after_upgrade(record, cluster, existing)).as_ref());
     // An unreadable Secret is no sign of an old token, unless one was in use.

@@ -4,10 +4,10 @@ use holdfast_crds::conditions::OutOfServiceReason as Reason;
 use holdfast_crds::ids::KubernetesNodeName;
 use holdfast_crds::status::ServicePhase as Phase;
 
-use super::{Condition, Facts, is_away};
+use super::{Condition, HoldFacts, is_idle};
 
 /// "Node a" or "Nodes a, b", with the verb that follows it; `None` if no other member's Node is cordoned.
-fn nodes(facts: &Facts) -> Option<(String, &'static str)> {
+fn nodes(facts: &HoldFacts) -> Option<(String, &'static str)> {
     const NAMED: usize = 4;
     let names: Vec<&str> = facts.cordoned.iter().take(NAMED).map(KubernetesNodeName::as_str).collect();
     let names = names.join(", ");
@@ -20,7 +20,7 @@ fn nodes(facts: &Facts) -> Option<(String, &'static str)> {
 }
 
 /// H24: a member that serves is not stopped while another member's Node is cordoned.
-pub(super) fn check(facts: &Facts) -> Result<(), (Reason, String)> {
+pub(super) fn check(facts: &HoldFacts) -> Result<(), (Reason, String)> {
     let Some((nodes, are)) = nodes(facts) else { return Ok(()) };
     Err((
         Reason::WaitingForMembers,
@@ -32,15 +32,15 @@ pub(super) fn check(facts: &Facts) -> Result<(), (Reason, String)> {
 }
 
 /// H25: a broken member does not count towards the quorum, so stopping it does not have to wait.
-pub(super) fn check_unless_broken(facts: &Facts) -> Result<(), (Reason, String)> {
-    if facts.broken.is_some() || is_away(facts) { Ok(()) } else { check(facts) }
+pub(super) fn check_unless_faulty(facts: &HoldFacts) -> Result<(), (Reason, String)> {
+    if facts.fault.is_some() || is_idle(facts) { Ok(()) } else { check(facts) }
 }
 
 /// H25: once the member is stopped, or about to be, a cordon only adds a warning.
-pub(super) fn warn(facts: &Facts, phase: Phase, condition: &mut Condition) {
+pub(super) fn warn(facts: &HoldFacts, phase: Phase, condition: &mut Condition) {
     let is_out = match phase {
         // The message of a hold that the cordon stops names the Node already.
-        Phase::Deactivating => check_unless_broken(facts).is_ok(),
+        Phase::Deactivating => check_unless_faulty(facts).is_ok(),
         Phase::Terminating | Phase::OutOfService | Phase::Restoring => true,
         _ => false,
     };

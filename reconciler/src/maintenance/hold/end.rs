@@ -3,13 +3,14 @@
 use holdfast_crds::conditions::OutOfServiceReason as Reason;
 use holdfast_crds::status::NodeLocalService;
 
-use super::{Condition, Facts, NodeFacts, PairPod};
+use super::{Condition, HoldFacts, MemberPod};
+use crate::backend::{LiveState, Machine};
 
 /// So many seconds a Node must have been Ready again before a Pod that vanished meanwhile is taken for ended. A kubelet
 /// that comes back reports first, and then ends what it finds running without a Pod: within its grace, 30 s.
 const ENDED_FOR: i64 = 60;
 /// What ends the doubt about a process whose Node is not Ready.
-pub(super) const WAYS_OUT: &str = "bring the Node back to Ready, or make sure that the machine is off and then taint the Node with \
+pub(super) const NEXT_STEPS: &str = "bring the Node back to Ready, or make sure that the machine is off and then taint the Node with \
      node.kubernetes.io/out-of-service:NoExecute";
 
 /// Nothing was done to the member yet, or it is back: nothing of it has to end.
@@ -30,8 +31,13 @@ pub(super) fn doubt(next: &mut NodeLocalService) {
 
 /// H26: records the Node of a member that can move. When it has moved, the boot ID of the earlier Node must not be compared with
 /// that of the new one, and only the process on the new one can have the member's volumes mounted.
-pub(super) fn follow_machine(facts: &Facts, next: &mut NodeLocalService) {
-    let name = facts.node.as_ref().ok().and_then(|node| node.name.as_ref()).filter(|_| facts.pods.is_ok());
+pub(super) fn follow_machine(facts: &HoldFacts, next: &mut NodeLocalService) {
+    let name = facts
+        .state
+        .as_ref()
+        .ok()
+        .and_then(|state| state.machine.name.as_ref())
+        .filter(|_| facts.pods.is_ok());
     if let Some(name) = name.filter(|name| **name != next.kubernetes_node) {
         next.kubernetes_node.clone_from(name);
         forget(next);
@@ -40,19 +46,19 @@ pub(super) fn follow_machine(facts: &Facts, next: &mut NodeLocalService) {
 
 /// Remembers of the exact process where it runs, and that it was seen to end: its kubelet said so, or its machine has started
 /// anew since or is said to be off.
-pub(super) fn watch(facts: &Facts, next: &mut NodeLocalService) {
-    let (Ok(node), Ok(pods)) = (&facts.node, &facts.pods) else { return };
-    let started_anew = next.boot_id.is_some() && node.boot_id.is_some() && next.boot_id != node.boot_id;
-    if facts.process_ended || started_anew || node.out_of_service {
+pub(super) fn watch(facts: &HoldFacts, next: &mut NodeLocalService) {
+    let (Ok(LiveState { machine, .. }), Ok(pods)) = (&facts.state, &facts.pods) else { return };
+    let has_rebooted = next.boot_id.is_some() && machine.boot_id.is_some() && next.boot_id != machine.boot_id;
+    if facts.process_ended || has_rebooted || machine.out_of_service {
         next.process_ended_at.get_or_insert(facts.now);
     }
-    let is_known = |pod: &PairPod| next.pod_uid.as_ref() == Some(&pod.uid);
+    let is_known = |pod: &MemberPod| next.pod_uid.as_ref() == Some(&pod.uid);
     if let Some(pod) = pods.iter().find(|pod| !(pod.gated || pod.deleting && is_known(pod))) {
         let one_may_be_left = !is_known(pod) && next.boot_id.is_some() && next.process_ended_at.is_none();
         next.process_ended_at = None;
         next.pod_uid = (!one_may_be_left).then(|| pod.uid.clone());
         if !one_may_be_left {
-            next.boot_id.clone_from(&node.boot_id);
+            next.boot_id.clone_from(&machine.boot_id);
         }
     }
 }
@@ -61,49 +67,52 @@ pub(super) fn watch(facts: &Facts, next: &mut NodeLocalService) {
 ///
 /// One that vanished while its Node was not Ready proves nothing: the process may still run. So may it for a moment after
 /// the Node is Ready again. And a process of a broken disk may hang for ever, whatever became of its Pod.
-pub(super) fn unconfirmed(facts: &Facts, node: &NodeFacts, next: &mut NodeLocalService) -> Option<Condition> {
+pub(super) fn unconfirmed(
+    facts: &HoldFacts,
+    machine: &Machine,
+    next: &mut NodeLocalService,
+) -> Option<Condition> {
     if next.process_ended_at.is_some() {
         next.termination_unconfirmed_since = None;
         return None;
     }
     let said = |what: String| Some(Condition::no(Reason::TerminationUnconfirmed, what));
-    if node.is_deleted {
+    if machine.is_deleted {
         next.termination_unconfirmed_since.get_or_insert(facts.now);
         return said(format!(
             "do not wipe the old volumes of {}: its Node {} was deleted, so the operator cannot confirm that the process has \
-             exited. If that machine is permanently gone, give the member new claims with `kubectl holdfast replace-claims --new all`, \
-             which keeps the old volumes",
-            facts.pair, next.kubernetes_node
+             exited{}",
+            facts.member,
+            next.kubernetes_node,
+            facts.words().if_node_deleted
         ));
     }
     if next.unverified == Some(true) {
         next.termination_unconfirmed_since.get_or_insert(facts.now);
         if next.boot_id.is_none() {
-            next.boot_id.clone_from(&node.boot_id);
+            next.boot_id.clone_from(&machine.boot_id);
         }
-        let new_claims = node.name.as_ref().map_or("", |_| {
-            ". To continue without a restart, run `kubectl holdfast replace-claims` with --new all, which keeps the old volumes"
-        });
+        let alternative = machine.name.as_ref().map_or("", |_| facts.words().without_restart);
         return said(format!(
             "do not touch the disk of {}: its Pod is gone, but the operator did not see the process exit, \
              and it may be hanging on the disk of Node {}. Restart the machine (Garage stays stopped afterwards), or \
              make sure that the machine is off and then taint its Node with \
-             node.kubernetes.io/out-of-service:NoExecute{new_claims}",
-            facts.pair, next.kubernetes_node
+             node.kubernetes.io/out-of-service:NoExecute{alternative}",
+            facts.member, next.kubernetes_node
         ));
     }
     if let Some(why) = facts.clock {
         return said(format!(
             "do not touch the disk of {}: the operator cannot tell how long its Node has been Ready, \
              because {why}",
-            facts.pair
+            facts.member
         ));
     }
-    let ready_for = node.ready_since.filter(|_| node.ready).map(|since| facts.now.seconds_since(since));
+    let ready_for = machine.ready_since.filter(|_| machine.ready).map(|since| facts.now.seconds_since(since));
     let ready = ready_for.is_some_and(|seconds| seconds >= ENDED_FOR);
     let confirmed = match next.termination_unconfirmed_since {
         None => ready,
-        Some(gone) => ready && node.heartbeat.is_some_and(|at| at > gone),
+        Some(gone) => ready && machine.heartbeat.is_some_and(|at| at > gone),
     };
     if confirmed {
         next.termination_unconfirmed_since = None;
@@ -114,13 +123,13 @@ pub(super) fn unconfirmed(facts: &Facts, node: &NodeFacts, next: &mut NodeLocalS
         format!(
             "do not touch the disk of {} yet: its Node is Ready again, but Garage may still be running \
              there without a Pod. The operator waits one minute and then for the kubelet's next report",
-            facts.pair
+            facts.member
         )
     } else {
         format!(
             "do not touch the disk of {}: its Pod disappeared while its Node was not Ready, so the process \
-             may still be running. To continue, {WAYS_OUT}",
-            facts.pair
+             may still be running. To continue, {NEXT_STEPS}",
+            facts.member
         )
     })
 }

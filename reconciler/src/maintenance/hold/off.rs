@@ -3,26 +3,24 @@
 use holdfast_crds::conditions::OutOfServiceReason as Reason;
 use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase};
 
-use super::end::{WAYS_OUT, doubt, unconfirmed};
+use super::end::{NEXT_STEPS, doubt, unconfirmed};
 use super::restore::release;
 use super::{
-    CONTESTED, Condition, Facts, Request, contested, deactivating, enter, others, terminating, unknown,
-    unverified,
+    Annotation, CONTESTED, Condition, HoldFacts, contested, deactivating, enter, others, terminating,
+    unknown, unverified,
 };
-use crate::backend::words;
 
 /// What contradicts that the member is out of service; `Err` where it cannot be told.
 enum Alive {
     No,
-    Label,
+    Started,
     Pod(String),
     Up,
 }
 
-fn alive(facts: &Facts) -> Result<Alive, String> {
-    let node = facts.node.as_ref().map_err(Clone::clone)?;
-    if node.label.is_some() {
-        return Ok(Alive::Label);
+fn alive(facts: &HoldFacts) -> Result<Alive, String> {
+    if facts.state.as_ref().map_err(Clone::clone)?.switch.is_on() {
+        return Ok(Alive::Started);
     }
     if let Some(pod) = facts.pods.as_ref().map_err(Clone::clone)?.first() {
         return Ok(Alive::Pod(pod.name.clone()));
@@ -38,7 +36,7 @@ fn alive(facts: &Facts) -> Result<Alive, String> {
 }
 
 /// H5: the label is back by another hand. "Safe" is withdrawn, and it is counted and judged before it is removed again.
-fn returned(facts: &Facts, next: &mut NodeLocalService) -> Condition {
+fn returned(facts: &HoldFacts, next: &mut NodeLocalService) -> Condition {
     let returns = next.activation_returns.unwrap_or(0).saturating_add(1);
     next.activation_returns = Some(returns);
     next.safe_since = None;
@@ -49,24 +47,24 @@ fn returned(facts: &Facts, next: &mut NodeLocalService) -> Condition {
 }
 
 /// H3: the Pod ends, and what shows that it did.
-pub(super) fn confirm_end(facts: &Facts, next: &mut NodeLocalService) -> Condition {
-    if facts.request == Request::Gone {
+pub(super) fn confirm_end(facts: &HoldFacts, next: &mut NodeLocalService) -> Condition {
+    if facts.request == Annotation::Absent {
         return release(facts, next);
     }
-    let node = match &facts.node {
-        Ok(node) => node,
+    let machine = match &facts.state {
+        Ok(state) => &state.machine,
         Err(why) => return unknown(facts, why),
     };
     match alive(facts) {
         Err(why) if facts.pods.is_err() => unknown(facts, &why),
-        Ok(Alive::Label) => returned(facts, next),
+        Ok(Alive::Started) => returned(facts, next),
         // Only its kubelet takes the Pod away, and that of a machine which is off never does.
-        Ok(Alive::Pod(pod)) if !node.ready && !node.out_of_service => Condition::no(
+        Ok(Alive::Pod(pod)) if !machine.ready && !machine.out_of_service => Condition::no(
             Reason::TerminationUnconfirmed,
             format!(
                 "do not touch the disk of {}: Pod {pod} is terminating, but its Node is not Ready, so the \
-                 process may still be running. To continue, {WAYS_OUT}",
-                facts.pair
+                 process may still be running. To continue, {NEXT_STEPS}",
+                facts.member
             ),
         ),
         // A forced deletion would take away the only sign of its process.
@@ -76,7 +74,7 @@ pub(super) fn confirm_end(facts: &Facts, next: &mut NodeLocalService) -> Conditi
                 "do not touch the disk of {} yet: Pod {pod} should \
                  have terminated by now, and its process is probably hanging on the disk. Restart the \
                  machine. Do not force-delete the Pod",
-                facts.pair
+                facts.member
             ),
         ),
         Ok(Alive::Pod(pod)) => Condition::no(
@@ -84,10 +82,10 @@ pub(super) fn confirm_end(facts: &Facts, next: &mut NodeLocalService) -> Conditi
             format!(
                 "do not touch the disk of {} yet: Pod {pod} is \
                  terminating",
-                facts.pair
+                facts.member
             ),
         ),
-        rest => match (unconfirmed(facts, node, next), rest) {
+        rest => match (unconfirmed(facts, machine, next), rest) {
             (Some(said), _) => said,
             (None, Err(why)) => unknown(facts, &why),
             (None, Ok(Alive::No)) => {
@@ -99,16 +97,15 @@ pub(super) fn confirm_end(facts: &Facts, next: &mut NodeLocalService) -> Conditi
                 format!(
                     "do not touch the disk of {} yet: its Pod is \
                      gone, but other nodes still see it as up",
-                    facts.pair
+                    facts.member
                 ),
             ),
         },
     }
 }
 
-fn safe(facts: &Facts) -> Condition {
-    let other = facts.node.as_ref().ok().and_then(|node| node.shared_with.as_ref());
-    let except = other.map_or_else(String::new, |other| {
+fn safe(facts: &HoldFacts) -> Condition {
+    let except = facts.shared_with.as_ref().map_or_else(String::new, |other| {
         format!("do not power off the machine or wipe a disk that it shares with {other}, which runs there too. Otherwise, ")
     });
     Condition::yes(
@@ -116,20 +113,20 @@ fn safe(facts: &Facts) -> Condition {
         format!(
             "{except}you may wipe or replace the disk of {}: its Pod is gone, {} and no node hears from it. Remove the \
              annotation to bring the member back",
-            facts.pair,
-            words(&facts.pair).stopped
+            facts.member,
+            facts.words().stopped
         ),
     )
 }
 
 /// H4: the disk may be touched, as long as nothing contradicts it.
-pub(super) fn holding(facts: &Facts, next: &mut NodeLocalService) -> Condition {
-    if facts.request == Request::Gone {
+pub(super) fn holding(facts: &HoldFacts, next: &mut NodeLocalService) -> Condition {
+    if facts.request == Annotation::Absent {
         return release(facts, next);
     }
     match alive(facts) {
         Ok(Alive::No) => {}
-        Ok(Alive::Label) => return returned(facts, next),
+        Ok(Alive::Started) => return returned(facts, next),
         Ok(Alive::Pod(_) | Alive::Up) => {
             next.safe_since = None;
             enter(next, Phase::Terminating, facts.now);
@@ -144,8 +141,8 @@ pub(super) fn holding(facts: &Facts, next: &mut NodeLocalService) -> Condition {
 }
 
 /// The member is off: its disk may be touched as long as the others carry the site (H8).
-fn off(facts: &Facts, next: &mut NodeLocalService) -> Condition {
-    if facts.request == Request::Differs {
+fn off(facts: &HoldFacts, next: &mut NodeLocalService) -> Condition {
+    if facts.request == Annotation::Differs {
         // Whoever waits for True waits for what the annotation says now.
         next.safe_since = None;
         return Condition::no(
@@ -153,7 +150,7 @@ fn off(facts: &Facts, next: &mut NodeLocalService) -> Condition {
             format!(
                 "V6 (one hold at a time): {} is still out of service, but the annotation requests \
                  something else. Set it back to {}, or remove it and wait until this member is InService",
-                facts.pair, facts.pair
+                facts.member, facts.member
             ),
         );
     }
@@ -161,7 +158,7 @@ fn off(facts: &Facts, next: &mut NodeLocalService) -> Condition {
         next.safe_since = None;
         return Condition::no(
             Reason::Refused,
-            format!("do not touch the disk of {}, although it is out of service: {why}", facts.pair),
+            format!("do not touch the disk of {}, although it is out of service: {why}", facts.member),
         );
     }
     if let Err(why) = &facts.rest {
@@ -171,7 +168,7 @@ fn off(facts: &Facts, next: &mut NodeLocalService) -> Condition {
             format!(
                 "do not touch the disk of {}, because the site may need it: {} is out of service and \
                  {why}. Fix the other members, or remove the annotation to bring this one back",
-                facts.pair, facts.pair
+                facts.member, facts.member
             ),
         );
     }
@@ -189,7 +186,7 @@ fn off(facts: &Facts, next: &mut NodeLocalService) -> Condition {
                  service, so you may work on the machine. Before you wipe the disk, remove the annotation, \
                  set spec.replication.consistencyMode to consistent, restart each member, run a new proof \
                  and hold this member again",
-                facts.pair
+                facts.member
             ),
         );
     }
@@ -201,7 +198,7 @@ fn off(facts: &Facts, next: &mut NodeLocalService) -> Condition {
                 "do not wipe any disk of {}: it is out of service without a proof, so its disks may have \
                  the only copy of some data. Put the correct disk back and remove the annotation or, if a \
                  disk is lost, replace the member's identity",
-                facts.pair
+                facts.member
             ),
         );
     }
@@ -209,7 +206,7 @@ fn off(facts: &Facts, next: &mut NodeLocalService) -> Condition {
         next.safe_since = None;
         return Condition::no(
             Reason::WaitingForCopies,
-            format!("do not touch the disk of {}, although it is out of service: {why}", facts.pair),
+            format!("do not touch the disk of {}, although it is out of service: {why}", facts.member),
         );
     }
     next.safe_since.get_or_insert(facts.now);

@@ -3,7 +3,7 @@
 
 use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase, Time};
 
-use super::Facts;
+use super::HoldFacts;
 
 /// A sign that lasts is written down anew only after so many seconds.
 const STEP: i64 = 60;
@@ -23,7 +23,7 @@ pub struct Others {
 ///
 /// What is written once this member is off reaches all others or is refused. So a counter that changed matters only until
 /// `made_up_after` seconds later: by then its write has failed, and Garage has made up for it.
-pub(super) fn watch(facts: &Facts, next: &mut NodeLocalService) {
+pub(super) fn watch(facts: &HoldFacts, next: &mut NodeLocalService) {
     let others = &facts.others;
     let off_since = next.phase_started_at.filter(|_| next.phase == Phase::OutOfService);
     let off_for = off_since.map(|since| facts.now.seconds_since(since));
@@ -40,7 +40,7 @@ pub(super) fn watch(facts: &Facts, next: &mut NodeLocalService) {
 }
 
 /// Why another member may lack something that is on this one's disk, and until when.
-pub(super) fn may_lack(facts: &Facts, next: &mut NodeLocalService) -> Result<(), String> {
+pub(super) fn may_lack(facts: &HoldFacts, next: &mut NodeLocalService) -> Result<(), String> {
     let others = &facts.others;
     if let Some(what) = &others.lacks {
         return Err(format!("{what}: fix that node, or remove the annotation to bring this member back"));

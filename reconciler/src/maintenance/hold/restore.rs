@@ -7,16 +7,16 @@ use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase};
 
 use super::end::forget;
 use super::{
-    Condition, Facts, Request, deactivating, enter, is_away, may_stop_idle_member, stays, unverified,
+    Annotation, Condition, HoldFacts, deactivating, enter, is_idle, may_stop_idle_member, stays, unverified,
 };
 use crate::act::Action;
-use crate::backend::words;
+use crate::backend::Start;
 
 /// So many seconds the returned identity must be up in every view.
 const BACK_FOR: i64 = 30;
 
 /// The request is gone: what was taken away comes back.
-pub(super) fn release(facts: &Facts, next: &mut NodeLocalService) -> Condition {
+pub(super) fn release(facts: &HoldFacts, next: &mut NodeLocalService) -> Condition {
     if next.safe_since.take().is_some() {
         // Whatever it came up with before was seen down.
         next.returned_as = None;
@@ -27,35 +27,29 @@ pub(super) fn release(facts: &Facts, next: &mut NodeLocalService) -> Condition {
     starting(facts)
 }
 
-/// What is said of a pair whose Node object is gone.
-pub fn no_node(pair: &Pair) -> String {
-    format!(
-        "Node {} does not exist; let its kubelet register it again, or register the new machine under the \
-         same name. For a different name, see 'The new machine has another name' in the disk replacement \
-         runbook",
-        pair.node
-    )
+fn starting(facts: &HoldFacts) -> Condition {
+    restoring(facts, &format!("the operator is {}", facts.words().starting))
 }
 
-fn starting(facts: &Facts) -> Condition {
-    restoring(facts, &format!("the operator is {}", words(&facts.pair).starting))
-}
-
-pub(super) fn restoring(facts: &Facts, what: &str) -> Condition {
-    Condition::no(Reason::Restoring, format!("{} is returning to service: {what}", facts.pair))
+pub(super) fn restoring(facts: &HoldFacts, what: &str) -> Condition {
+    Condition::no(Reason::Restoring, format!("{} is returning to service: {what}", facts.member))
 }
 
 /// A request that comes while the member returns waits for the end of that. On a wrong or a dead disk it never ends:
 /// such a member is taken out of service once more, if the others carry the site. Not one that was up as itself since its
 /// release: it took writes, and what the others lack of them only a proof can tell.
-pub(super) fn restore(facts: &Facts, next: &mut NodeLocalService, actions: &mut Vec<Action>) -> Condition {
+pub(super) fn restore(
+    facts: &HoldFacts,
+    next: &mut NodeLocalService,
+    actions: &mut Vec<Action>,
+) -> Condition {
     let acknowledged = unverified::is_acknowledged(facts);
-    if facts.request != Request::Stands || !(acknowledged || is_away(facts)) {
+    if facts.request != Annotation::Matches || !(acknowledged || is_idle(facts)) {
         return bring_back(facts, next, actions);
     }
     // On a wrong disk it may be stopped all the same: that its own disks are not safe then is said when it is off.
     let stopped = if acknowledged {
-        unverified::judge(facts).map_err(|(_, why)| why)
+        unverified::check_preconditions(facts).map_err(|(_, why)| why)
     } else if next.proven.is_none() && facts.other_identity.is_none() {
         let why = "it has been in service since its release, so a hold needs a new proof; if its disk is lost, \
              remove the annotation and replace its identity";
@@ -79,27 +73,20 @@ pub(super) fn restore(facts: &Facts, next: &mut NodeLocalService, actions: &mut 
 }
 
 /// H6, H7.
-fn bring_back(facts: &Facts, next: &mut NodeLocalService, actions: &mut Vec<Action>) -> Condition {
-    let pair = &facts.pair;
+fn bring_back(facts: &HoldFacts, next: &mut NodeLocalService, actions: &mut Vec<Action>) -> Condition {
+    let pair = &facts.member;
     if let Err(why) = &facts.free {
         return restoring(facts, &format!("the operator takes no action while {why}"));
     }
-    // What keeps the pools from putting it back says more than what they have not done.
-    let token = match &facts.token {
-        Ok(token) => token,
-        Err(why) => return restoring(facts, why),
-    };
-    let node = match &facts.node {
-        Ok(node) if !node.uid.is_empty() => node,
-        Ok(_) if pair.garage_node().is_some() => return starting(facts),
-        Ok(_) => return restoring(facts, &no_node(pair)),
-        Err(why) => return restoring(facts, why),
-    };
-    if node.label.as_ref() != Some(token) {
-        if !facts.pools_managed {
-            actions.extend(facts.switch(node).start(token));
+    // The reason why it cannot be started says more than the fact that it is stopped.
+    match facts.startable.as_ref().and(facts.state.as_ref()).map(|state| state.switch.start(facts.manages)) {
+        Ok(Start::Done) => {}
+        Ok(Start::Pending(start)) => {
+            actions.extend(start);
+            return starting(facts);
         }
-        return starting(facts);
+        Ok(Start::Impossible(why)) => return restoring(facts, &why),
+        Err(why) => return restoring(facts, why),
     }
     if let (Some(other), Some(recorded)) = (facts.other_identity, facts.identity.or(next.garage_node_id)) {
         next.returned_at = None;

@@ -5,15 +5,15 @@ use holdfast_crds::conditions::OutOfServiceReason as Reason;
 use holdfast_crds::names::annotation::cluster::ACKNOWLEDGE_UNVERIFIED;
 use holdfast_crds::status::NodeLocalService;
 
-use super::{Condition, Facts, cordon};
+use super::{Condition, HoldFacts, cordon};
 
 /// Somebody has said that exactly this identity may be stopped without a proof.
-pub(super) fn is_acknowledged(facts: &Facts) -> bool {
+pub(super) fn is_acknowledged(facts: &HoldFacts) -> bool {
     facts.acknowledged.is_some() && facts.acknowledged == facts.identity
 }
 
 /// H19: the others alone, and nothing else is relaxed.
-pub(super) fn judge(facts: &Facts) -> Result<(), (Reason, String)> {
+pub(super) fn check_preconditions(facts: &HoldFacts) -> Result<(), (Reason, String)> {
     if !is_acknowledged(facts) {
         return Err((Reason::WaitingForProof, "the acknowledgement for this member was removed".to_owned()));
     }
@@ -25,13 +25,13 @@ pub(super) fn judge(facts: &Facts) -> Result<(), (Reason, String)> {
     named(&facts.members, Reason::WaitingForMembers)?;
     named(&facts.rest, Reason::WaitingForMembers)?;
     named(&facts.rest_layout, Reason::WaitingForLayout)?;
-    named(&facts.room, Reason::WaitingForRoom)?;
-    cordon::check_unless_broken(facts)
+    named(&facts.free_space, Reason::WaitingForRoom)?;
+    cordon::check_unless_faulty(facts)
 }
 
 /// What a person can do where the member itself keeps its hold from beginning.
-pub(super) fn way_out(facts: &Facts) -> String {
-    match (&facts.broken, facts.identity) {
+pub(super) fn next_step(facts: &HoldFacts) -> String {
+    match (&facts.fault, facts.identity) {
         (Some(why), Some(identity)) if !is_acknowledged(facts) => format!(
             "; {why}, so no proof can complete. To stop it without a proof, run `kubectl holdfast hold \
              --unverified`, or set {ACKNOWLEDGE_UNVERIFIED}={identity} in addition to the hold",
@@ -42,7 +42,7 @@ pub(super) fn way_out(facts: &Facts) -> String {
 
 /// Its process has ended. `None`: the others miss nothing, so that its disk may be wiped. Else it may hold the only copy of
 /// something.
-pub(super) fn stopped(facts: &Facts, next: &mut NodeLocalService) -> Option<Condition> {
+pub(super) fn stopped(facts: &HoldFacts, next: &mut NodeLocalService) -> Option<Condition> {
     let keep = match &facts.rest_proof {
         _ if facts.one_copy => {
             "with consistencyMode dangerous, it may have the only copy of a write".to_owned()
@@ -65,7 +65,7 @@ pub(super) fn stopped(facts: &Facts, next: &mut NodeLocalService) -> Option<Cond
             "do not wipe the disk of {}: {keep}. Garage has exited there and stays stopped until you \
              remove the annotation. You may repair the machine or install a new disk, but keep the old one \
              until a proof of the site completes",
-            facts.pair
+            facts.member
         ),
     ))
 }

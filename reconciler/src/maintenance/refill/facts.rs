@@ -6,12 +6,11 @@ use holdfast_crds::requests::ReplaceRequest;
 use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
 use kube::ResourceExt as _;
 
-use super::{Facts, Judged, NewProcess, Pins, Successor, Waits, successor};
-use crate::backend::{claims, node_local};
+use super::{Check, Facts, NewProcess, Pins, Successor, Waits};
+use crate::backend::{self, LiveObjects, SiteState, Succession};
 use crate::cluster_facts;
-use crate::maintenance::member::{self, Input, Pairs, Seen};
+use crate::maintenance::member::{self, Input};
 use crate::observe::judge;
-use crate::site::identity;
 use crate::site::member::Member;
 
 /// Reads what a refill of a pair decides from. `allowed` is admission's verdict on what stands.
@@ -20,7 +19,7 @@ pub fn read<'a>(
     pair: &Pair,
     request: Option<&'a ReplaceRequest>,
     previous: Option<&NodeLocalService>,
-    allowed: Judged,
+    allowed: Check,
     now: Time,
 ) -> Facts<'a> {
     let kubernetes = &input.observation.kubernetes;
@@ -45,15 +44,16 @@ pub fn read<'a>(
         pins: Err(unknown()),
         dry_run: input.dry_run.clone(),
     };
-    let read = member::with_site(input, now.timestamp(), |seen| {
-        facts.factor = seen.site.factor;
-        let old = seen.records.get(pair);
+    let read = member::with_site(input, now.timestamp(), |state| {
+        facts.factor = state.site.factor;
+        let old = state.records.get(pair);
         facts.old_disk =
             old.and_then(|record| record.value["status"]["dataPartition"]["total"].as_str()?.parse().ok());
-        facts.successor = successor(input, seen, previous, &facts);
-        if facts.successor.is_some() {
-            let node = kubernetes.nodes.get(pair.node.as_str()).map(AsRef::as_ref);
-            facts.left = node_local::pins::left(seen.site, pair, node, old);
+        if let Some(succession) = backend::of(pair).succession() {
+            facts.successor = successor(succession, state, previous, &facts);
+            if facts.successor.is_some() {
+                facts.left = succession.leftovers(state);
+            }
         }
         let who = match &facts.successor {
             None => pair.clone(),
@@ -63,11 +63,11 @@ pub fn read<'a>(
                 return;
             }
         };
-        match seen.absent(input, &who) {
+        match backend::of(&who).absent(state) {
             Some(why) => (facts.process, facts.pins) = (Err(why.clone()), Err(why)),
-            None => of_pair(input, seen, &who, previous, &mut facts),
+            None => of_member(input, state, &who, previous, &mut facts),
         }
-        if let Some(why) = seen.left_alone(&who) {
+        if let Some(why) = backend::of(&who).blocked(state) {
             facts.process = Err(why);
         }
     });
@@ -80,16 +80,15 @@ pub fn read<'a>(
 /// R12: who takes the place of a pair that has no Node. From the moment that the layout is changed it is the one on record, even if
 /// the old machine comes back.
 fn successor(
-    input: &Input<'_>,
-    seen: &Seen<'_>,
+    succession: &dyn Succession,
+    state: &SiteState<'_>,
     previous: Option<&NodeLocalService>,
     facts: &Facts<'_>,
 ) -> Option<Result<Successor, Waits>> {
-    let Seen { site, pools: members, problems, .. } = seen;
     let under_way = previous.filter(|service| service.moves_identity());
     let found = match under_way {
         Some(service) => Ok(service.successor()?),
-        None if !input.settings.manage || !member::is_gone(site, members, &facts.pair) => return None,
+        None if !state.manages || !succession.is_due(state) => return None,
         None => {
             let core = facts.garage.core.as_ref().ok()?;
             let waits = |service: &&NodeLocalService| {
@@ -97,20 +96,20 @@ fn successor(
             };
             let noted = previous.filter(waits);
             let noted = noted.and_then(NodeLocalService::successor);
-            successor::find(members, problems, core, &facts.pair, facts.request?.old_node_id, noted.as_ref())
+            succession.find(state, core, facts.request?.old_node_id, noted.as_ref())
         }
     };
-    Some(found.and_then(|pair| successor::with_role(site, members, pair)))
+    Some(found.and_then(|pair| Ok(Successor { role: succession.role_of(state, &pair)?, pair })))
 }
 
-fn of_pair(
+fn of_member(
     input: &Input<'_>,
-    seen: &Seen<'_>,
+    state: &SiteState<'_>,
     who: &Pair,
     previous: Option<&NodeLocalService>,
     facts: &mut Facts<'_>,
 ) {
-    let Some(member) = seen.members.all.get(who) else { return };
+    let Some(member) = state.members.all.get(who) else { return };
     let live = input.live.filter(|live| live.pair == *who);
     let kubernetes = &input.observation.kubernetes;
     let mut replaced = kubernetes.cluster.replaced_identities();
@@ -119,12 +118,12 @@ fn of_pair(
     facts.process = if live.is_none() && facts.successor.is_some() {
         Err(format!("{who} will replace it, and the operator checks that member next"))
     } else {
-        proven(seen, member, live).and_then(|process| has_no_past(member, process, &replaced))
+        proven(state, member, live).and_then(|process| has_no_past(member, process, &replaced))
     };
     facts.pod_uid = member.process.as_ref().map(|process| process.incarnation.pod_uid.clone());
     facts.rpc_tag = member.public_address.as_ref().map(|address| format!("{}{address}", tag::RPC_ADDRESS));
     if let Ok(core) = &facts.garage.core {
-        let others = seen.members.all.values().filter(|other| other.pair != *who);
+        let others = state.members.all.values().filter(|other| other.pair != *who);
         facts.introduce_at = others
             .filter_map(|other| other.process.as_ref())
             .find(|process| process.id.is_some_and(|id| judge::is_up(core, id)))
@@ -136,7 +135,7 @@ fn of_pair(
     let new = recorded.or(facts.process.as_ref().ok().map(|process| process.id));
     facts.used_by = new.and_then(|new| used_by(input, member, new));
     facts.pins = match new {
-        Some(new) => pins(seen, member, live, new),
+        Some(new) => pins(state, member, live, new),
         None => Err("the new identity is not known".to_owned()),
     };
 }
@@ -144,13 +143,17 @@ fn of_pair(
 /// The disk of a member whose role went to another one knows nothing of what was deleted since.
 fn has_no_past(member: &Member<'_>, process: NewProcess, replaced: &[NodeId]) -> Result<NewProcess, String> {
     if replaced.contains(&process.id) {
-        return Err(identity::has_a_past(&member.pair, process.id));
+        return Err((member.profile.replaced_identity)(&member.pair, process.id));
     }
     Ok(process)
 }
 
 /// R8: the member's exact Pod, of the current template and running, whose own Admin API answered.
-fn proven(seen: &Seen<'_>, member: &Member<'_>, live: Option<&Pairs>) -> Result<NewProcess, String> {
+fn proven(
+    state: &SiteState<'_>,
+    member: &Member<'_>,
+    live: Option<&LiveObjects>,
+) -> Result<NewProcess, String> {
     let pair = &member.pair;
     if let Some(why) = &member.inactive {
         return Err(why.clone());
@@ -160,9 +163,7 @@ fn proven(seen: &Seen<'_>, member: &Member<'_>, live: Option<&Pairs>) -> Result<
     if !member.is_current {
         return Err(format!("Pod {name} of {pair} uses an older template; delete it"));
     }
-    if seen.pools.all.get(pair).is_some_and(|member| !node_local::pins::covers_directories(member)) {
-        return Err(format!("the HostPath claim of {pair} does not cover the pool's directories"));
-    }
+    backend::of(pair).check_disks(state)?;
     let live =
         live.ok_or_else(|| "its Pods were not read".to_owned())?.pods.as_ref().map_err(Clone::clone)?;
     let [only] = live.as_slice() else {
@@ -195,13 +196,13 @@ fn used_by(input: &Input<'_>, member: &Member<'_>, new: NodeId) -> Option<String
 }
 
 /// The member's records, and the writes that move them to an identity.
-fn pins(seen: &Seen<'_>, member: &Member<'_>, live: Option<&Pairs>, new: NodeId) -> Result<Pins, String> {
+fn pins(
+    state: &SiteState<'_>,
+    member: &Member<'_>,
+    live: Option<&LiveObjects>,
+    new: NodeId,
+) -> Result<Pins, String> {
     let pair = &member.pair;
     let record = member.record.ok_or_else(|| format!("{pair} has no GarageNode"))?;
-    let Some(of_pool) = seen.pools.all.get(pair) else {
-        return Ok(claims::switch::pins(&seen.site.id.namespace, record, new));
-    };
-    let node = live.ok_or_else(|| "its Node was not read".to_owned())?.node.as_ref().map_err(Clone::clone)?;
-    let node = node.as_ref().ok_or_else(|| format!("Node {} does not exist", pair.node))?;
-    node_local::pins::pins(seen.site, of_pool, record, node, new)
+    backend::of(pair).pins(state, record, live, new)
 }

@@ -9,7 +9,6 @@ mod apply;
 mod facts;
 mod pins;
 mod preconditions;
-mod successor;
 pub mod swap;
 
 use std::time::Duration;
@@ -22,6 +21,8 @@ use holdfast_crds::status::{NodeLocalService, Replacement, ServiceOperation, Ser
 
 use crate::act::{Action, Peer};
 pub use crate::backend::{Pins, Write};
+pub use crate::compat::hold_inputs::Judged;
+use crate::maintenance::Check;
 use crate::observe::{GarageView, Role};
 use crate::requeue::{ACTIVE, AT_ONCE};
 
@@ -30,9 +31,6 @@ mod tests;
 
 /// Peers that are told of a process see it at once. Where they do not after so many seconds, looking often does not help.
 const INTRODUCED_WITHIN: i64 = 3;
-
-/// Why something does not hold, in words that do not change from pass to pass.
-pub type Judged = Result<(), String>;
 
 /// The process that is to take the pair's role, proven: the member's exact current Pod,
 /// running, whose own Admin API answered with the identity.
@@ -63,9 +61,9 @@ pub struct Facts<'a> {
     /// The request that stands.
     pub request: Option<&'a ReplaceRequest>,
     /// Admission would accept it now.
-    pub allowed: Judged,
+    pub allowed: Check,
     /// Nobody has suspended us or has the members in hand.
-    pub free: Judged,
+    pub free: Check,
     /// What Garage said; the peers' own views included.
     pub garage: &'a GarageView,
     /// `replication.factor`.
@@ -92,7 +90,7 @@ pub struct Facts<'a> {
     /// read. New is the identity on record, or that of the new process where none is.
     pub pins: Result<Pins, String>,
     /// What the API server said to the dry runs of [`RefillStep::checks`]; `None`: not asked yet.
-    pub dry_run: Option<Judged>,
+    pub dry_run: Option<Check>,
 }
 
 /// `NodeLocalIdentityReplaced`.
@@ -194,7 +192,7 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
             ..begin(&facts.pair, facts.now)
         });
     // Whom the next pass looks at closely.
-    let successor_node = facts.taken_over_by().map(|successor| successor.pair.node.to_string());
+    let successor_node = facts.taken_over_by().map(|successor| successor.pair.to_record().2);
     let service = NodeLocalService { successor_node, ..service };
     let mut step = RefillStep { wake_after: Some(ACTIVE), ..RefillStep::default() };
     if let Some(done) = preconditions::applied_already(facts, old) {

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use holdfast_crds::conditions::IdentityReplacedReason as Reason;
-use holdfast_crds::ids::{LayoutVersion, NodeId, Pair};
+use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::names::tag;
 use holdfast_crds::status::Replacement;
 
 use super::{Facts, Successor, Waits};
 use crate::act::is_exactly_staged;
+use crate::backend;
 use crate::observe::{Core, GarageView, Role, StagedChange, judge};
 use crate::site::layout::unsettled;
 
@@ -157,22 +158,11 @@ pub(super) const fn swapped(old: NodeId, new: NodeId, layout_version: Option<Lay
     }
 }
 
-/// Whether a role has the tags of a member. No tag names a hand-written member on claims, so for those only a pool's tags rule it
-/// out.
-pub(super) fn is_of_pair(pair: &Pair, role: &Role) -> bool {
-    if pair.garage_node().is_some() {
-        return !role.tags.iter().any(|have| have.starts_with(tag::NODE_LOCAL_POOL));
-    }
-    let pool = format!("{}{}", tag::NODE_LOCAL_POOL, pair.pool);
-    let node = format!("{}{}", tag::KUBERNETES_NODE, pair.node);
-    role.tags.contains(&pool) && role.tags.contains(&node)
-}
-
 fn is_of_another(facts: &Facts<'_>, role: &Role) -> bool {
     let is_tagged = |prefix: &str| role.tags.iter().any(|have| have.starts_with(prefix));
     let successor = facts.taken_over_by().map(|successor| &successor.pair);
     (is_tagged(tag::NODE_LOCAL_POOL) || is_tagged(tag::KUBERNETES_NODE))
-        && ![Some(&facts.pair), successor].into_iter().flatten().any(|pair| is_of_pair(pair, role))
+        && ![Some(&facts.pair), successor].into_iter().flatten().any(|pair| backend::of(pair).may_own(role))
 }
 
 /// What a person has to do before changes that are ours, and that will not be applied any more, are planned anew.
@@ -195,7 +185,7 @@ fn old_role<'a>(
     let Some(role) = core.layout.roles.get(&old).filter(|role| role.is_storage()) else {
         return lacks(format!("the old identity ({}) has no storage role in the layout", old.short()));
     };
-    if !is_of_pair(&facts.pair, role) {
+    if !backend::of(&facts.pair).may_own(role) {
         return lacks(format!(
             "the role of the old identity ({}) is not tagged as belonging to {}",
             old.short(),

@@ -4,7 +4,6 @@
 
 use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::{NodeId, Pair};
-use holdfast_crds::names::tag;
 use holdfast_crds::status::{NodeLocalService, Replacement, ServicePhase as Phase, Time};
 use serde::{Deserialize, Serialize};
 
@@ -112,7 +111,7 @@ impl Swap<'_> {
     fn facts(&self, old: NodeId) -> Result<Facts<'_>, Waits> {
         let role = self.garage.core.as_ref().ok().and_then(|core| core.layout.roles.get(&old));
         let pair = role
-            .and_then(tagged)
+            .and_then(|role| Pair::of_tags(&role.tags))
             .or_else(|| Pair::on_claims(self.name))
             .or_else(|| Pair::on_claims(&old.short()));
         Ok(Facts {
@@ -136,13 +135,4 @@ impl Swap<'_> {
             dry_run: None,
         })
     }
-}
-
-/// The member that the tags of a former operator name.
-fn tagged(role: &Role) -> Option<Pair> {
-    let value = |prefix| role.tags.iter().find_map(|have| have.strip_prefix(prefix));
-    Some(Pair {
-        pool: value(tag::NODE_LOCAL_POOL)?.parse().ok()?,
-        node: value(tag::KUBERNETES_NODE)?.parse().ok()?,
-    })
 }

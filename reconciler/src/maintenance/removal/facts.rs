@@ -8,7 +8,7 @@ use holdfast_crds::rollout::RenewedMember;
 use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
 use kube::ResourceExt as _;
 
-use super::{Facts, Judged, Proof, member};
+use super::{Check, Facts, Proof, member};
 use crate::cluster_facts;
 use crate::maintenance::Input;
 use crate::observe::Observation;
@@ -96,7 +96,7 @@ impl Proof {
     }
 }
 
-fn allowed(input: &Input<'_>, current: &Removal, others: &[&GarageNode]) -> Judged {
+fn allowed(input: &Input<'_>, current: &Removal, others: &[&GarageNode]) -> Check {
     let cluster = &input.observation.kubernetes.cluster;
     if let Some(fact) = removal::federation(cluster) {
         return Err(format!("{fact}, so the site is federated; see 'What is not supported' in the manual"));
@@ -113,7 +113,7 @@ fn allowed(input: &Input<'_>, current: &Removal, others: &[&GarageNode]) -> Judg
 }
 
 /// A dead member never returns from a hold or a restart, so those do not keep its own removal waiting.
-fn idle(context: &Context<'_>, current: &Removal, is_acknowledged: bool) -> Judged {
+fn idle(context: &Context<'_>, current: &Removal, is_acknowledged: bool) -> Check {
     let is_own = |member: String| is_acknowledged && member == current.member;
     let is_open = |it: &&NodeLocalService| it.is_under_way() || it.phase == ServicePhase::Waiting;
     if let Some(service) = context.service.filter(is_open)

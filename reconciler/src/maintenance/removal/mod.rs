@@ -34,13 +34,12 @@ pub(crate) use facts::Context;
 pub(crate) use record::{Outcome, is_active, plan};
 
 use crate::act::Action;
+use crate::maintenance::Check;
 use crate::observe::{Core, GarageView, judge};
 use crate::proof::Timings;
 
 /// `MemberRemoved`.
 pub(crate) type Condition = conditions::Condition<Reason>;
-/// Why something does not hold.
-type Judged = Result<(), String>;
 /// Why a removal does not continue.
 type Waits = (Reason, String);
 
@@ -55,13 +54,13 @@ struct Facts<'a> {
     /// The identity whose loss the administrator acknowledged.
     acknowledged: Option<NodeId>,
     /// The site and the request allow a removal to begin.
-    allowed: Judged,
+    allowed: Check,
     /// No hold, replacement or rollout is in progress.
-    idle: Judged,
+    idle: Check,
     /// Nobody has suspended the operator or is working on the members, and the clock is right.
-    free: Judged,
+    free: Check,
     /// The site can do without a dead member.
-    spares_a_dead_node: Judged,
+    spares_a_dead_node: Check,
     factor: usize,
     min_zones: Option<i32>,
     /// The data disks that Garage reports.
@@ -97,7 +96,7 @@ struct Member {
     /// What remains to be done to stop it.
     stop: Vec<Action>,
     /// It has no Pod.
-    stopped: Judged,
+    stopped: Check,
     /// What remains to be done to remove its records, in order.
     cleanup: Result<Vec<Action>, String>,
 }

@@ -9,7 +9,7 @@ use holdfast_crds::removal::Removal;
 use holdfast_crds::removal::fit::{self, Holder};
 use holdfast_crds::units::count;
 
-use super::{Facts, Judged, Waits, is_lost};
+use super::{Check, Facts, Waits, is_lost};
 use crate::act::is_exactly_staged;
 use crate::observe::{Core, StagedChange, judge};
 use crate::site::layout::unsettled;
@@ -56,7 +56,7 @@ pub(super) fn check(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeI
 
 /// Every other storage role belongs to another member. Otherwise this member's disk may serve a role under an identity that its
 /// records do not show.
-pub(super) fn roles_are_owned(facts: &Facts<'_>, core: &Core, own: Option<NodeId>) -> Judged {
+pub(super) fn roles_are_owned(facts: &Facts<'_>, core: &Core, own: Option<NodeId>) -> Check {
     if let Some(id) = own.filter(|id| facts.others.contains(id)) {
         return Err(format!(
             "another GarageNode records its identity ({}) too; see NodeLocalPoolsReady",

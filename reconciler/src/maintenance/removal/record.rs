@@ -12,6 +12,7 @@ use kube::ResourceExt as _;
 
 use super::{Condition, Context, Proof, end, facts, member};
 use crate::act::Action;
+use crate::backend;
 use crate::cluster_facts;
 use crate::maintenance::Input;
 use crate::observe::{KubernetesView, Observation, ZoneRedundancy};
@@ -132,7 +133,7 @@ fn at_rest(input: &Input<'_>, mut record: MemberRemoval, now: Time) -> Outcome {
     let Observation { kubernetes, garage } = input.observation;
     for removed in record.removed.iter_mut().filter(|removed| removed.excluded) {
         removed.excluded =
-            removed.pair().is_some_and(|pair| member::stays_excluded(kubernetes, &pair, removed.node_id));
+            removed.pair().is_some_and(|pair| backend::of(&pair).stays_excluded(kubernetes, removed.node_id));
     }
     // Restored claims are younger than the removal, so only their process shows whose they are.
     for removed in record.removed.iter_mut().filter(|it| !it.excluded && member::runs_again(input, it)) {
@@ -150,7 +151,7 @@ fn at_rest(input: &Input<'_>, mut record: MemberRemoval, now: Time) -> Outcome {
             record.removed.iter().any(|removed| removed.excluded && removed.member == it.member);
         // A member of the same name may have new data on the same disk.
         let is_back = !is_excluded
-            && (exists(it) || it.pair().is_some_and(|pair| member::is_selected(kubernetes, &pair)));
+            && (exists(it) || it.pair().is_some_and(|pair| backend::of(&pair).is_selected(kubernetes)));
         match it.phase {
             Phase::Removed => !has_role && !is_back,
             Phase::Withdrawn => !has_role && it.node_id.is_some() && (exists(it) || !is_proven(it)),

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::super::*;
 use crate::act::Kind;
+use crate::backend::LiveObjects;
 use crate::node_names::Places;
 use crate::observe::Observation;
 use crate::site::tests::world::{NAME, World as Kube, id};
@@ -302,24 +303,24 @@ impl World {
         }
     }
 
-    fn live(&self, pair: &Pair) -> Pairs {
+    fn live(&self, pair: &Pair) -> LiveObjects {
         if let Some(name) = pair.garage_node() {
             let view = self.kube.kubernetes();
             let pods = view.pods.iter().filter(|pod| site::pods::garage_node(pod) == Some(name));
             let pods: Vec<Pod> = pods.map(|pod| Pod::clone(pod)).collect();
-            let machine = live::machine(&view, pair, &pods);
+            let machine = crate::backend::claims::live::machine(&view, pair, &pods);
             let node = machine
                 .as_ref()
                 .and_then(|name| view.nodes.get(name))
                 .map(|node| Box::new(Node::clone(node)));
             let stateful_set = Ok(view.stateful_sets.get(name).map(|set| Box::new((**set).clone())));
-            let on_claims = Some(live::OnClaims { stateful_set, machine });
-            return Pairs { pair: pair.clone(), node: Ok(node), pods: Ok(pods), on_claims };
+            let on_claims = Some(crate::backend::live::OnClaims { stateful_set, machine });
+            return LiveObjects { pair: pair.clone(), node: Ok(node), pods: Ok(pods), on_claims };
         }
         let node = self.kube.map::<Node>(Kind::Node).remove(pair.node.as_str());
         let pods = self.kube.map::<Pod>(Kind::Pod).into_iter();
         let pods = pods.filter(|(name, _)| name.ends_with(pair.node.as_str()));
-        Pairs {
+        LiveObjects {
             pair: pair.clone(),
             node: Ok(node.map(|node| Box::new(Node::clone(&node)))),
             pods: Ok(pods.map(|(_, pod)| Pod::clone(&pod)).collect()),

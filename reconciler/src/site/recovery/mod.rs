@@ -212,10 +212,10 @@ impl<'a> Recovery<'a> {
     }
 
     /// Adds what the status lacks to it. Once it lacks nothing, brings both copies up to date.
-    pub(crate) fn plan(self, members: &Roster<'_>, input: &Input<'_>, step: &mut PoolStep) {
+    pub(crate) fn plan(&self, members: &Roster<'_>, input: &Input<'_>, step: &mut PoolStep) {
         let (cluster, view) = (self.lineage.cluster, &input.observation.kubernetes);
         if !self.lacking.is_empty() {
-            step.recovered = self.lacking;
+            step.recovered = self.lacking.clone();
             return;
         }
         let past = Past::in_status(view);

@@ -1,19 +1,25 @@
 //! A hold (`hold`, H1 to H6): one member with its Node, Pod and process. Reading, writing the status and acting are
 //! separate steps, and each may fail before or after it takes effect. The machine may be cut off, its Pod may be
-//! force-deleted meanwhile, another client may restore its label, another member may go down or miss a write, and
-//! gossip lags.
+//! force-deleted meanwhile, another client may start it again, another member may go down or miss a write, and
+//! gossip lags. The model runs for a member of a pool and for one on claims, whose Node may also be deleted. It has only one
+//! machine, so it does not cover a move to another Node (H26).
 //!
 //! Assumptions: a kubelet that returns stops a process without a Pod within its grace period; Garage detects a
 //! partition later than Kubernetes (80 s against 50 s); and a Pod on a Ready Node is force-deleted only while Garage
 //! still sees its process.
 
 use holdfast_crds::conditions::OutOfServiceReason;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberRef, NodeId, Pair};
 use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase, Time};
+use rstest::rstest;
 use stateright::{Model, Property};
 
 use super::{Bounds, Stored, catches, check, is_sample};
-use crate::maintenance::hold::{Condition, Facts, NodeFacts, Others, PairPod, Request, begin, step};
+use crate::act::{self, Kind};
+use crate::backend::claims::switch::Replicas;
+use crate::backend::node_local::switch::ActivationLabel;
+use crate::backend::{LiveState, Machine, Switch};
+use crate::maintenance::hold::{Annotation, Condition, HoldFacts, MemberPod, Others, begin, plan};
 
 /// Seconds of a tick: a kubelet's grace, and Garage's return.
 const TICK: i64 = 30;
@@ -21,7 +27,7 @@ const TICK: i64 = 30;
 const MADE_UP: i64 = 1;
 const SAFE: &str = "safe to touch only while no process of the member runs";
 const COPIES: &str = "safe to touch only while the others have what is on its disk";
-const GATE: &str = "the label goes only while the others carry the site";
+const GATE: &str = "the member is stopped only while the others keep the quorum";
 const CORDON: &str = "a member that serves is not stopped while another member's Node is cordoned";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +49,8 @@ enum Bug {
     BelievesAnyEnd,
     /// A cordon is only checked before the intent is written.
     IgnoresALateCordon,
+    /// A deleted Node counts as a machine that is off.
+    TrustsADeletedNode,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -53,7 +61,7 @@ struct Pod {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Pass {
-    Decided { next: Stored<NodeLocalService>, remove: bool, safe: bool },
+    Decided { next: Stored<NodeLocalService>, stops: bool, safe: bool },
     Written,
 }
 
@@ -64,8 +72,8 @@ struct World {
     asked: bool,
     /// The hold is acknowledged to begin without a proof.
     acknowledged: bool,
-    /// The activation label.
-    label: bool,
+    /// The switch: the activation label is set, or the StatefulSet has a replica.
+    is_on: bool,
     pod: Option<Pod>,
     /// Of the newest Pod.
     number: u8,
@@ -80,6 +88,8 @@ struct World {
     /// It reaches the API server and its peers.
     linked: bool,
     ready: bool,
+    /// Its Node object was deleted, until its kubelet registers again.
+    node_deleted: bool,
     ready_since: i64,
     heartbeat: i64,
     /// Since when a process runs that has no Pod, on a machine that is linked.
@@ -123,8 +133,8 @@ enum Action {
     /// The pools do what they do for a member that is not held.
     Activates,
     /// Another hand puts the label back.
-    LabelReturns,
-    DaemonSet,
+    StartedExternally,
+    Workload,
     Kubelet,
     DeletedByForce,
     /// The process of a member that was broken before.
@@ -134,6 +144,8 @@ enum Action {
     Cut,
     Linked,
     NotReady,
+    /// The Node of an unreachable machine is deleted, and Kubernetes deletes its Pods.
+    NodeDeleted,
     Heartbeat,
     Gossip,
     OtherDown,
@@ -146,6 +158,7 @@ enum Action {
 }
 
 struct Hold {
+    member: Pair,
     bug: Bug,
     bounds: Bounds,
 }
@@ -160,10 +173,6 @@ fn identity() -> NodeId {
 
 fn uid(number: u8) -> String {
     format!("pod-{number}")
-}
-
-fn pair() -> Pair {
-    Pair { pool: "fast".parse().unwrap(), node: "kn-3".parse().unwrap() }
 }
 
 impl World {
@@ -187,20 +196,62 @@ impl World {
 }
 
 impl Hold {
-    fn facts(&self, world: &World) -> Facts {
-        let no = |holds: bool, what: &str| if holds { Ok(()) } else { Err(what.to_owned()) };
-        let others = world.others;
+    fn state(&self, world: &World) -> LiveState {
         let trusts = self.bug == Bug::TrustsVanishedPods;
         let since = if self.bug == Bug::TrustsTheFirstHeartbeat { -100 } else { world.ready_since };
+        let machine = Machine {
+            ready: world.ready || trusts,
+            ready_since: Some(at(if trusts { -100 } else { since })),
+            heartbeat: Some(at(world.heartbeat)),
+            boot_id: Some(world.boot.to_string()),
+            ..Machine::default()
+        };
+        match self.member.typed() {
+            MemberRef::Pool { node, .. } => LiveState {
+                switch: Switch::Label(ActivationLabel {
+                    node: node.clone(),
+                    uid: "node".to_owned(),
+                    resource_version: "7".to_owned(),
+                    has_labels: true,
+                    key: "garage.rajsingh.info/gc-x".to_owned(),
+                    value: world.is_on.then(|| "token".to_owned()),
+                    token: Some("token".to_owned()),
+                }),
+                machine,
+            },
+            MemberRef::Claims { garage_node } => LiveState {
+                switch: Switch::Replicas(Replicas {
+                    namespace: "objects".to_owned(),
+                    name: garage_node.to_owned(),
+                    uid: "set".to_owned(),
+                    count: world.is_on.into(),
+                }),
+                machine: Machine {
+                    name: Some("kn-3".to_owned()),
+                    is_deleted: world.node_deleted,
+                    out_of_service: world.node_deleted && self.bug == Bug::TrustsADeletedNode,
+                    ..if world.node_deleted { Machine::default() } else { machine }
+                },
+            },
+        }
+    }
+
+    fn is_on_claims(&self) -> bool {
+        matches!(self.member.typed(), MemberRef::Claims { .. })
+    }
+
+    fn facts(&self, world: &World) -> HoldFacts {
+        let no = |holds: bool, what: &str| if holds { Ok(()) } else { Err(what.to_owned()) };
+        let others = world.others;
         let announced = world.service().is_some_and(|service| service.phase == Phase::Deactivating);
         let old = self.bug == Bug::ActsOnAnOldGate && announced;
         let cordoned = world.cordoned && !(self.bug == Bug::IgnoresALateCordon && announced);
-        Facts {
+        HoldFacts {
             clock: None,
             now: at(world.now),
-            pair: pair(),
+            member: self.member.clone(),
             namespace: "objects".to_owned(),
-            request: if world.asked { Request::Stands } else { Request::Gone },
+            request: if world.asked { Annotation::Matches } else { Annotation::Absent },
             kept: Ok(()),
             acknowledged: world.acknowledged.then(identity),
             allowed: Ok(()),
@@ -211,39 +262,26 @@ impl Hold {
             rest_layout: Ok(()),
             members: no(old || others, "another is down"),
             cordoned: Vec::from_iter(cordoned.then(|| "kn-1".parse().unwrap())),
-            room: Ok(()),
+            free_space: Ok(()),
             proof: no(old || world.proof, "void"),
             one_copy: false,
             rest: no(others || self.bug == Bug::IgnoresTheRest, "another is down"),
             rest_proof: Err("no proof of the others".to_owned()),
-            broken: None,
+            fault: None,
             others: Others {
                 missed: Ok(if self.bug == Bug::IgnoresMissedWrites { 0 } else { world.counted }),
                 lacks: None,
                 made_up_after: MADE_UP * TICK,
             },
-            label_key: "garage.rajsingh.info/gc-x".to_owned(),
-            token: Ok("token".to_owned()),
-            pools_managed: true,
-            node: Ok(NodeFacts {
-                name: None,
-                is_deleted: false,
-                shared_with: None,
-                uid: "node".to_owned(),
-                resource_version: "7".to_owned(),
-                label: world.label.then(|| "token".to_owned()),
-                has_labels: true,
-                ready: world.ready || trusts,
-                ready_since: Some(at(if trusts { -100 } else { since })),
-                heartbeat: Some(at(world.heartbeat)),
-                out_of_service: false,
-                boot_id: Some(world.boot.to_string()),
-            }),
-            pods: Ok(Vec::from_iter(world.pod.as_ref().map(|pod| PairPod {
+            startable: Ok(()),
+            manages: true,
+            shared_with: None,
+            state: Ok(self.state(world)),
+            pods: Ok(Vec::from_iter(world.pod.as_ref().map(|pod| MemberPod {
                 name: "pod".to_owned(),
                 uid: uid(pod.number),
                 deleting: pod.deleting,
-                ..PairPod::default()
+                ..MemberPod::default()
             }))),
             process_ended: if self.bug == Bug::BelievesAnyEnd {
                 world.ended.is_some()
@@ -268,22 +306,27 @@ impl Hold {
         if waiting && !world.asked {
             return;
         }
-        let begun = begin(&pair(), at(world.now));
+        let begun = begin(&self.member, at(world.now));
         let service = if waiting { begun } else { world.stored.get().cloned().unwrap() };
         let returned = service.phase == Phase::Deactivating && service.activation_returns > Some(0);
         world.missed |= returned && world.up && !world.others;
-        let decided = step(&self.facts(world), &service);
+        let decided = plan(&self.facts(world), &service);
         let safe = decided.condition.as_ref().is_some_and(Condition::is_true);
         let stopped =
             decided.condition.as_ref().is_some_and(|said| said.reason == OutOfServiceReason::Stopped);
-        let remove = !decided.actions.is_empty();
-        world.unsafe_true |= (safe || stopped) && (world.process || world.label || world.pod.is_some());
+        let switch = if self.is_on_claims() { Kind::StatefulSet } else { Kind::Node };
+        let stops = match decided.actions.as_slice() {
+            [] => false,
+            [act::Action::Patch { target, .. }] if target.kind == switch => true,
+            other => panic!("{other:?}"),
+        };
+        world.unsafe_true |= (safe || stopped) && (world.process || world.is_on || world.pod.is_some());
         world.only_copy |= safe && world.lacking.is_some();
-        world.ungated |= remove && !world.others;
-        world.stopped_beside_a_cordon |= remove && world.cordoned && world.up;
+        world.ungated |= stops && !world.others;
+        world.stopped_beside_a_cordon |= stops && world.cordoned && world.up;
         let next = Stored::new(decided.service);
-        if remove || safe || next != world.stored {
-            world.pass = Some(Pass::Decided { next, remove, safe });
+        if stops || safe || next != world.stored {
+            world.pass = Some(Pass::Decided { next, stops, safe });
         }
     }
 
@@ -303,12 +346,12 @@ impl Hold {
                 Action::Heartbeat,
                 Action::Restarts,
                 Action::Activates,
-                Action::DaemonSet,
+                Action::Workload,
                 Action::Kubelet,
             ] {
                 world = self.next_state(&world, action).unwrap_or(world);
             }
-            for action in [Action::DaemonSet, Action::Kubelet, Action::Gossip, Action::Proves] {
+            for action in [Action::Workload, Action::Kubelet, Action::Gossip, Action::Proves] {
                 world = self.next_state(&world, action).unwrap_or(world);
             }
             for _ in 0..3 {
@@ -328,7 +371,7 @@ impl Hold {
                 return true;
             }
             let back = world.service().is_none_or(|service| service.phase == Phase::InService);
-            if !asked && back && world.up && world.label {
+            if !asked && back && world.up && world.is_on {
                 return true;
             }
             world.now += 1;
@@ -345,7 +388,7 @@ impl Model for Hold {
         vec![World {
             now: 0,
             asked: false,
-            label: true,
+            is_on: true,
             acknowledged: false,
             pod: Some(Pod { deleting: false, number: 0 }),
             number: 0,
@@ -356,6 +399,7 @@ impl Model for Hold {
             boot: 0,
             linked: true,
             ready: true,
+            node_deleted: false,
             ready_since: -100,
             heartbeat: 0,
             orphan: None,
@@ -380,9 +424,12 @@ impl Model for Hold {
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
         use Action::*;
         actions.extend([
-            Tick, Reads, Writes, Acts, Activates, DaemonSet, Kubelet, Linked, NotReady, Heartbeat, Gossip,
+            Tick, Reads, Writes, Acts, Activates, Workload, Kubelet, Linked, NotReady, Heartbeat, Gossip,
             OtherUp, Proves, Restarts,
         ]);
+        if self.is_on_claims() {
+            actions.push(NodeDeleted);
+        }
         if world.wishes > 0 {
             actions.extend([Asks, Acknowledges, TakesBack]);
         }
@@ -391,7 +438,7 @@ impl Model for Hold {
                 WriteFailsBefore,
                 WriteFailsAfter,
                 ActIsLost,
-                LabelReturns,
+                StartedExternally,
                 DeletedByForce,
                 Hangs,
                 Cut,
@@ -434,31 +481,31 @@ impl Model for Hold {
                 self.reads(&mut world);
             }
             Action::Writes | Action::WriteFailsBefore | Action::WriteFailsAfter => {
-                let Some(Pass::Decided { next, remove, .. }) = world.pass.take() else { return None };
+                let Some(Pass::Decided { next, stops, .. }) = world.pass.take() else { return None };
                 if action != Action::WriteFailsBefore {
                     world.stored = next;
                 }
-                world.pass = (remove && action == Action::Writes).then_some(Pass::Written);
+                world.pass = (stops && action == Action::Writes).then_some(Pass::Written);
                 world.faults -= u8::from(action != Action::Writes);
             }
             Action::Acts => {
                 world.pass.take_if(|pass| *pass == Pass::Written)?;
-                world.label = false;
+                world.is_on = false;
             }
             Action::ActIsLost => {
                 world.pass.take_if(|pass| *pass == Pass::Written)?;
                 world.faults -= 1;
             }
-            Action::Activates if !world.label && !world.service().is_some_and(NodeLocalService::is_off) => {
-                world.label = true;
+            Action::Activates if !world.is_on && !world.service().is_some_and(NodeLocalService::is_off) => {
+                world.is_on = true;
             }
-            Action::LabelReturns if !world.label => {
-                world.label = true;
+            Action::StartedExternally if !world.is_on => {
+                world.is_on = true;
                 world.faults -= 1;
             }
-            Action::DaemonSet => match &mut world.pod {
-                Some(pod) if !world.label && !pod.deleting => pod.deleting = true,
-                None if world.label => {
+            Action::Workload => match &mut world.pod {
+                Some(pod) if !world.is_on && !pod.deleting => pod.deleting = true,
+                None if world.is_on => {
                     world.number += 1;
                     world.pod = Some(Pod { deleting: false, number: world.number });
                 }
@@ -504,8 +551,11 @@ impl Model for Hold {
             Action::NotReady if !world.linked && world.ready => {
                 (world.ready, world.ready_since) = (false, now);
             }
+            Action::NodeDeleted if !world.linked && !world.ready && !world.node_deleted => {
+                (world.node_deleted, world.pod) = (true, None);
+            }
             Action::Heartbeat if world.linked && (!world.ready || world.heartbeat < now) => {
-                world.heartbeat = now;
+                (world.heartbeat, world.node_deleted) = (now, false);
                 if !std::mem::replace(&mut world.ready, true) {
                     world.ready_since = now;
                     // From now on it ends what it finds.
@@ -562,8 +612,8 @@ impl Model for Hold {
             Property::sometimes("a broken member is stopped", |_, world: &World| {
                 world.service().is_some_and(|s| s.phase == Phase::OutOfService && s.unverified == Some(true))
             }),
-            Property::sometimes("the label is removed twice", |_, world: &World| {
-                world.service().is_some_and(|service| service.activation_returns == Some(1)) && !world.label
+            Property::sometimes("the member is stopped twice", |_, world: &World| {
+                world.service().is_some_and(|service| service.activation_returns == Some(1)) && !world.is_on
             }),
             Property::sometimes("the member is back", |_, world: &World| {
                 world.service().is_some_and(|service| service.phase == Phase::InService)
@@ -576,13 +626,17 @@ impl Model for Hold {
     }
 }
 
-#[test]
-fn a_disk_is_safe_to_touch_only_while_nothing_runs_on_it_and_every_hold_ends() {
-    check("hold", Hold { bug: Bug::None, bounds: Bounds::of(2, 1) }, 20_000);
+#[rstest]
+#[case::in_a_pool(Pair::in_pool("fast", "kn-3").unwrap())]
+#[case::on_claims(Pair::on_claims("site-storage-2").unwrap())]
+fn a_disk_is_safe_to_touch_only_while_nothing_runs_on_it_and_every_hold_ends(#[case] member: Pair) {
+    check(&format!("hold of {member}"), Hold { member, bug: Bug::None, bounds: Bounds::of(2, 1) }, 20_000);
 }
 
-#[test]
-fn the_model_of_the_hold_finds_each_seeded_bug() {
+#[rstest]
+#[case::in_a_pool(Pair::in_pool("fast", "kn-3").unwrap())]
+#[case::on_claims(Pair::on_claims("site-storage-2").unwrap())]
+fn the_model_of_the_hold_finds_each_seeded_bug(#[case] member: Pair) {
     for (bug, faults, property) in [
         (Bug::TrustsTheFirstHeartbeat, 2, SAFE),
         (Bug::TrustsVanishedPods, 2, SAFE),
@@ -593,6 +647,20 @@ fn the_model_of_the_hold_finds_each_seeded_bug() {
         (Bug::BelievesAnyEnd, 2, SAFE),
         (Bug::IgnoresALateCordon, 1, CORDON),
     ] {
-        catches(&format!("{bug:?}"), Hold { bug, bounds: Bounds { end: 2, faults } }, property);
+        catches(
+            &format!("{bug:?}"),
+            Hold { member: member.clone(), bug, bounds: Bounds { end: 2, faults } },
+            property,
+        );
     }
+}
+
+#[test]
+fn the_model_of_the_hold_finds_that_a_deleted_node_may_still_run_garage() {
+    let member = Pair::on_claims("site-storage-2").unwrap();
+    catches(
+        "TrustsADeletedNode",
+        Hold { member, bug: Bug::TrustsADeletedNode, bounds: Bounds { end: 2, faults: 1 } },
+        SAFE,
+    );
 }

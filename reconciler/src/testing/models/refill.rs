@@ -1,22 +1,26 @@
 //! A replacement (`refill`, R1 to R5): a three-node site whose third disk was replaced. Reading, writing the status and
 //! each action are separate steps, and each may fail before or after it takes effect. An apply may be delayed. Other
 //! nodes die and return, another client stages, applies and reverts layout changes, and the request may be withdrawn.
+//! The model runs for each [`Form`] of member.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::ids::{LayoutVersion, NodeId, Pair};
 use holdfast_crds::requests::ReplaceRequest;
 use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase, Time};
+use rstest::rstest;
 use serde_json::json;
 use stateright::{Model, Property};
 
 use super::{Bounds, Stored, catches, check, is_sample};
 use crate::act::{Action as Do, Kind, PatchBuilder, Target, is_exactly_staged, roles_hold, same_change};
+use crate::backend::claims;
 use crate::maintenance::refill::{Facts, NewProcess, Pins, Write, step};
 use crate::observe::{
     Core, GarageView, Health, History, HistoryStatus, HistoryVersion, Layout, LayoutParameters, NodeState,
     NotObserved, Partition, PeerView, Role, Silence, StagedChange, Tracker, ZoneRedundancy,
 };
+use crate::site::record::Record;
 
 /// Seconds of a tick: a skip may be asked for again.
 const TICK: i64 = 10;
@@ -65,6 +69,7 @@ enum Pass {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[allow(clippy::struct_excessive_bools)] // Each is a fact of its own.
 struct World {
+    form: Form,
     now: i64,
     asked: bool,
     version: u64,
@@ -116,6 +121,7 @@ enum Action {
 }
 
 struct Refill {
+    form: Form,
     bug: Bug,
     bounds: Bounds,
 }
@@ -128,33 +134,52 @@ fn at(tick: i64) -> Time {
     Time::new(jiff::Timestamp::from_second(1_800_000_000 + tick * TICK).unwrap())
 }
 
-fn pair() -> Pair {
-    Pair { pool: "fast".parse().unwrap(), node: "kn-1".parse().unwrap() }
+/// The kind of the member, which decides the tags of its role and the records of its identity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Form {
+    Pool,
+    /// Only `status.nodeId` records its identity.
+    Claims,
+    /// Its GarageNode also has `spec.nodeId`.
+    PinnedClaims,
 }
 
-fn request() -> ReplaceRequest {
-    ReplaceRequest { pair: pair(), old_node_id: id(OLD) }
-}
+impl Form {
+    fn member(self) -> Pair {
+        if self == Self::Pool { Pair::in_pool("fast", "kn-1") } else { Pair::on_claims("site-storage-1") }
+            .unwrap()
+    }
 
-fn role(at: usize) -> Role {
-    let node = ["kn-2", "kn-3", "kn-1", "kn-1"][at];
-    let tags = vec!["node-local-pool:fast".to_owned(), format!("kubernetes-node:{node}")];
-    Role { zone: "z".to_owned(), capacity: Some(1 << 30), tags }
-}
+    fn role(self, at: usize) -> Role {
+        let number = [2, 3, 1, 1][at];
+        let tags = if self == Self::Pool {
+            vec!["node-local-pool:fast".to_owned(), format!("kubernetes-node:kn-{number}")]
+        } else {
+            vec![format!("site-storage-{number}-0")]
+        };
+        Role { zone: "z".to_owned(), capacity: Some(1 << 30), tags }
+    }
 
-fn changes() -> Vec<StagedChange> {
-    vec![StagedChange { id: id(NEW), role: Some(role(NEW)) }, StagedChange { id: id(OLD), role: None }]
+    fn changes(self) -> Vec<StagedChange> {
+        vec![
+            StagedChange { id: id(NEW), role: Some(self.role(NEW)) },
+            StagedChange { id: id(OLD), role: None },
+        ]
+    }
 }
 
 impl World {
     fn layout(&self) -> Layout {
-        let mut staged = if self.ours { changes() } else { Vec::new() };
+        let mut staged = if self.ours { self.form.changes() } else { Vec::new() };
         if self.foreign {
-            staged.push(StagedChange { id: id(A), role: Some(Role { capacity: Some(2 << 30), ..role(A) }) });
+            staged.push(StagedChange {
+                id: id(A),
+                role: Some(Role { capacity: Some(2 << 30), ..self.form.role(A) }),
+            });
         }
         Layout {
             version: LayoutVersion(self.version),
-            roles: (0..4).filter(|x| self.roles[*x]).map(|x| (id(x), role(x))).collect(),
+            roles: (0..4).filter(|x| self.roles[*x]).map(|x| (id(x), self.form.role(x))).collect(),
             parameters: LayoutParameters { zone_redundancy: ZoneRedundancy::Maximum },
             staged,
             staged_parameters: None,
@@ -223,6 +248,34 @@ impl World {
         view
     }
 
+    fn pins(&self) -> Pins {
+        let named = |moved: bool| Some(id(if moved { NEW } else { OLD }));
+        let (pair, name) = (self.form.member(), "site-storage-1");
+        if self.form != Form::Pool {
+            let declared = named(self.pin).filter(|_| self.form == Form::PinnedClaims);
+            let value = json!({"spec": {"nodeId": declared}, "status": {"nodeId": named(self.status)}});
+            return claims::switch::pins(
+                "n",
+                &Record { value, name: name.to_owned(), pair, is_to_be_removed: false },
+                id(NEW),
+            );
+        }
+        let write = |target, status| Write::Patch {
+            target,
+            status,
+            patch: PatchBuilder::new().add(["x"], json!(1)).build(),
+        };
+        let record = Target::namespaced(Kind::GarageNode, "n", name);
+        Pins {
+            node: [named(self.node); 2],
+            pin: named(self.pin),
+            status: named(self.status),
+            move_node: write(Target::node("kn-1"), false),
+            move_pin: write(record.clone(), false),
+            move_status: write(record, true),
+        }
+    }
+
     fn phase(&self) -> Option<Phase> {
         self.stored.get().map(|service| service.phase)
     }
@@ -244,20 +297,19 @@ impl World {
 
 impl Refill {
     fn decide(world: &World) -> (Stored<NodeLocalService>, Vec<Act>) {
-        let (view, request) = (world.view(), request());
-        let write = |name: &str| Write::Patch {
-            target: Target::namespaced(Kind::GarageNode, "n", name),
-            status: name == "status",
-            patch: PatchBuilder::new().add(["x"], json!(1)).build(),
-        };
-        let named = |moved: bool| Some(id(if moved { NEW } else { OLD }));
+        let (view, request) =
+            (world.view(), ReplaceRequest { pair: world.form.member(), old_node_id: id(OLD) });
         let rpc = "10.0.0.4:3901".parse().unwrap();
         let mut facts = Facts {
             now: at(world.now),
-            pair: pair(),
+            pair: world.form.member(),
             request: world.asked.then_some(&request),
             // Admission's rule on what stands: the old ID is the current one.
-            allowed: if world.pin || world.status { Err("V5".to_owned()) } else { Ok(()) },
+            allowed: if world.pin && world.form != Form::Claims || world.status {
+                Err("V5".to_owned())
+            } else {
+                Ok(())
+            },
             free: Ok(()),
             garage: &view,
             factor: 3,
@@ -270,14 +322,7 @@ impl Refill {
             rpc_tag: None,
             pools_managed: true,
             introduce_at: None,
-            pins: Ok(Pins {
-                node: [named(world.node); 2],
-                pin: named(world.pin),
-                status: named(world.status),
-                move_node: write("node"),
-                move_pin: write("pin"),
-                move_status: write("status"),
-            }),
+            pins: Ok(world.pins()),
             dry_run: None,
         };
         let mut decided = step(&facts, world.stored.get());
@@ -288,19 +333,17 @@ impl Refill {
         }
         let act = |action: &Do| match action {
             Do::UpdateLayout { base, changes: wanted, staged, .. } => {
-                assert_eq!((wanted, staged), (&changes(), &changes()));
+                assert_eq!((wanted, staged), (&world.form.changes(), &world.form.changes()));
                 Act::Update { base: base.0 }
             }
             Do::ApplyLayout { version, staged, .. } => {
-                assert_eq!(staged, &changes());
+                assert_eq!(staged, &world.form.changes());
                 Act::Apply { version: version.0 }
             }
             Do::SkipDeadNodes { version, .. } => Act::Skip { version: version.0 },
-            Do::Patch { target, dry_run: false, .. } => match target.name.as_str() {
-                "node" => Act::MoveNode,
-                "pin" => Act::MovePin,
-                _ => Act::MoveStatus,
-            },
+            Do::Patch { target, dry_run: false, .. } if target.kind == Kind::Node => Act::MoveNode,
+            Do::Patch { status: false, dry_run: false, .. } => Act::MovePin,
+            Do::Patch { status: true, dry_run: false, .. } => Act::MoveStatus,
             other => panic!("{other:?}"),
         };
         (Stored::new(decided.service), decided.actions.iter().map(act).collect())
@@ -336,7 +379,7 @@ impl Refill {
         match act {
             Act::Update { base } => {
                 let layout = world.layout();
-                let own = changes();
+                let own = world.form.changes();
                 let foreign = layout.staged.iter().any(|have| !own.iter().any(|own| same_change(own, have)));
                 if base != world.version || foreign {
                     return false;
@@ -354,9 +397,9 @@ impl Refill {
                     return true;
                 }
                 if version != world.version + 1 {
-                    return version == world.version && roles_hold(&layout, &changes());
+                    return version == world.version && roles_hold(&layout, &world.form.changes());
                 }
-                if !is_exactly_staged(&layout, &changes()) {
+                if !is_exactly_staged(&layout, &world.form.changes()) {
                     return false;
                 }
                 world.applied += 1;
@@ -422,6 +465,7 @@ impl Model for Refill {
 
     fn init_states(&self) -> Vec<World> {
         vec![World {
+            form: self.form,
             now: 0,
             asked: true,
             version: 7,
@@ -430,8 +474,9 @@ impl Model for Refill {
             foreign: false,
             up: [true, true, false, true],
             acked: None,
-            node: false,
-            pin: false,
+            // A record that the member does not have counts as moved.
+            node: self.form != Form::Pool,
+            pin: self.form == Form::Claims,
             status: false,
             stored: Stored::new(None),
             pass: None,
@@ -559,19 +604,23 @@ impl Model for Refill {
     }
 }
 
-#[test]
-fn an_identity_is_replaced_in_one_version_and_once_whatever_fails_and_every_refill_ends() {
-    check("refill", Refill { bug: Bug::None, bounds: Bounds::of(3, 2) }, 10_000);
+#[rstest]
+fn an_identity_is_replaced_in_one_version_and_once_whatever_fails_and_every_refill_ends(
+    #[values(Form::Pool, Form::Claims, Form::PinnedClaims)] form: Form,
+) {
+    check(&format!("refill, {form:?}"), Refill { form, bug: Bug::None, bounds: Bounds::of(3, 2) }, 10_000);
 }
 
-#[test]
-fn the_model_of_the_refill_finds_each_seeded_bug() {
+#[rstest]
+fn the_model_of_the_refill_finds_each_seeded_bug(
+    #[values(Form::Pool, Form::Claims, Form::PinnedClaims)] form: Form,
+) {
     for (bug, faults, property) in [
         (Bug::TwoVersions, 0, ROLES),
         (Bug::AppliesAgain, 0, ONCE),
         (Bug::SkipsBlindly, 1, SKIP),
         (Bug::DoesNotSettle, 0, ORDER),
     ] {
-        catches(&format!("{bug:?}"), Refill { bug, bounds: Bounds { end: 2, faults } }, property);
+        catches(&format!("{bug:?}"), Refill { form, bug, bounds: Bounds { end: 2, faults } }, property);
     }
 }

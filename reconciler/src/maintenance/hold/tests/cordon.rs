@@ -4,7 +4,7 @@ use super::*;
 
 const WARNING: &str = "do not reboot or drain Node kn-1, which is cordoned";
 
-fn cordoned(mut facts: Facts) -> Facts {
+fn cordoned(mut facts: HoldFacts) -> HoldFacts {
     facts.cordoned = vec!["kn-1".parse().unwrap()];
     facts
 }
@@ -22,24 +22,24 @@ fn a_hold_waits_while_another_members_node_is_cordoned_and_says_how_to_proceed(
     facts.acknowledged = facts.identity.filter(|_| acknowledged);
     let mut previous = in_phase(before);
     previous.unverified = (acknowledged && before == Phase::Deactivating).then_some(true);
-    let waiting = step(&facts, &previous);
+    let waiting = plan(&facts, &previous);
     assert_eq!((reason(&waiting), phase(&waiting)), (Reason::WaitingForMembers, Phase::Waiting));
     assert_eq!(waiting.actions, []);
     for words in ["Node kn-1 is cordoned", "kubectl uncordon"] {
         assert!(message(&waiting).contains(words), "{words}: {}", message(&waiting));
     }
     facts.cordoned.clear();
-    assert_eq!(phase(&step(&facts, waiting.service.as_ref().unwrap())), Phase::Deactivating);
+    assert_eq!(phase(&plan(&facts, waiting.service.as_ref().unwrap())), Phase::Deactivating);
 }
 
 #[test]
 fn an_unverified_hold_of_a_broken_member_only_warns_of_a_cordon() {
     let mut facts = cordoned(whole());
     facts.acknowledged = facts.identity;
-    (facts.broken, facts.proof) = (Some("this member fails its clients".into()), Err("void".into()));
-    let announced = step(&facts, &begin(&pair(), at(-5)));
+    (facts.fault, facts.proof) = (Some("this member fails its clients".into()), Err("void".into()));
+    let announced = plan(&facts, &begin(&pair(), at(-5)));
     assert_eq!(phase(&announced), Phase::Deactivating);
-    let stopped = step(&facts, announced.service.as_ref().unwrap());
+    let stopped = plan(&facts, announced.service.as_ref().unwrap());
     assert!(removes_only_the_label(&stopped.actions), "{:?}", stopped.actions);
     for said in [&announced, &stopped] {
         assert!(message(said).starts_with(WARNING), "{}", message(said));
@@ -48,15 +48,15 @@ fn an_unverified_hold_of_a_broken_member_only_warns_of_a_cordon() {
 
 #[test]
 fn a_cordon_after_the_member_was_stopped_warns_and_the_disk_stays_safe() {
-    let safe = step(&off(), &in_phase(Phase::OutOfService));
+    let safe = plan(&off(), &in_phase(Phase::OutOfService));
     assert!(!message(&safe).contains("cordoned"), "{}", message(&safe));
-    let warned = step(&cordoned(off()), safe.service.as_ref().unwrap());
+    let warned = plan(&cordoned(off()), safe.service.as_ref().unwrap());
     assert_eq!((reason(&warned), &warned.service), (Reason::SafeToService, &safe.service));
     assert!(message(&warned).starts_with(WARNING), "{}", message(&warned));
 
     let mut released = cordoned(off());
-    released.request = Request::Gone;
-    let restoring = step(&released, warned.service.as_ref().unwrap());
+    released.request = Annotation::Absent;
+    let restoring = plan(&released, warned.service.as_ref().unwrap());
     assert_eq!(phase(&restoring), Phase::Restoring, "a cordon must not delay the member's return");
     assert!(message(&restoring).starts_with(WARNING), "{}", message(&restoring));
 }
@@ -67,10 +67,10 @@ fn a_member_that_was_restarted_externally_is_not_stopped_again_beside_a_cordon()
     let mut previous = in_phase(Phase::Deactivating);
     previous.activation_returns = Some(1);
     let mut facts = cordoned(whole());
-    let serving = step(&facts, &previous);
+    let serving = plan(&facts, &previous);
     assert_eq!((reason(&serving), &serving.actions[..]), (Reason::ActivationContested, &[][..]));
     assert!(message(&serving).contains("Node kn-1 is cordoned"), "{}", message(&serving));
     // It does not serve, and its disk may have been removed.
     (facts.is_up, facts.own_served) = (Some(false), false);
-    assert!(removes_only_the_label(&step(&facts, &previous).actions));
+    assert!(removes_only_the_label(&plan(&facts, &previous).actions));
 }

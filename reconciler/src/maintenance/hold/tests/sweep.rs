@@ -15,9 +15,9 @@ fn turn(world: &mut World) -> bool {
 
 /// Holds until the disk is safe, releases, and waits until it is over.
 fn story(world: &mut World, about: &dyn std::fmt::Debug) {
-    world.request = Request::Stands;
+    world.request = Annotation::Matches;
     assert!((0..30).any(|_| turn(world)), "{about:?}: never safe: {world:?}");
-    world.request = Request::Gone;
+    world.request = Annotation::Absent;
     let back = (0..40).any(|_| {
         turn(world);
         world.is_over()
@@ -55,13 +55,13 @@ fn whichever_writes_fail_and_however_it_converges() {
 /// Runs a hold until so many writes were made, then changes the world, looks on, and mends it.
 fn interrupted(at: usize, change: fn(&mut World), mend: fn(&mut World), look: impl Fn(Option<Phase>, bool)) {
     let mut world = World::new(Faults::default());
-    world.request = Request::Stands;
+    world.request = Annotation::Matches;
     for _ in 0..30 {
         if world.faults.made() > at {
             break;
         }
         if turn(&mut world) {
-            world.request = Request::Gone;
+            world.request = Annotation::Absent;
         }
     }
     let phase = world.stored.as_ref().map(|service| service.phase);
@@ -72,7 +72,7 @@ fn interrupted(at: usize, change: fn(&mut World), mend: fn(&mut World), look: im
     }
     mend(&mut world);
     // Whatever became of the first hold, a whole one is possible after it.
-    world.request = Request::Gone;
+    world.request = Annotation::Absent;
     for _ in 0..30 {
         turn(&mut world);
     }
@@ -111,8 +111,8 @@ fn a_cordon_after_any_write_stops_no_member_that_still_serves() {
 #[test]
 fn an_annotation_that_goes_or_changes_after_any_write_removes_no_label_any_more() {
     for at in 0..writes().len() {
-        for change in [(|w: &mut World| w.request = Request::Gone) as fn(&mut World), |w| {
-            w.request = Request::Differs;
+        for change in [(|w: &mut World| w.request = Annotation::Absent) as fn(&mut World), |w| {
+            w.request = Annotation::Differs;
         }] {
             // The pass itself asserts that no label goes and nothing is safe without the request.
             interrupted(at, change, |_| {}, |_, safe| assert!(!safe, "after write {at}"));

@@ -10,7 +10,7 @@ use crate::testing::sim::rng::Rng;
 #[derive(Debug, Clone)]
 pub(super) struct World {
     pub(super) now: i64,
-    pub(super) request: Request,
+    pub(super) request: Annotation,
     pub(super) label: bool,
     pub(super) pod: bool,
     pub(super) up: bool,
@@ -30,7 +30,7 @@ impl World {
     pub(super) fn new(faults: Faults) -> Self {
         Self {
             now: 0,
-            request: Request::Gone,
+            request: Annotation::Absent,
             label: true,
             pod: true,
             up: true,
@@ -59,7 +59,7 @@ impl World {
         }
     }
 
-    fn facts(&self) -> Facts {
+    fn facts(&self) -> HoldFacts {
         let mut facts = whole();
         let judged = |holds: bool, what: &str| if holds { Ok(()) } else { Err(what.to_owned()) };
         facts.now = at(self.now);
@@ -72,8 +72,8 @@ impl World {
         (facts.is_up, facts.own_served) = (Some(self.up), self.up);
         facts.is_back = judged(self.up, "down");
         facts.pods = Ok(if self.pod { whole().pods.unwrap() } else { Vec::new() });
-        let node = node(&mut facts);
-        node.label = self.label.then(|| "token".to_owned());
+        label(&mut facts).value = self.label.then(|| "token".to_owned());
+        let node = machine(&mut facts);
         node.ready = self.ready;
         node.heartbeat = Some(at(if self.ready { self.now } else { self.now - 1000 }));
         facts
@@ -100,18 +100,18 @@ impl World {
         self.crashed = false;
         let over = |service: &NodeLocalService| service.phase == Phase::InService;
         let previous = match (&self.stored, self.request) {
-            (Some(service), Request::Stands) if over(service) => begin(&pair(), at(self.now)),
+            (Some(service), Annotation::Matches) if over(service) => begin(&pair(), at(self.now)),
             (Some(service), _) if over(service) => return false,
             (Some(service), _) => service.clone(),
-            (None, Request::Stands) => begin(&pair(), at(self.now)),
+            (None, Annotation::Matches) => begin(&pair(), at(self.now)),
             (None, _) => return false,
         };
-        let next = step(&self.facts(), &previous);
+        let next = plan(&self.facts(), &previous);
         let safe = next.condition.as_ref().is_some_and(Condition::is_true);
         if safe {
             assert!(!self.label && !self.pod && !self.up, "safe, although it is not off");
             assert!(self.others, "safe, although another is down");
-            assert_eq!(self.request, Request::Stands, "safe, although nobody asks for it");
+            assert_eq!(self.request, Annotation::Matches, "safe, although nobody asks for it");
         }
         if next.service != self.stored
             && !self.write("status", |world| world.stored.clone_from(&next.service))
@@ -122,7 +122,7 @@ impl World {
             assert!(removes_only_the_label(std::slice::from_ref(one)), "{one:?}");
             let again = previous.activation_returns.is_some();
             assert!(self.others && (again || (self.proof && self.up)), "the label goes outside of the gate");
-            assert_eq!(self.request, Request::Stands, "the label goes although nobody asks for it");
+            assert_eq!(self.request, Annotation::Matches, "the label goes although nobody asks for it");
             assert!(!(self.cordoned && self.up), "a member that serves is stopped beside a cordon");
             assert_eq!(previous.phase, Phase::Deactivating, "the intent was not written before");
             assert!(self.label, "a patch that tests the label cannot go through without it");
@@ -165,9 +165,9 @@ fn whatever_fails_between_any_two_writes_no_label_goes_outside_the_gate_and_no_d
         let mut world = World::new(Faults::of(plan));
         for _ in 0..60 {
             match rng.below(26) {
-                0..=3 => world.request = Request::Stands,
-                4 => world.request = Request::Gone,
-                5 => world.request = Request::Differs,
+                0..=3 => world.request = Annotation::Matches,
+                4 => world.request = Annotation::Absent,
+                5 => world.request = Annotation::Differs,
                 6 => world.others = !world.others,
                 7 => world.label = true,
                 8 => world.ready = !world.ready,
@@ -184,7 +184,7 @@ fn whatever_fails_between_any_two_writes_no_label_goes_outside_the_gate_and_no_d
             }
         }
         // The faults stop, and the request goes: it comes back.
-        (world.request, world.others, world.ready) = (Request::Gone, true, true);
+        (world.request, world.others, world.ready) = (Annotation::Absent, true, true);
         world.faults = Faults::default();
         for _ in 0..40 {
             world.advance(10, || rng.one_in(2));

@@ -363,7 +363,7 @@ fn a_removed_member_with_another_name_keeps_its_slot_closed_only_while_the_spec_
             cluster["status"]["groupMembers"] =
                 json!([{"slot": "site-a-storage-2", "garageNode": cycled.to_string()}]);
         });
-        assert_eq!(member::stays_excluded(&world.kubernetes(), &cycled, None), is_excluded);
+        assert_eq!(crate::backend::of(&cycled).stays_excluded(&world.kubernetes(), None), is_excluded);
     }
 }
 

@@ -5,39 +5,22 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use holdfast_crds::claims::Volumes;
+use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::ids::Pair;
 use holdfast_crds::names::{self, annotation::cluster::RPC_IDENTITY_SHA256};
 use holdfast_crds::spec::UpdateStrategyType;
 use k8s_openapi::api::core::v1::{KeyToPath, Pod, PodSpec};
 use kube::ResourceExt as _;
 
-use super::pods;
-use super::scheduling::{self, Rules};
 use super::scope::Scope;
-use super::tokens::{ADMIN_TOKEN, token_key};
 use crate::act::Action;
 use crate::observe::KubernetesView;
-
-/// Why a member would not start again.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Obstacle {
-    pub(crate) cause: Cause,
-    /// The member, the reason and the next step.
-    pub(crate) message: String,
-}
-
-/// The kinds of obstacle, the worst first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Cause {
-    /// Kubernetes deletes a claim as soon as the Pod ends.
-    DeletedClaim,
-    /// Something that a new Pod needs is missing.
-    Missing,
-    /// The scheduling rules of a new Pod exclude its Node. Holding the member is a way to move it.
-    Placement,
-    /// Its Node is cordoned or tainted. That is how a drain begins, so it keeps only the operator from restarting the member.
-    NodeClosed,
-}
+use crate::site::condition::Problem;
+use crate::site::member::{Member, Roster};
+use crate::site::obstacle::{Cause, Obstacle};
+use crate::site::pods;
+use crate::site::scheduling::{self, Rules};
+use crate::site::tokens::{ADMIN_TOKEN, token_key};
 
 /// A Secret or ConfigMap without which the kubelet does not start a Pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,6 +63,17 @@ pub(crate) fn obstacle(view: &KubernetesView, pod: &Pod, opens_gate: bool) -> Op
         return Some(found(Cause::Missing, why.to_owned()));
     }
     placement(view, &member, pod, template, node).map(|(cause, why)| found(cause, why))
+}
+
+/// Records for each member why it would not start again, and reports a deleted claim.
+pub(super) fn find_obstacles(roster: &mut Roster<'_>, view: &KubernetesView, problems: &mut Vec<Problem>) {
+    let find = |member: &Member<'_>| obstacle(view, member.pod?, roster.starts(&member.pair));
+    let found: Vec<_> = roster.all.values().map(find).collect();
+    for (member, obstacle) in roster.all.values_mut().zip(found) {
+        member.obstacle = obstacle;
+        problems
+            .extend(member.deleted_claim().map(|why| Problem::new(PoolsReason::UnsafeChange, why.clone())));
+    }
 }
 
 /// The worst obstacle that forbids a drain or a reboot anywhere on the site.

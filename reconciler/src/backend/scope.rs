@@ -2,15 +2,15 @@
 
 use std::fmt;
 
-use holdfast_crds::ids::{Pair, PoolName};
+use holdfast_crds::ids::{MemberRef, Pair, PoolName};
 use holdfast_crds::names::{self, label};
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use kube::ResourceExt as _;
 
-use super::model::{AskedImage, Site};
-use super::pods;
 use crate::garage::Version;
 use crate::observe::KubernetesView;
+use crate::site::model::{AskedImage, Site};
+use crate::site::pods;
 
 /// The members that share one Pod template.
 pub(super) enum Scope {
@@ -20,9 +20,9 @@ pub(super) enum Scope {
 
 impl Scope {
     pub(super) fn of(member: &Pair) -> Self {
-        match member.garage_node() {
-            Some(_) => Self::Member(member.clone()),
-            None => Self::Pool(member.pool.clone()),
+        match member.typed() {
+            MemberRef::Pool { pool, .. } => Self::Pool(pool.clone()),
+            MemberRef::Claims { .. } => Self::Member(member.clone()),
         }
     }
 

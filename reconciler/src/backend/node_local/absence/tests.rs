@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::*;
 use crate::act::Kind;
+use crate::site::spec;
 use crate::testing::sim::pools::World;
 
 /// The pool is named `fast`, so the message about any member contains the name of the Node `fast`.
@@ -34,13 +35,13 @@ fn a_member_is_blocked_by_the_problem_of_its_own_node_whatever_the_messages_say(
     let mut problems = Vec::new();
     let members = Members::read(&site, &input, &records, &mut problems);
     for node in &nodes[..2] {
-        let why = left_alone(&site, &members, &problems, &pair(node)).unwrap();
+        let why = blocked(&site, &members, &problems, &pair(node)).unwrap();
         assert!(why.contains(&pair(node).to_string()), "{node}: {why}");
     }
-    assert_eq!(left_alone(&site, &members, &problems, &pair("kn-3")), None);
+    assert_eq!(blocked(&site, &members, &problems, &pair("kn-3")), None);
 
     for problem in &mut problems {
         problem.message = "reworded".to_owned();
     }
-    assert_eq!(left_alone(&site, &members, &problems, &pair("fast")).as_deref(), Some("reworded"));
+    assert_eq!(blocked(&site, &members, &problems, &pair("fast")).as_deref(), Some("reworded"));
 }

@@ -1,0 +1,104 @@
+//! Reads what the spec and the GarageNodes declare for each backend, and applies the guards.
+
+use std::collections::BTreeMap;
+
+use holdfast_crds::ids::Pair;
+use serde_json::{Map, Value, json};
+
+use super::{claims, images, node_local};
+use crate::observe::KubernetesView;
+use crate::site::condition::Problem;
+use crate::site::model::Site;
+use crate::site::record::{self, Record};
+use crate::site::secrets::{self, Ready};
+use crate::site::snapshot_default::{self, Disks};
+use crate::site::{Input, adoption, removed, running, spec};
+
+/// Whether the site asks for members of any backend.
+pub(crate) fn has_members(view: &KubernetesView) -> bool {
+    spec::ClusterView::new(&view.cluster).has_pools() || claims::opt_in::is_asked(view)
+}
+
+/// A site as it is to be run, and the GarageNodes of its members.
+pub(crate) struct Declared {
+    pub(crate) site: Site,
+    pub(crate) records: BTreeMap<Pair, Record>,
+    /// Whether the members on claims are part of it.
+    pub(super) runs_claims: bool,
+}
+
+impl Declared {
+    /// Completes the site with its members on claims, and applies the guards. The error says what could not be read.
+    pub(crate) fn read(
+        mut site: Site,
+        input: &Input<'_>,
+        problems: &mut Vec<Problem>,
+    ) -> Result<Self, String> {
+        let (view, settings) = (&input.observation.kubernetes, input.settings);
+        let runs_claims = settings.manage && claims::opt_in::is_allowed(view);
+        let records = if runs_claims { record::read_both_kinds(view) } else { record::read_all(view) };
+        let mut records = records.ok_or_else(|| "the GarageNodes could not be read".to_owned())?;
+        if runs_claims {
+            site.claims = claims::spec::read(&site, view, settings, problems);
+        }
+        claims::guards::keep(&mut site, view, &records, input.held, problems);
+        let excluded = removed::excluded(view);
+        records.retain(|member, record| !excluded.contains(member) || record.is_deleted());
+        site.claims.retain(|spec| !excluded.contains(&spec.pair));
+        keep(&mut site, view, &records, problems);
+        Ok(Self { site, records, runs_claims })
+    }
+
+    /// Why the operator does not run some members that the site asks for.
+    pub(crate) fn withheld(&self, view: &KubernetesView) -> Option<Problem> {
+        (!self.runs_claims && claims::opt_in::is_asked(view)).then(|| claims::opt_in::withheld(view))
+    }
+
+    /// Whether a drain would evict the Pod of a declared member.
+    pub(crate) fn is_evictable(&self) -> bool {
+        !self.site.claims.is_empty()
+    }
+
+    /// Adds the backends' own fields to the GarageCluster's status.
+    pub(crate) fn fill_status(&self, view: &KubernetesView, fields: &mut Map<String, Value>) {
+        fields.insert("runsClaimMembers".to_owned(), self.runs_claims.into());
+        if self.runs_claims {
+            let members = claims::group::members(&self.site, view, &self.records);
+            fields.insert("groupMembers".to_owned(), json!(Some(members).filter(|it| !it.is_empty())));
+        }
+    }
+}
+
+/// Reverts the parts of the spec that would lose data, and reports them.
+pub fn keep(
+    site: &mut Site,
+    kubernetes: &KubernetesView,
+    records: &BTreeMap<Pair, Record>,
+    problems: &mut Vec<Problem>,
+) {
+    adoption::keep_config(site, kubernetes);
+    images::keep(site, kubernetes, records, problems);
+    node_local::disks::keep(site, kubernetes, records, problems);
+    running::keep(site, kubernetes, records, problems);
+    running::keep_logging(site, kubernetes, problems);
+    node_local::placement::keep(site, kubernetes, records, problems);
+    images::withhold_unprepared(site, kubernetes, records);
+    snapshot_default::keep(site, kubernetes, &snapshot_default::Workloads { configuration_names, disks });
+}
+
+fn configuration_names(site: &Site, ready: &Ready) -> Vec<String> {
+    let mut names = claims::render::configuration_names(site, ready);
+    names.extend(site.pools.iter().map(|pool| secrets::pool_config(site, pool, ready).name));
+    names
+}
+
+fn disks(site: &Site) -> Vec<Disks<'_>> {
+    let pools = site.pools.iter().map(|pool| Disks {
+        own_settings: &[],
+        mounts: pool.volumes().into_iter().map(|volume| volume.mount).collect(),
+    });
+    let usable = site.claims.iter().filter(|member| member.volumes.is_some());
+    pools
+        .chain(usable.map(|member| Disks { own_settings: &member.own_settings, mounts: member.mounts() }))
+        .collect()
+}

@@ -1,0 +1,44 @@
+//! The inputs that a hold, a replacement and a removal share.
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+pub use crate::backend::live::LiveObjects;
+use crate::backend::{self, SiteState};
+pub use crate::compat::member::{Pairs, absent, is_gone, left_alone, live, with_members};
+use crate::observe::Observation;
+use crate::{proof, site};
+
+/// What one pass knows.
+pub struct Input<'a> {
+    /// What this pass saw.
+    pub observation: &'a Observation,
+    /// The cluster's JSON as it was read: the rules of admission judge it again.
+    pub stored: &'a Value,
+    /// The pair that the pass is about, read live; `None` where there is no subject.
+    pub live: Option<&'a LiveObjects>,
+    /// What the processes answered.
+    pub memory: &'a site::Memory,
+    /// The pools' settings.
+    pub settings: &'a site::Settings,
+    /// What this pass decided about the proof.
+    pub proof: &'a proof::Step,
+    /// What came of the step's [`ServiceStep::checks`](crate::maintenance::ServiceStep::checks), when it is asked again.
+    pub dry_run: Option<Result<(), String>>,
+}
+
+/// Calls `read` with the state of the site. The error says why its members are not known.
+pub(crate) fn with_site<T>(
+    input: &Input<'_>,
+    now: Timestamp,
+    read: impl FnOnce(&SiteState<'_>) -> T,
+) -> Result<T, String> {
+    let input = site::Input {
+        observation: input.observation,
+        memory: input.memory,
+        held: None,
+        settings: input.settings,
+        entropy: &[0; 32],
+    };
+    backend::with_site(&input, now, read)
+}
