@@ -3,6 +3,7 @@
 use holdfast_crds::ids::NodeId;
 use holdfast_reconciler::garage::{Error, TlsError};
 use holdfast_reconciler::observe::{Core, judge};
+use holdfast_terminal::shell::quote;
 
 use crate::access::{Access, Address, Origin, noted};
 use crate::backlog;
@@ -149,31 +150,9 @@ pub(crate) fn down(access: &Access, look: &Look, core: &Core, id: NodeId) -> Str
         Some((new, address)) if !judge::is_up(core, id) => format!(
             "{address} answers with a new identity ({}). If that node lost its metadata, run `garage-holdfast replace {}`",
             new.short(),
-            quoted(&address.to_string())
+            quote(&address.to_string())
         ),
         _ => "start it first. If its disk has failed, `garage-holdfast replace ADDRESS` lists the steps"
             .to_owned(),
-    }
-}
-
-/// A word as a POSIX shell needs it.
-pub(crate) fn quoted(word: &str) -> String {
-    if !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-._:/=@".contains(c)) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', "'\\''"))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::quoted;
-
-    #[test]
-    fn a_users_text_is_one_word_in_a_command() {
-        assert_eq!(quoted("10.0.0.1:3903"), "10.0.0.1:3903");
-        assert_eq!(quoted("[fd00::1]:3903"), "'[fd00::1]:3903'");
-        assert_eq!(quoted("it's; $(a) rack"), "'it'\\''s; $(a) rack'");
-        assert_eq!(quoted(""), "''");
     }
 }

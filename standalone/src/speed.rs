@@ -8,10 +8,10 @@ use holdfast_crds::node::Refill;
 use holdfast_crds::status::Time;
 use holdfast_reconciler::garage::{Client, Error};
 use holdfast_reconciler::site::speed::single::{self, Pacer};
+use holdfast_terminal::shell::quote;
 use jiff::Timestamp;
 
 use crate::Failure;
-use crate::causes::quoted;
 use crate::look::{Look, look};
 use crate::screen::Screen;
 use crate::session::Session;
@@ -147,6 +147,6 @@ fn commands(refill: &Refill) -> String {
     let set = refill
         .worker_variables
         .iter()
-        .map(|changed| format!("garage worker set {} {}", quoted(&changed.name), quoted(&changed.before)));
+        .map(|changed| format!("garage worker set {} {}", quote(&changed.name), quote(&changed.before)));
     format!("`{}` on that node", set.collect::<Vec<_>>().join(" && "))
 }

@@ -4,6 +4,7 @@ pub mod code;
 pub mod nodes;
 pub mod progress;
 pub mod screen;
+pub mod shell;
 pub mod style;
 
 use std::time::Duration;

@@ -44,6 +44,11 @@ pub fn text(
     let (pool, layout) = held_disks(site, &pair)?;
     let work = Work::new(pool, &layout, new, on_system_disk);
     let paths: Vec<&str> = work.directories().map(|(directory, _)| directory.path.as_str()).collect();
+    if let Some(path) = paths.iter().find(|path| path.contains('\0')) {
+        return Err(Failure::error(format!(
+            "the directory {path:?} contains a NUL character; correct the pool's hostPath"
+        )));
+    }
     if let Some(unknown) = on_system_disk.iter().find(|path| !paths.contains(&clean_path(path).as_str())) {
         return Err(Failure::with(
             code::USAGE,

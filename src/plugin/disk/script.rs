@@ -2,6 +2,7 @@
 
 use holdfast_crds::names::{DiskLayout, clean_path};
 use holdfast_crds::v1beta2::{HostPathType, NodeLocalPool};
+use holdfast_terminal::shell::quote;
 
 use super::New;
 
@@ -59,7 +60,7 @@ impl Work {
     /// A command for a root shell on the Node. It runs in a shell of its own, so a refusal does not close the caller's, and the
     /// caller's aliases and options do not apply.
     pub fn command(&self) -> String {
-        let script = self.script("", quoted);
+        let script = self.script("", quote);
         let mut end = "END".to_owned();
         while script.lines().any(|line| line == end) {
             end.push('_');
@@ -70,7 +71,7 @@ impl Work {
     /// The script for a container that has the Node's root directory at `node`. Kubernetes expands `$(NAME)` in a command and
     /// turns `$$` into `$`.
     pub fn for_container(&self, node: &str) -> String {
-        self.script(node, |text| quoted(text).replace('$', "$$"))
+        self.script(node, |text| quote(text).replace('$', "$$"))
     }
 
     fn script(&self, node: &str, word: impl Fn(&str) -> String) -> String {
@@ -99,7 +100,7 @@ impl Work {
 
 /// The script for a container that has the metadata claim of a member at `directory`, and none of its other volumes.
 pub fn on_metadata(new: New, directory: &str) -> String {
-    let directory = quoted(directory);
+    let directory = quote(directory);
     let mut lines: Vec<String> = steps().collect();
     lines.push(format!("require_identity {directory}"));
     lines.extend(change_of_metadata(new, &directory));
@@ -128,9 +129,4 @@ fn owner(pool: &NodeLocalPool) -> Option<String> {
     let group =
         container.and_then(|it| it.run_as_group).or_else(|| pod?.run_as_group).or_else(|| pod?.fs_group);
     Some(group.map_or_else(|| user.to_string(), |group| format!("{user}:{group}")))
-}
-
-/// Any text as one word for a shell.
-fn quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
 }

@@ -93,14 +93,11 @@ fn in_a_job(setup: &str, manifest: &str) -> Ran {
     let mounts = container["volumeMounts"].as_array().unwrap();
     for (volume, mount) in pod["volumes"].as_array().unwrap().iter().zip(mounts) {
         assert_eq!(volume["name"], mount["name"]);
-        let word = |path: &Value| path.as_str().unwrap().replace('\'', r"'\''");
+        let word = |path: &Value| holdfast_terminal::shell::quote(path.as_str().unwrap());
         let (from, to) = (word(&volume["hostPath"]["path"]), word(&mount["mountPath"]));
         let make = if volume["hostPath"]["type"] == "DirectoryOrCreate" { "mkdir -p" } else { ":" };
-        writeln!(
-            start,
-            "{make} 'node{from}'; mkdir -p 'container{to}'; mount --rbind 'node{from}' 'container{to}'"
-        )
-        .unwrap();
+        writeln!(start, "{make} node{from}; mkdir -p container{to}; mount --rbind node{from} container{to}")
+            .unwrap();
     }
     start.push_str(
         r#"path=$PATH
@@ -213,6 +210,15 @@ fn a_path_is_text_to_the_shell_and_to_kubernetes() {
     let pool = pool("/srv/it's $$HOME $(id)", "/srv/`id` *");
     for ran in both("disk /srv", &pool, New::All, &[]) {
         ran.left(&["/srv/`id` */.garage-volume-id", "/srv/it's $$HOME $(id)/.garage-volume-id"]);
+    }
+}
+
+#[test]
+fn a_path_with_nul_gets_no_script() {
+    let site = site_in("OutOfService", &pool(META, "/srv/da\0ta"));
+    for job in [None, Some("busybox")] {
+        let failure = text(&site, "kn-2", New::All, &[], job).unwrap_err();
+        assert!(failure.what.contains(r#""/srv/da\0ta" contains a NUL"#), "{failure:?}");
     }
 }
 

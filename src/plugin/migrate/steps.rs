@@ -2,6 +2,7 @@
 
 use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason};
 use holdfast_crds::names::{label, previous};
+use holdfast_terminal::shell::quote;
 use serde_json::Value;
 
 use super::installation::{self, Installation, RELEASE_NAME, RELEASE_NAMESPACE, release};
@@ -67,13 +68,9 @@ impl Tools {
     }
 }
 
-/// One word of a shell command.
+/// One word of a shell command. Control characters become spaces, so that each command stays on one line.
 pub fn word(text: &str) -> String {
-    if !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./=,:@".contains(c)) {
-        text.to_owned()
-    } else {
-        format!("'{}'", text.replace(char::is_control, " ").replace('\'', r"'\''"))
-    }
+    quote(&text.replace(char::is_control, " "))
 }
 
 pub fn words<'a>(all: impl Iterator<Item = &'a str>) -> String {

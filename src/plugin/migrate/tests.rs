@@ -593,7 +593,7 @@ fn the_way_back_waits_for_every_operation() {
 
 #[test]
 fn the_way_back_completes_the_records_that_earlier_releases_wrote() {
-    const REVISION: &str = "annotate secret garage-credentials-6ba21b2169815c93 --overwrite garage.rajsingh.info/static-credentials-revision=6ba21b2169815c93ea9f";
+    const REVISION: &str = "annotate secret garage-credentials-6ba21b2169815c93 --overwrite 'garage.rajsingh.info/static-credentials-revision=6ba21b2169815c93ea9f";
     const SOURCES: &str =
         r#"static-credentials-sources={"admin-token":"garage/a:b","metrics-token":"garage/c:d"}"#;
     assert!(!said_back(|_| ()).1.contains("static-credentials"));

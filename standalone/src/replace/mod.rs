@@ -18,6 +18,7 @@ use holdfast_crds::status::Time;
 use holdfast_reconciler::maintenance::refill::swap::Intent;
 use holdfast_reconciler::observe::{Core, judge};
 use holdfast_reconciler::proof::{Settings, Timings};
+use holdfast_terminal::shell::quote;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -65,7 +66,7 @@ impl Replacing {
         format!(
             "the replacement of {} is not finished: run `garage-holdfast replace {}` again{risk}",
             self.address,
-            causes::quoted(&self.address)
+            quote(&self.address)
         )
     }
 }

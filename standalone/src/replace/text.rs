@@ -3,11 +3,11 @@
 use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::NodeId;
 use holdfast_reconciler::observe::{Core, Role, judge};
+use holdfast_terminal::shell::quote;
 
 use super::case::Case;
 use super::target::Target;
 use crate::access::Address;
-use crate::causes::quoted;
 use crate::status::bytes;
 use crate::style::span;
 
@@ -22,7 +22,7 @@ fn bring_back(address: &Address) -> String {
      If the metadata is lost, leave metadata_dir empty. The node then gets a new identity.
   3. Start Garage with the same garage.toml. Do not change the layout.
   4. Run `garage-holdfast replace {}` with the same flags again.",
-        quoted(&address.to_string())
+        quote(&address.to_string())
     )
 }
 
@@ -158,11 +158,11 @@ pub(super) fn way_on(
     let (new, at) = (target.node, target.rpc.map_or_else(|| "HOST:PORT".to_owned(), |rpc| rpc.to_string()));
     let by_hand = core.and_then(|core| {
         let role = core.layout.roles.get(&old)?;
-        let tags: String = role.tags.iter().flat_map(|tag| [" ".to_owned(), quoted(&format!("--tag={tag}"))]).collect();
-        let (zone, version) = (quoted(&format!("--zone={}", role.zone)), core.layout.version.next());
+        let tags: String = role.tags.iter().flat_map(|tag| [" --tag=".to_owned(), quote(tag)]).collect();
+        let (zone, version) = (quote(&role.zone), core.layout.version.next());
         let commands = format!(
-            "  garage node connect {}\n  garage layout assign {} {zone} --capacity={}{tags} --replace {}\n  garage layout apply --version {version}",
-            quoted(&format!("{new}@{at}")),
+            "  garage node connect {}\n  garage layout assign {} --zone={zone} --capacity={}{tags} --replace {}\n  garage layout apply --version {version}",
+            quote(&format!("{new}@{at}")),
             new.short(),
             role.capacity?,
             old.short()
