@@ -5,6 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use bytesize::ByteSize;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, de};
 
@@ -106,6 +107,20 @@ fn whole(text: &str) -> Option<u64> {
 pub fn count<N: std::fmt::Display + Copy + TryInto<u64>>(number: N, noun: &str) -> String {
     let is_one = number.try_into().is_ok_and(|number| number == 1);
     format!("{number} {noun}{}", if is_one { "" } else { "s" })
+}
+
+/// A size in binary units with one decimal, such as `19.5 KiB`. Garage's counters are signed; a negative one is shown in bytes.
+pub fn binary_size(bytes: i64) -> String {
+    u64::try_from(bytes)
+        .map_or_else(|_| format!("{bytes} B"), |bytes| ByteSize(bytes).display().iec().to_string())
+}
+
+/// A size in decimal units, such as `1.5 kB` or `75 GB`. It is rounded down, so that free space is never overstated.
+pub fn decimal_size(bytes: u64) -> String {
+    let exponent = bytes.checked_ilog10().unwrap_or(0);
+    let has_decimal = exponent.is_multiple_of(3);
+    let last_digit = 10u64.pow((exponent / 3 * 3).saturating_sub(has_decimal.into()));
+    format!("{:.*}", usize::from(has_decimal), ByteSize(bytes - bytes % last_digit).display().si())
 }
 
 /// A size for a message, coarse enough that the message does not change with every write.
@@ -356,6 +371,32 @@ mod tests {
         #[test]
         fn whole_bytes_read_back(bytes in any::<u64>()) {
             prop_assert_eq!(Quantity::from_bytes(bytes).bytes(), Ok(bytes));
+        }
+    }
+
+    #[test]
+    fn a_size_is_shown_in_the_unit_that_fits() {
+        for (bytes, text) in [
+            (0, "0 B"),
+            (999, "999 B"),
+            (1500, "1.5 kB"),
+            (9999, "9.9 kB"),
+            (999_999, "999 kB"),
+            (1_000_000_000, "1.0 GB"),
+            (75_031_764_992, "75 GB"),
+            (8_000_000_000_000_000, "8.0 PB"),
+            (u64::MAX, "18 EB"),
+        ] {
+            assert_eq!(decimal_size(bytes), text);
+        }
+        for (bytes, text) in [
+            (-2048, "-2048 B"),
+            (1023, "1023 B"),
+            (1024, "1.0 KiB"),
+            (20_000, "19.5 KiB"),
+            (i64::MAX, "8.0 EiB"),
+        ] {
+            assert_eq!(binary_size(bytes), text);
         }
     }
 }

@@ -124,12 +124,12 @@ pub fn status(args: &cli::Status) -> ExitCode {
         let overview = status::run(args, variable).await;
         let metrics = |overview| status::prometheus::text(overview, Time::new(jiff::Timestamp::now()));
         if overview.is_err() && args.output == Some(cli::StatusOutput::Prometheus) {
-            print(&metrics(None))?;
+            print(&metrics(None)?)?;
         }
         let overview = overview?;
         let text = match args.output {
             Some(cli::StatusOutput::Json) => json(&overview)?,
-            Some(cli::StatusOutput::Prometheus) => metrics(Some(&overview)),
+            Some(cli::StatusOutput::Prometheus) => metrics(Some(&overview))?,
             None => overview.text(Style::of_stdout()),
         };
         print(&text)?;

@@ -8,6 +8,7 @@ use std::fmt::Write as _;
 use holdfast_crds::explain::Urgency;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{Phase, Time};
+use holdfast_crds::units::decimal_size;
 use holdfast_reconciler::clock::Clock;
 use holdfast_reconciler::disruption::faults::{self, Fault};
 use holdfast_reconciler::garage::Version;
@@ -396,7 +397,7 @@ impl Overview {
             "GARAGE",
         ];
         let number = |n: Option<i64>| Cell::from(n.map_or_else(|| "?".to_owned(), |n| n.to_string()));
-        let size = |n: Option<u64>| Cell::from(n.map_or_else(|| "?".to_owned(), bytes));
+        let size = |n: Option<u64>| Cell::from(n.map_or_else(|| "?".to_owned(), decimal_size));
         let text = |text: &Option<String>| Cell::from(text.as_deref().unwrap_or("-"));
         let mut rows = vec![head.map(Cell::from).to_vec()];
         rows.extend(self.nodes.iter().map(|node| {
@@ -406,7 +407,7 @@ impl Overview {
                 node.node_id.short().into(),
                 node.role.into(),
                 text(&node.zone),
-                node.capacity.map_or_else(|| Cell::from("-"), |n| bytes(n).into()),
+                node.capacity.map_or_else(|| Cell::from("-"), |n| decimal_size(n).into()),
                 if node.up { "yes".into() } else { Cell("no".to_owned(), Some(Urgency::Act)) },
                 size(node.data_available),
                 size(node.metadata_available),
@@ -429,38 +430,5 @@ impl Overview {
             if self.proof.stands { ("proven", Urgency::Good) } else { ("not proven", Urgency::Waiting) };
         let _ = writeln!(out, "\n{}: {}", style.paint(Some(urgency), word), self.proof.what);
         out
-    }
-}
-
-/// A size as people say it.
-pub(crate) fn bytes(n: u64) -> String {
-    const UNITS: [&str; 5] = ["B", "kB", "MB", "GB", "TB"];
-    let mut unit = 0;
-    let mut whole = n;
-    let mut tenths = 0;
-    while whole >= 1000 && unit + 1 < UNITS.len() {
-        tenths = whole % 1000 / 100;
-        whole /= 1000;
-        unit += 1;
-    }
-    let rest = if unit > 0 && whole < 10 { format!(".{tenths}") } else { String::new() };
-    format!("{whole}{rest} {}", UNITS[unit])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::bytes;
-
-    #[test]
-    fn a_size_is_said_in_the_unit_that_fits() {
-        for (n, text) in [
-            (0, "0 B"),
-            (999, "999 B"),
-            (1500, "1.5 kB"),
-            (75_031_764_992, "75 GB"),
-            (8_000_000_000_000_000, "8000 TB"),
-        ] {
-            assert_eq!(bytes(n), text);
-        }
     }
 }

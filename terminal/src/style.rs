@@ -2,6 +2,7 @@
 
 use std::io::IsTerminal as _;
 
+use anstyle::AnsiColor;
 use holdfast_crds::explain::Urgency;
 
 /// How text may be dressed.
@@ -26,23 +27,23 @@ impl Style {
 
     /// Text in the colour of an urgency.
     pub fn paint(self, urgency: Option<Urgency>, text: &str) -> String {
-        let code = match urgency {
-            Some(Urgency::Good) => "32",
-            Some(Urgency::Working) => "36",
-            Some(Urgency::Waiting) => "33",
-            Some(Urgency::Act) => "1;31",
+        let style = match urgency {
+            Some(Urgency::Good) => AnsiColor::Green.on_default(),
+            Some(Urgency::Working) => AnsiColor::Cyan.on_default(),
+            Some(Urgency::Waiting) => AnsiColor::Yellow.on_default(),
+            Some(Urgency::Act) => AnsiColor::Red.on_default().bold(),
             None => return text.to_owned(),
         };
-        self.escape(code, text)
+        self.apply(style, text)
     }
 
     /// Text that heads something.
     pub fn heading(self, text: &str) -> String {
-        self.escape("1", text)
+        self.apply(anstyle::Style::new().bold(), text)
     }
 
-    fn escape(self, code: &str, text: &str) -> String {
-        if self.colour && !text.is_empty() { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
+    fn apply(self, style: anstyle::Style, text: &str) -> String {
+        if self.colour && !text.is_empty() { format!("{style}{text}{style:#}") } else { text.to_owned() }
     }
 
     /// A share of 100, with a bar where one can be drawn.
@@ -116,7 +117,7 @@ mod tests {
     #[test]
     fn a_terminal_gets_both() {
         let style = Style { colour: true, bars: true };
-        assert_eq!(style.paint(Some(Urgency::Act), "Stalled"), "\x1b[1;31mStalled\x1b[0m");
+        assert_eq!(style.paint(Some(Urgency::Act), "Stalled"), "\x1b[1m\x1b[31mStalled\x1b[0m");
         assert_eq!(style.progress(50), "██████░░░░░░  50%");
         assert_eq!(style.progress(250), "████████████ 100%");
     }

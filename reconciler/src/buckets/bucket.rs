@@ -10,6 +10,7 @@ use holdfast_crds::buckets::{
 };
 use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::units::DurationText;
+use holdfast_crds::units::binary_size;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 
@@ -349,7 +350,7 @@ pub(crate) fn observe(status: &mut GarageBucketStatus, info: &BucketInfo, web_do
     let managed = status.managed_global_alias.as_ref().filter(|alias| info.global_aliases.contains(alias));
     status.global_alias = managed.or(info.global_aliases.first()).cloned();
     status.created_at = info.created;
-    status.size = Some(size(info.bytes));
+    status.size = Some(binary_size(info.bytes));
     status.incomplete_uploads = nonzero(info.unfinished_multipart_uploads);
     status.incomplete_upload_parts = nonzero(info.unfinished_multipart_upload_parts);
     status.incomplete_upload_bytes = nonzero(info.unfinished_multipart_upload_bytes);
@@ -385,16 +386,4 @@ pub(crate) fn observe(status: &mut GarageBucketStatus, info: &BucketInfo, web_do
         })
     });
     status.local_aliases = union(&local.collect::<Vec<_>>(), &[]);
-}
-
-#[allow(clippy::cast_precision_loss)] // One decimal is shown.
-fn size(bytes: i64) -> String {
-    let mut value = bytes as f64;
-    let mut unit = None;
-    for larger in ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"] {
-        if value >= 1024.0 {
-            (value, unit) = (value / 1024.0, Some(larger));
-        }
-    }
-    unit.map_or_else(|| format!("{bytes} B"), |unit| format!("{value:.1} {unit}"))
 }

@@ -1,22 +1,33 @@
-//! A value that is never shown.
+//! A token that is kept out of logs and messages.
 
 use std::fmt;
 
-/// A bearer token. Its `Debug` shows nothing of it, and it has no `Display`.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Secret(String);
+use secrecy::{ExposeSecret as _, SecretString};
+
+/// A bearer token. `Debug` redacts it, it has no `Display`, and its memory is zeroed on drop.
+#[derive(Clone)]
+pub struct Secret(SecretString);
 
 impl Secret {
-    /// Takes the token, without the white space around it that a file usually ends with.
+    /// Trims surrounding white space, such as the newline at the end of a file.
     pub fn new(token: &str) -> Self {
-        Self(token.trim().to_owned())
+        Self(token.trim().into())
     }
 
-    /// The token, for the `Authorization` header alone.
+    /// The token. Use it only for the `Authorization` header.
     pub(super) fn expose(&self) -> &str {
-        &self.0
+        self.0.expose_secret()
     }
 }
+
+/// Not constant-time: it compares configured tokens, and authenticates nobody.
+impl PartialEq for Secret {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.expose_secret() == other.0.expose_secret()
+    }
+}
+
+impl Eq for Secret {}
 
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

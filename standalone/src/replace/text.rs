@@ -2,13 +2,13 @@
 
 use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::units::decimal_size;
 use holdfast_reconciler::observe::{Core, Role, judge};
 use holdfast_terminal::shell::quote;
 
 use super::case::Case;
 use super::target::Target;
 use crate::access::Address;
-use crate::status::bytes;
 use crate::style::span;
 
 const REFILL: &str = "raise its resync settings for the refill, and restore them afterwards";
@@ -88,7 +88,7 @@ This command will:
   - {PROVE}",
         new.short(),
         role.zone,
-        bytes(capacity),
+        decimal_size(capacity),
         role.tags,
         core.layout.version.next()
     )

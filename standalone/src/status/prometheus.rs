@@ -1,44 +1,58 @@
 //! `status -o prometheus`: the text format that the node exporter's textfile collector reads. Pure.
 
 use std::collections::BTreeMap;
-use std::fmt::{Display, Write as _};
+use std::fmt;
 
 use holdfast_crds::status::Time;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::text::encode_registry;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::registry::Registry;
 
 use super::{Node, Overview};
+use crate::Failure;
 
-const PREFIX: &str = "garage_holdfast_standalone_";
+type Labels = Vec<(&'static str, String)>;
 
 /// The metrics of an overview, or of a run that got none. A value that is not known has no sample.
-pub(crate) fn text(overview: Option<&Overview>, now: Time) -> String {
-    let mut out = String::new();
-    let one = |value: Option<i64>| value.map(|value| (String::new(), value));
-    gauge(&mut out, "up", "Whether the cluster could be queried.", one(Some(overview.is_some().into())));
-    gauge(&mut out, "observed_timestamp_seconds", "When this text was written.", one(Some(now.as_second())));
-    let Some(overview) = overview else { return out };
+pub(crate) fn text(overview: Option<&Overview>, now: Time) -> Result<String, Failure> {
+    let mut registry = Registry::with_prefix("garage_holdfast_standalone");
+    gauge(&mut registry, "up", "Whether the cluster could be queried.", flag(overview.is_some()));
+    gauge(
+        &mut registry,
+        "observed_timestamp_seconds",
+        "When this text was written.",
+        one(Some(now.as_second())),
+    );
+    if let Some(overview) = overview {
+        register(&mut registry, overview, now);
+    }
+    // For gauges, OpenMetrics without its `# EOF` line is the Prometheus text format.
+    let mut text = String::new();
+    encode_registry(&mut text, &registry)
+        .map_err(|error| Failure::error(format!("the metrics cannot be encoded: {error}")))?;
+    Ok(text)
+}
 
-    gauge(&mut out, "healthy", "Whether all checks passed.", one(Some(overview.is_well().into())));
+fn register(registry: &mut Registry, overview: &Overview, now: Time) {
+    gauge(registry, "healthy", "Whether all checks passed.", flag(overview.is_well()));
     let mut checks = BTreeMap::new();
     for check in &overview.checks {
-        *checks.entry(format!("{{check=\"{}\"}}", check.name)).or_insert(1) &= u8::from(check.ok);
+        *checks.entry(vec![("check", check.name.to_owned())]).or_insert(1) &= i64::from(check.ok);
     }
-    gauge(&mut out, "check_ok", "Whether a check passed.", checks);
-    gauge(
-        &mut out,
-        "layout_version",
-        "The current layout version.",
-        [(String::new(), overview.layout_version)],
-    );
+    gauge::<i64>(registry, "check_ok", "Whether a check passed.", checks);
+    gauge(registry, "layout_version", "The current layout version.", one(Some(overview.layout_version)));
     let (proof, at) = (&overview.proof, overview.proof.verified_at);
-    gauge(&mut out, "proof_valid", "Whether the last proof is still valid.", one(Some(proof.stands.into())));
+    gauge(registry, "proof_valid", "Whether the last proof is still valid.", flag(proof.stands));
     gauge(
-        &mut out,
+        registry,
         "proof_timestamp_seconds",
         "When the last proof succeeded.",
         one(at.map(Time::as_second)),
     );
     gauge(
-        &mut out,
+        registry,
         "proof_age_seconds",
         "The time since the last proof succeeded.",
         one(at.map(|at| now.seconds_since(at))),
@@ -46,7 +60,7 @@ pub(crate) fn text(overview: Option<&Overview>, now: Time) -> String {
 
     let mut of_nodes = |name, help, value: fn(&Node) -> Option<u64>| {
         gauge(
-            &mut out,
+            registry,
             name,
             help,
             overview.nodes.iter().filter_map(|node| Some((labels(node), value(node)?))),
@@ -65,29 +79,52 @@ pub(crate) fn text(overview: Option<&Overview>, now: Time) -> String {
     of_nodes("node_missing_blocks", "Blocks that the node lacks and could not fetch.", |node| {
         node.missing_blocks
     });
-    out
 }
 
-fn gauge<T: Display>(
-    out: &mut String,
-    name: &str,
-    help: &str,
-    samples: impl IntoIterator<Item = (String, T)>,
-) {
-    for (n, (labels, value)) in samples.into_iter().enumerate() {
-        if n == 0 {
-            let _ = writeln!(out, "# HELP {PREFIX}{name} {help}\n# TYPE {PREFIX}{name} gauge");
-        }
-        let _ = writeln!(out, "{PREFIX}{name}{labels} {value}");
+fn one<T>(value: Option<T>) -> Option<(Labels, T)> {
+    value.map(|value| (Labels::new(), value))
+}
+
+fn flag(value: bool) -> Option<(Labels, i64)> {
+    one(Some(value.into()))
+}
+
+fn labels(node: &Node) -> Labels {
+    vec![
+        ("node_id", node.node_id.short()),
+        ("name", node.name.clone().unwrap_or_default()),
+        ("role", node.role.to_owned()),
+        ("zone", node.zone.clone().unwrap_or_default()),
+    ]
+}
+
+fn gauge<T>(
+    registry: &mut Registry,
+    name: &'static str,
+    help: &'static str,
+    samples: impl IntoIterator<Item = (Labels, T)>,
+) where
+    Gauge<T>: Collector,
+{
+    let samples: Vec<_> = samples.into_iter().collect();
+    if !samples.is_empty() {
+        registry.register_collector(Box::new(Gauge { name, help, samples }));
     }
 }
 
-fn labels(node: &Node) -> String {
-    let escaped = |text: &Option<String>| {
-        text.as_deref().unwrap_or_default().replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
-    };
-    let (id, name, zone) = (node.node_id.short(), escaped(&node.name), escaped(&node.zone));
-    format!("{{node_id=\"{id}\",name=\"{name}\",role=\"{}\",zone=\"{zone}\"}}", node.role)
+/// Unlike the library's `Family`, it keeps the order of its samples.
+#[derive(Debug)]
+struct Gauge<T> {
+    name: &'static str,
+    help: &'static str,
+    samples: Vec<(Labels, T)>,
+}
+
+impl<T: EncodeGaugeValue + fmt::Debug + Send + Sync + 'static> Collector for Gauge<T> {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        let mut metric = encoder.encode_descriptor(self.name, self.help, None, MetricType::Gauge)?;
+        self.samples.iter().try_for_each(|(labels, value)| metric.encode_family(labels)?.encode_gauge(value))
+    }
 }
 
 #[cfg(test)]
@@ -112,14 +149,29 @@ mod tests {
             checks: vec![failed.clone(), failed],
             proof: Proof { stands: false, what: String::new(), verified_at: None },
         };
-        let page = text(Some(&overview), at(1000));
+        let page = text(Some(&overview), at(1000)).unwrap();
         assert!(page.contains(r#"zone="rack \"1\"\\\n"} 1"#), "{page}");
         assert_eq!(page.matches("check_ok{check=\"connected\"} 0").count(), 1, "{page}");
         assert!(!page.contains("proof_age") && !page.contains("available_bytes{node_id=\"0303"), "{page}");
         overview.proof.verified_at = Some(at(400));
         assert!(
-            text(Some(&overview), at(1000)).contains("\ngarage_holdfast_standalone_proof_age_seconds 600\n")
+            text(Some(&overview), at(1000))
+                .unwrap()
+                .contains("\ngarage_holdfast_standalone_proof_age_seconds 600\n")
         );
-        assert!(text(None, at(1000)).contains("\ngarage_holdfast_standalone_up 0\n"));
+        assert!(text(None, at(1000)).unwrap().contains("\ngarage_holdfast_standalone_up 0\n"));
+    }
+
+    #[test]
+    fn the_text_is_in_the_prometheus_format_without_an_eof_line() {
+        assert_eq!(
+            text(None, Time::new(jiff::Timestamp::from_second(1000).unwrap())).unwrap(),
+            "# HELP garage_holdfast_standalone_up Whether the cluster could be queried.\n\
+             # TYPE garage_holdfast_standalone_up gauge\n\
+             garage_holdfast_standalone_up 0\n\
+             # HELP garage_holdfast_standalone_observed_timestamp_seconds When this text was written.\n\
+             # TYPE garage_holdfast_standalone_observed_timestamp_seconds gauge\n\
+             garage_holdfast_standalone_observed_timestamp_seconds 1000\n"
+        );
     }
 }
