@@ -4,6 +4,7 @@
 //! [`Outcome`] says whether an action certainly did not happen, happened, or may have happened.
 
 mod endpoints;
+mod events;
 mod garage;
 mod kubernetes;
 mod object;
@@ -17,6 +18,7 @@ use holdfast_crds::ids::{LayoutVersion, NodeId};
 use serde_json::Value;
 
 pub use endpoints::Endpoints;
+pub(crate) use events::NewEvent;
 #[cfg(test)]
 pub(crate) use garage::perform as perform_on_garage;
 pub use garage::{CallFailure, GarageCalls};

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::cut;
+use k8s_openapi::api::core::v1::ObjectReference;
 use kube::api::{Api, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions};
 use kube::{Client, Error};
 use serde_json::{Value, json};
 
-use super::{Answer, Event, FIELD_MANAGER, Kind, Object, Outcome, Refusal, Target};
+use super::{Answer, Event, FIELD_MANAGER, Kind, NewEvent, Object, Outcome, Refusal, Target};
 
 fn api(client: &Client, target: &Target) -> Api<DynamicObject> {
     let resource = target.kind.api_resource();
@@ -180,10 +180,7 @@ pub(super) async fn delete(client: &Client, target: &Target, uid: &str, dry_run:
     }
 }
 
-/// Longest note that the API server takes, in bytes; a longer one is refused.
-const NOTE_MAX: usize = 1024;
-
-/// Events are a courtesy: one object for each distinct reason and note, so that a repeated one is no write.
+/// The name derives from the object, the reason and the note, so a repetition creates no second Event.
 pub(super) async fn publish(client: &Client, event: &Event) -> Outcome {
     let regarding = &event.regarding;
     let namespace = regarding.namespace.as_deref().unwrap_or("default");
@@ -192,42 +189,24 @@ pub(super) async fn publish(client: &Client, event: &Event) -> Outcome {
         hex::encode(&Sha256::digest(format!("{}\0{}\0{}", event.uid, event.reason, event.note))[..8])
     };
     let name = format!("{}.{digest}", regarding.name);
-    let body = json!({
-        "apiVersion": "events.k8s.io/v1",
-        "kind": "Event",
-        "metadata": { "name": name, "namespace": namespace },
-        "regarding": {
-            "apiVersion": regarding.kind.api_version(),
-            "kind": regarding.kind.as_str(),
-            "namespace": regarding.namespace,
-            "name": regarding.name,
-            "uid": event.uid,
-        },
-        "type": if event.warning { "Warning" } else { "Normal" },
-        "reason": event.reason,
-        "note": cut(event.note.clone(), NOTE_MAX),
-        "action": event.reason,
-        "reportingController": FIELD_MANAGER,
-        "reportingInstance": FIELD_MANAGER,
-        "eventTime": format!("{:.6}", jiff::Timestamp::now()),
-    });
     let target = Target::namespaced(regarding.kind, namespace, &name);
-    let resource = kube::api::ApiResource {
-        group: "events.k8s.io".to_owned(),
-        version: "v1".to_owned(),
-        api_version: "events.k8s.io/v1".to_owned(),
-        kind: "Event".to_owned(),
-        plural: "events".to_owned(),
+    let new = NewEvent {
+        namespace,
+        name: Some(name),
+        regarding: ObjectReference {
+            api_version: Some(regarding.kind.api_version().to_owned()),
+            kind: Some(regarding.kind.as_str().to_owned()),
+            namespace: regarding.namespace.clone(),
+            name: Some(regarding.name.clone()),
+            uid: Some(event.uid.clone()),
+            ..ObjectReference::default()
+        },
+        is_warning: event.warning,
+        reason: &event.reason,
+        note: &event.note,
     };
-    let events: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &resource);
-    let Ok(body) = serde_json::from_value::<DynamicObject>(body) else {
-        return Outcome::NotExecuted(Refusal::Denied {
-            target: target.to_string(),
-            message: "not an event".to_owned(),
-        });
-    };
-    match events.create(&post(), &body).await {
-        Ok(_) => Outcome::Executed(Answer::Done),
+    match Box::pin(new.create(client)).await {
+        Ok(()) => Outcome::Executed(Answer::Done),
         Err(Error::Api(status)) if status.is_already_exists() => Outcome::Executed(Answer::Done),
         Err(error) => failure(&target, &error),
     }

@@ -1,10 +1,7 @@
 //! Reads and writes of the API server, each with a deadline. Writes also need the leader lease.
 
 use holdfast_crds::buckets::Name;
-use holdfast_crds::conditions::cut;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
-use k8s_openapi::api::events::v1::Event;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::ObjectMeta;
 use kube::{Api, Client, Resource};
@@ -12,7 +9,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{Kind, Shared};
-use crate::act::{DEADLINE, FIELD_MANAGER};
+use crate::act::{DEADLINE, FIELD_MANAGER, NewEvent};
 use crate::buckets::Failure;
 use crate::status_merge::replacing;
 
@@ -162,23 +159,15 @@ impl Shared {
     ) {
         let name = Name::of(object);
         tracing::info!(object = %name, reason, note, "event");
-        let event = Event {
-            metadata: ObjectMeta {
-                generate_name: Some(format!("{:.40}-", name.name.replace('.', "-"))),
-                ..ObjectMeta::default()
-            },
-            regarding: Some(object.object_ref(&())),
-            type_: Some(if is_warning { "Warning" } else { "Normal" }.to_owned()),
-            reason: Some(reason.to_owned()),
-            action: Some(reason.to_owned()),
-            note: Some(cut(note.to_owned(), 1024)),
-            reporting_controller: Some(FIELD_MANAGER.to_owned()),
-            reporting_instance: Some(FIELD_MANAGER.to_owned()),
-            event_time: Some(MicroTime(jiff::Timestamp::now())),
-            ..Event::default()
+        let event = NewEvent {
+            namespace: &name.namespace,
+            name: None,
+            regarding: object.object_ref(&()),
+            is_warning,
+            reason,
+            note,
         };
-        let api: Api<Event> = Api::namespaced(self.context.client.clone(), &name.namespace);
-        if let Err(failure) = self.write("publish an Event", api.create(&post(), &event)).await {
+        if let Err(failure) = self.write("publish an Event", event.create(&self.context.client)).await {
             tracing::debug!(object = %name, failure.message);
         }
     }
