@@ -423,7 +423,7 @@ async fn a_call_waits_for_the_one_before_it_but_not_for_one_that_hangs() {
         health = first.health() => panic!("the second call was held up until the first ended: {health:?}"),
         layout = second.layout() => layout.unwrap(),
     };
-    assert!(begun.elapsed() >= client::PATIENCE, "both were sent at once");
+    assert!(begun.elapsed() >= client::MAX_QUEUE_WAIT, "both were sent at once");
     assert_eq!(first.calls(), 2);
 }
 

@@ -1,0 +1,231 @@
+//! The HTTP transport: connections, deadlines, size limits and the classification of errors.
+
+use std::collections::BTreeMap;
+use std::io::{BufReader, Cursor, Read};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use holdfast_crds::ids::NodeId;
+use reqwest::{StatusCode, redirect};
+use rustls::RootCertStore;
+use tokio::sync::mpsc;
+
+use super::Client;
+use crate::garage::tls::{self, CaError, Https};
+use crate::garage::{AdminUrl, Endpoint, Error, StatusKind, wire};
+use crate::spans;
+
+/// Longest answer that is kept, in bytes. `ListWorkers?node=*` has about 20 KB a node, a metrics page 100 KB
+/// a peer; 32 MiB is far above both at 256 nodes.
+const MAX_BODY: usize = 32 << 20;
+/// Parts of an answer that wait to be read, where it is read while it comes.
+const CHUNKS: usize = 16;
+/// Longest refusal that is read, in bytes. A longer one keeps its status and loses its code.
+const MAX_ERROR_BODY: usize = 64 << 10;
+
+/// How long calls may take. A healthy Garage answers every one within 0.1 s, so that all of these
+/// leave room for a starved machine and still keep a black hole short.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Deadlines {
+    /// Until a connection stands; one SYN may be lost (it is sent again after 1 s).
+    pub connect: Duration,
+    /// A whole call that reads.
+    pub read: Duration,
+    /// A whole call that changes something. Longer, since a time-out here leaves unknown what happened, and
+    /// below the 10 s of an action.
+    pub write: Duration,
+}
+
+impl Default for Deadlines {
+    fn default() -> Self {
+        Self { connect: Duration::from_secs(2), read: Duration::from_secs(4), write: Duration::from_secs(8) }
+    }
+}
+
+/// What all clients of this process share: the HTTP machinery and the deadlines.
+#[derive(Debug, Clone)]
+pub struct Http {
+    pub(super) inner: reqwest::Client,
+    /// Trusted in addition to the system's root certificates.
+    extra_roots: Arc<RootCertStore>,
+    /// Built on first use, because that reads the system's certificates from disk.
+    https: Arc<OnceLock<Result<Https, Error>>>,
+    /// The nodes that are reached by URL instead of at their endpoint's address.
+    urls: Arc<BTreeMap<NodeId, AdminUrl>>,
+    pub(super) deadlines: Deadlines,
+}
+
+impl Http {
+    /// Prepares plain HTTP without proxies, without redirects (they would carry the token elsewhere) and
+    /// without kept connections: a Pod's address may be another Pod's a moment later, and on a connection
+    /// made for one call "refused" certainly means "not executed".
+    pub fn new(deadlines: Deadlines) -> Result<Self, Error> {
+        let inner = reqwest::Client::builder()
+            .no_proxy()
+            .redirect(redirect::Policy::none())
+            .pool_max_idle_per_host(0)
+            .http1_only()
+            .connect_timeout(deadlines.connect)
+            .build()
+            .map_err(|_| Error::Refused)?;
+        Ok(Self {
+            inner,
+            extra_roots: Arc::new(RootCertStore::empty()),
+            https: Arc::default(),
+            urls: Arc::default(),
+            deadlines,
+        })
+    }
+
+    /// A copy that trusts the certificates of the PEM bundle in addition to the system's root certificates.
+    pub fn with_ca(&self, pem: &[u8]) -> Result<Self, CaError> {
+        Ok(Self { extra_roots: Arc::new(tls::roots_in(pem)?), https: Arc::default(), ..self.clone() })
+    }
+
+    /// A copy whose [`Self::client`] reaches these nodes by URL, for example through a reverse proxy.
+    #[must_use]
+    pub fn with_urls(&self, urls: BTreeMap<NodeId, AdminUrl>) -> Self {
+        Self { urls: Arc::new(urls), ..self.clone() }
+    }
+
+    /// A client for the process of an endpoint.
+    pub fn client(&self, endpoint: &Endpoint) -> Client {
+        match endpoint.node.and_then(|id| self.urls.get(&id)) {
+            Some(url) => Client::at(self, url.clone(), endpoint.admin.clone()),
+            None => Client::new(self, endpoint.address, endpoint.admin.clone()),
+        }
+    }
+
+    /// Sends the request and returns when the response's headers have arrived.
+    ///
+    /// The future is boxed, because an observation holds many calls at once.
+    pub(super) fn execute(
+        &self,
+        request: reqwest::RequestBuilder,
+    ) -> BoxFuture<'_, Result<reqwest::Response, Error>> {
+        Box::pin(async move {
+            let request = request.build().map_err(|e| transport_error(&e))?;
+            if request.url().scheme() != "https" {
+                return self.inner.execute(request).await.map_err(|e| transport_error(&e));
+            }
+            let https =
+                self.https.get_or_init(|| Https::new((*self.extra_roots).clone(), self.deadlines.connect));
+            https.as_ref().map_err(|error| *error)?.execute(request).await
+        })
+    }
+
+    /// The deadlines.
+    pub const fn deadlines(&self) -> Deadlines {
+        self.deadlines
+    }
+}
+
+/// The deadline is around everything, the last byte of the body included: an answer that drips in is no answer.
+pub(super) async fn with_deadline<T>(
+    deadline: Duration,
+    endpoint: &str,
+    answer: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let span = spans::admin_call(endpoint);
+    let answer = tokio::time::timeout(deadline, answer).await.unwrap_or(Err(Error::Timeout));
+    spans::answered(&span, &answer);
+    answer
+}
+
+pub(super) async fn read_body(mut response: reqwest::Response) -> Result<Vec<u8>, Error> {
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(|e| transport_error(&e))? {
+        if body.len() + chunk.len() > MAX_BODY {
+            return Err(Error::Malformed);
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body)
+}
+
+/// Reads an answer while it comes, on a thread that may wait, so that never more than some parts of it are in memory.
+pub(super) async fn stream_body<T: Send + 'static>(
+    mut response: reqwest::Response,
+    read: impl FnOnce(BufReader<Chunks>) -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    let (send, receiver) = mpsc::channel(CHUNKS);
+    let chunks = Chunks { current: Cursor::default(), receiver };
+    let reading = tokio::task::spawn_blocking(move || read(BufReader::new(chunks)));
+    while let Some(chunk) = response.chunk().await.map_err(|e| transport_error(&e))? {
+        // Nobody reads any more: it has ended with an error, which says more.
+        if send.send(Vec::from(chunk)).await.is_err() {
+            break;
+        }
+    }
+    drop(send);
+    reading.await.unwrap_or(Err(Error::Malformed))
+}
+
+/// What came of an answer, as something to read from. It ends where nothing more comes.
+pub(super) struct Chunks {
+    current: Cursor<Vec<u8>>,
+    receiver: mpsc::Receiver<Vec<u8>>,
+}
+
+impl Read for Chunks {
+    fn read(&mut self, into: &mut [u8]) -> std::io::Result<usize> {
+        loop {
+            let read = self.current.read(into)?;
+            if read > 0 || into.is_empty() {
+                return Ok(read);
+            }
+            match self.receiver.blocking_recv() {
+                Some(next) => self.current = Cursor::new(next),
+                None => return Ok(0),
+            }
+        }
+    }
+}
+
+pub(super) async fn fetch<T, F: Future<Output = Result<T, Error>>>(
+    http: &Http,
+    request: reqwest::RequestBuilder,
+    read: impl FnOnce(reqwest::Response) -> F,
+) -> Result<T, Error> {
+    let mut response = http.execute(request).await?;
+    let status = response.status();
+    if status.is_success() {
+        return read(response).await;
+    }
+    let mut body = Vec::new();
+    while let Ok(Some(chunk)) = response.chunk().await {
+        if body.len() + chunk.len() > MAX_ERROR_BODY {
+            break;
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Err(Error::Status { code: status.as_u16(), kind: status_kind(status, &body) })
+}
+
+fn status_kind(status: StatusCode, body: &[u8]) -> StatusKind {
+    match wire::error_code(body).as_deref() {
+        Some("AccessDenied") => StatusKind::AccessDenied,
+        Some("InvalidRequest") => StatusKind::InvalidRequest,
+        Some("NoSuchBucket") => StatusKind::NoSuchBucket,
+        Some("NoSuchAccessKey") => StatusKind::NoSuchAccessKey,
+        Some("BucketNotEmpty") => StatusKind::BucketNotEmpty,
+        Some("KeyAlreadyExists") => StatusKind::KeyAlreadyExists,
+        Some("InternalError") => StatusKind::InternalError,
+        _ if status == StatusCode::FORBIDDEN || status == StatusCode::UNAUTHORIZED => {
+            StatusKind::AccessDenied
+        }
+        _ => StatusKind::Other,
+    }
+}
+
+/// A connect that timed out is both to reqwest; that no connection stood is what counts.
+fn transport_error(error: &reqwest::Error) -> Error {
+    if error.is_connect() {
+        Error::Refused
+    } else if error.is_timeout() {
+        Error::Timeout
+    } else {
+        Error::Cut
+    }
+}

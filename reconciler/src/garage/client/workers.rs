@@ -1,0 +1,68 @@
+//! Background workers, their variables, repairs and block errors.
+
+use std::collections::BTreeMap;
+
+use holdfast_crds::ids::NodeId;
+use reqwest::Method;
+use serde_json::json;
+
+use super::transport::{fetch, stream_body, with_deadline};
+use super::{Client, Multi, Nodes};
+use crate::garage::{BlockErrors, Error, RepairKind, Worker, wire};
+
+impl Client {
+    /// `ListWorkers`.
+    pub async fn list_workers(&self, nodes: Nodes) -> Result<Multi<Vec<Worker>>, Error> {
+        // Garage takes this one by POST and wants a body, although it reads.
+        let path = format!("ListWorkers?node={nodes}");
+        let body = self.call(Method::POST, &path, Some(&json!({})), self.http.deadlines.read).await?;
+        wire::multi(&body, wire::workers).map(Multi)
+    }
+
+    /// `ListBlockErrors`. It has no pages: a disk that dies makes it hundreds of megabytes long.
+    pub async fn list_block_errors(&self, nodes: Nodes) -> Result<Multi<BlockErrors>, Error> {
+        let _guard = self.wait_for_earlier_calls().await;
+        let url = format!("{}/v2/ListBlockErrors?node={nodes}", self.url);
+        let request = self.request(Method::GET, url, None, Some(&self.token))?;
+        let read = |response| stream_body(response, |answer| wire::block_errors(answer).map(Multi));
+        with_deadline(self.http.deadlines.read, "ListBlockErrors", fetch(&self.http, request, read)).await
+    }
+
+    /// `GetWorkerVariable`: all variables of one node.
+    pub async fn worker_variables(&self, node: NodeId) -> Result<BTreeMap<String, String>, Error> {
+        let path = format!("GetWorkerVariable?node={node}");
+        let body = self
+            .call(Method::POST, &path, Some(&json!({ "variable": null })), self.http.deadlines.read)
+            .await?;
+        Multi(wire::multi(&body, wire::variables)?).into_one(node)
+    }
+
+    /// `GetWorkerInfo` of the asked process' first worker. Nothing else asks for it, and that it was asked is all that
+    /// matters: the process counts its calls and the time that they took for as long as it lives.
+    pub async fn first_worker(&self) -> Result<(), Error> {
+        let first = json!({ "id": 1 });
+        let call = self.call(Method::POST, "GetWorkerInfo?node=self", Some(&first), self.http.deadlines.read);
+        call.await.map(|_| ())
+    }
+
+    /// `LaunchRepairOperation` on one node. An error does not mean that it did not start, unless
+    /// [`Error::certainly_not_executed`].
+    pub async fn launch_repair(&self, node: NodeId, kind: RepairKind) -> Result<(), Error> {
+        let kind = match kind {
+            RepairKind::Tables => "tables",
+            RepairKind::Blocks => "blocks",
+        };
+        let path = format!("LaunchRepairOperation?node={node}");
+        let body = self.post(&path, Some(&json!({ "repairType": kind }))).await?;
+        // `null` in the success map says that it was accepted, and so would anything a later release puts there.
+        Multi(wire::multi(&body, |_| Ok(()))?).into_one(node)
+    }
+
+    /// `SetWorkerVariable` on one node. Garage must answer with the variable and the value as asked.
+    pub async fn set_worker_variable(&self, node: NodeId, variable: &str, value: &str) -> Result<(), Error> {
+        let path = format!("SetWorkerVariable?node={node}");
+        let body = self.post(&path, Some(&json!({ "variable": variable, "value": value }))).await?;
+        let (set, to) = Multi(wire::multi(&body, wire::variable_set)?).into_one(node)?;
+        if set == variable && to == value { Ok(()) } else { Err(Error::Malformed) }
+    }
+}
