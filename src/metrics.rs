@@ -21,11 +21,11 @@ use tokio_util::sync::CancellationToken;
 /// Connections at once, of the file descriptors that the webhooks and the reconciler need too.
 const CONNECTIONS: usize = 1024;
 /// Of them from one address: the kubelet's probes must pass whoever holds on to the others.
-const OF_ONE_ADDRESS: usize = 16;
+const CONNECTIONS_PER_ADDRESS: usize = 16;
 /// `Content-Type` of the OpenMetrics text.
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 /// For a connection, which has one request. A scrape takes milliseconds.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What the endpoints read.
 pub struct Observable {
@@ -49,13 +49,13 @@ pub async fn serve(
     let listener = holdfast_webhook::listen(listen).map_err(|e| {
         format!("cannot listen on {listen} for metrics ({e}); choose another --metrics-listen")
     })?;
-    let places = Places::new(CONNECTIONS, OF_ONE_ADDRESS);
-    shutdown.run_until_cancelled(accept(listener, app, &places, PATIENCE)).await;
+    let places = Places::new(CONNECTIONS, CONNECTIONS_PER_ADDRESS);
+    shutdown.run_until_cancelled(accept(listener, app, &places, CONNECTION_TIMEOUT)).await;
     Ok(())
 }
 
 /// Answers one request a connection, for ever.
-async fn accept(listener: TcpListener, app: Router, places: &Arc<Places>, patience: Duration) {
+async fn accept(listener: TcpListener, app: Router, places: &Arc<Places>, time_limit: Duration) {
     loop {
         let Ok((stream, peer)) = listener.accept().await else {
             // One connection's trouble, or no more file descriptors: that passes.
@@ -69,7 +69,7 @@ async fn accept(listener: TcpListener, app: Router, places: &Arc<Places>, patien
             http.http1().keep_alive(false);
             let connection = http.serve_connection(TokioIo::new(stream), service);
             // How it ends is its client's business.
-            let _ = tokio::time::timeout(patience, connection).await;
+            let _ = tokio::time::timeout(time_limit, connection).await;
             drop(place);
         });
     }
@@ -140,7 +140,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let app = Router::new().route("/metrics", get(metrics)).with_state(state);
-        let serving = tokio::spawn(async move { accept(listener, app, &Places::new(9, 9), PATIENCE).await });
+        let serving =
+            tokio::spawn(async move { accept(listener, app, &Places::new(9, 9), CONNECTION_TIMEOUT).await });
         // As Prometheus 3 asks.
         let prometheus = "application/openmetrics-text;version=1.0.0;escaping=allow-utf-8;q=0.5, \
             application/openmetrics-text;version=0.0.1;q=0.4,text/plain;version=1.0.0;q=0.3,*/*;q=0.1";
@@ -168,7 +169,7 @@ mod tests {
 
     /// A connection costs a file descriptor, which the webhooks and the reconciler need too.
     #[tokio::test]
-    async fn who_connects_and_says_nothing_is_cut_off_and_keeps_no_probe_out() {
+    async fn idle_connections_are_closed_and_do_not_block_probes() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let app = Router::new().route("/healthz", get(|| async { "ok\n" }));

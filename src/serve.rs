@@ -67,7 +67,7 @@ pub fn main(args: Box<ServeArgs>) -> ExitCode {
 
 /// An answer of the API server that stands still for so long will not go on. Longer than its longest silence in a watch,
 /// which ends it after 290 s.
-const SILENCE: Duration = Duration::from_secs(300);
+const READ_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The Kubernetes client: bounded connects, no hidden retries. Most callers have a deadline of their own; the lists and the
 /// beginnings of watches have only `SILENCE`.
@@ -78,7 +78,7 @@ async fn client() -> Result<Client, String> {
              with a reachable cluster"
         )
     })?;
-    client_of(config, SILENCE).map_err(|error| {
+    client_of(config, READ_TIMEOUT).map_err(|error| {
         format!(
             "the Kubernetes client could not be created: {error}; check the CA and the \
      credentials in the kubeconfig"

@@ -32,7 +32,7 @@ pub const SPANS: [&str; 2] = [holdfast_webhook::SPANS, holdfast_reconciler::SPAN
 /// How long the collector may take for one batch. Until then the next ones wait in the queue.
 const DEADLINE: Duration = Duration::from_secs(5);
 /// How long the end of the process waits for the last batch: with [`crate::serve`]'s own below the grace period.
-const LAST: Duration = Duration::from_secs(2);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Whose spans these are.
 pub struct Pod<'a> {
@@ -57,16 +57,16 @@ impl Traces {
         if endpoint.is_empty() {
             return Ok(None);
         }
-        let told = |why: &str| {
+        let invalid = |why: &str| {
             format!(
                 "--otlp-endpoint {endpoint:?} (also OTEL_EXPORTER_OTLP_ENDPOINT) is not the URL of a collector ({why}); \
                  use http://HOST:4318, or leave it empty to disable tracing"
             )
         };
-        let uri = parse(endpoint).map_err(told)?;
+        let uri = parse(endpoint).map_err(invalid)?;
         let endpoint = format!("{}/v1/traces", endpoint.trim_end_matches('/'));
         let secure = uri.scheme_str() == Some("https");
-        let connector = connector(secure).map_err(|why| told(&why))?;
+        let connector = connector(secure).map_err(|why| invalid(&why))?;
         let collector = Collector {
             client: Arc::new(HyperClient::new(connector, DEADLINE, None)),
             runtime: runtime.clone(),
@@ -80,7 +80,7 @@ impl Traces {
             // A batch that was not taken is lost: what waits for it would be lost instead.
             .with_retry_policy(RetryPolicy::disabled())
             .build()
-            .map_err(|error| told(&error.to_string()))?;
+            .map_err(|error| invalid(&error.to_string()))?;
         let resource = Resource::builder()
             .with_service_name("garage-holdfast")
             .with_attributes([
@@ -117,7 +117,7 @@ impl Traces {
 
     /// Hands over what is left, for a moment. The runtime must still run.
     pub fn finish(&self) {
-        if self.provider.shutdown_with_timeout(LAST).is_err() {
+        if self.provider.shutdown_with_timeout(FLUSH_TIMEOUT).is_err() {
             tracing::info!(endpoint = self.endpoint, "the last spans were not exported");
         }
     }
@@ -176,14 +176,14 @@ impl HttpClient for Collector {
         let client = self.client.clone();
         let sent = self.runtime.spawn(async move { client.send_bytes(request).await });
         let answer = sent.await.map_err(HttpError::from).flatten();
-        self.tell(fault(&answer));
+        self.log_outage(fault(&answer));
         answer
     }
 }
 
 impl Collector {
     /// Once for each outage.
-    fn tell(&self, fault: Option<String>) {
+    fn log_outage(&self, fault: Option<String>) {
         let failing = fault.is_some();
         if self.failing.swap(failing, Ordering::Relaxed) == failing {
             return;
@@ -233,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_url_of_a_collector_is_taken_and_anything_else_is_told() {
+    fn a_collector_url_is_accepted_and_anything_else_is_reported() {
         for taken in
             ["http://c:4318", "https://c.example/otlp/", "http://[::1]:4318", "http://10.0.0.1", "HTTP://c"]
         {
@@ -281,7 +281,10 @@ mod tests {
         for empty in ["", " "] {
             assert!(Traces::start(empty, &pod, runtime.handle()).unwrap().is_none());
         }
-        let told = Traces::start("nonsense", &pod, runtime.handle()).err().unwrap();
-        assert!(told.contains("--otlp-endpoint \"nonsense\"") && told.contains("use http://"), "{told}");
+        let invalid = Traces::start("nonsense", &pod, runtime.handle()).err().unwrap();
+        assert!(
+            invalid.contains("--otlp-endpoint \"nonsense\"") && invalid.contains("use http://"),
+            "{invalid}"
+        );
     }
 }

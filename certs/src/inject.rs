@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_starting_replica_leaves_a_bundle_alone_that_has_its_ca_among_others() {
+    fn a_starting_replica_keeps_a_bundle_that_contains_its_ca() {
         let mine = Wanted::Trusting { certificate: "mine\n", bundle: "mine\nnext\n" };
         assert!(webhook_patch(&configuration(&[Some("old\nmine\n"), Some("mine")]), mine).is_none());
         let patch = webhook_patch(&configuration(&[Some("old\nmine\n"), Some("old\n")]), mine).unwrap();
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_bundle_is_injected_into_a_crd_whose_schemas_nobody_takes_apart() {
+    async fn a_bundle_is_injected_into_a_crd_without_parsing_its_schemas() {
         let patched = Arc::new(Mutex::new(Vec::new()));
         let seen = patched.clone();
         let server = tower::service_fn(move |request: http::Request<Body>| {

@@ -20,7 +20,7 @@ use crate::authority::Leaf;
 pub use crate::deadline::CALL_DEADLINE;
 use crate::deadline::deadline;
 use crate::inject::{self, Found, Places, Wanted};
-use crate::phase::{Policy, Step, decide};
+use crate::phase::{Policy, RotationStep, decide};
 use crate::serving::{Slot, certified_key, read_files};
 use crate::state::{ROTATE_ANNOTATION, State};
 use crate::watch::{Bundles, Changes};
@@ -84,25 +84,25 @@ fn is_trusted(found: Found, waited: Duration) -> bool {
 
 /// What a replica keeps between two looks. Losing it costs a leaf and some waiting.
 #[derive(Default)]
-struct Kept {
+struct ReplicaState {
     leaf: Option<Leaf>,
-    carried: Option<Carried>,
+    carried: Option<ConfirmedBundle>,
     /// When the leader last read the bundles, since the start.
     bundles_read: Duration,
     changes: Changes,
     /// What the Secret held when it was last read.
-    known: Option<Known>,
+    known: Option<CachedState>,
     /// When it was first found gone, since the start.
     gone: Option<Duration>,
 }
 
 /// A state that was read, and when.
-pub(crate) struct Known {
+pub(crate) struct CachedState {
     pub(crate) state: State,
     pub(crate) read: Timestamp,
 }
 
-impl Known {
+impl CachedState {
     /// Whether no CA can issue now that is not in it: between its publication and its first leaf the bundles spread.
     pub(crate) fn is_fresh(&self, policy: &Policy, now: Timestamp) -> bool {
         now.as_second() - self.read.as_second() < policy.propagation
@@ -111,28 +111,28 @@ impl Known {
 
 /// A bundle that both places were found to carry.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct Carried {
+pub(crate) struct ConfirmedBundle {
     pub(crate) bundle: String,
     /// Since when, without a look in between that found something else.
     pub(crate) since: Timestamp,
 }
 
 /// What a look at `now` adds. A place that is not there holds no rotation up.
-pub(crate) fn carried(
-    before: Option<Carried>,
+pub(crate) fn confirm_bundle(
+    before: Option<ConfirmedBundle>,
     bundle: &str,
     found: Found,
     now: Timestamp,
-) -> Option<Carried> {
+) -> Option<ConfirmedBundle> {
     if found.differed {
         return None;
     }
     let same = before.filter(|carried| carried.bundle == bundle);
-    Some(same.unwrap_or_else(|| Carried { bundle: bundle.to_owned(), since: now }))
+    Some(same.unwrap_or_else(|| ConfirmedBundle { bundle: bundle.to_owned(), since: now }))
 }
 
 /// Whether a leaf is of the CA that issues now, and has time left.
-pub(crate) fn fits(leaf: &Leaf, state: &State, policy: &Policy, now: Timestamp) -> bool {
+pub(crate) fn is_leaf_current(leaf: &Leaf, state: &State, policy: &Policy, now: Timestamp) -> bool {
     leaf.issuer_pem == state.current.cert_pem
         && leaf.not_after.as_second() - now.as_second() > policy.leaf_renew_before
 }
@@ -163,13 +163,15 @@ impl SelfSigned {
     /// Runs for ever. `leads` says whether this replica may rotate and inject now. A failure is logged
     /// and tried again: the certificate that is there goes on serving.
     pub async fn run(self, leads: impl Fn() -> bool + Send) {
-        let mut kept = Kept::default();
+        let mut kept = ReplicaState::default();
         let changes = kept.changes.clone();
         let started = tokio::time::Instant::now();
         let this = &self;
         let turns = async move {
             loop {
-                if let Err(error) = this.turn(&mut kept, leads(), Timestamp::now(), started.elapsed()).await {
+                if let Err(error) =
+                    this.reconcile(&mut kept, leads(), Timestamp::now(), started.elapsed()).await
+                {
                     tracing::warn!(%error, "certificates");
                 }
                 let first = kept.leaf.is_none() || !this.trust.is_given();
@@ -179,9 +181,9 @@ impl SelfSigned {
         tokio::join!(Box::pin(changes.watch(&self.client, &self.places)), Box::pin(turns));
     }
 
-    async fn turn(
+    async fn reconcile(
         &self,
-        kept: &mut Kept,
+        kept: &mut ReplicaState,
         leads: bool,
         now: Timestamp,
         elapsed: Duration,
@@ -189,7 +191,7 @@ impl SelfSigned {
         let api: Api<Secret> = Api::namespaced(self.client.clone(), &self.namespace);
         let what = "reading the CA Secret";
         let found = deadline(what, CALL_DEADLINE, api.get_opt(&self.secret)).await?;
-        if found.is_none() && self.waits(kept, elapsed).await? {
+        if found.is_none() && self.defers_recreation(kept, elapsed).await? {
             return Ok(());
         }
         let secret = match found {
@@ -198,7 +200,7 @@ impl SelfSigned {
         };
         kept.gone = None;
         let state = State::from_data(secret.data.as_ref().unwrap_or(&std::collections::BTreeMap::new()))?;
-        kept.known = Some(Known { state: state.clone(), read: now });
+        kept.known = Some(CachedState { state: state.clone(), read: now });
         self.serve(&mut kept.leaf, &state, now)?;
         let bundle = state.bundle();
         if !self.trust.is_given() {
@@ -220,13 +222,13 @@ impl SelfSigned {
             let before = kept.carried.take();
             let found = inject::ensure(&self.client, &self.places, Wanted::Exactly(&bundle)).await?;
             // The time after the read, however slow it was: another writer may have put the bundle in place meanwhile.
-            kept.carried = carried(before, &bundle, found, Timestamp::now());
+            kept.carried = confirm_bundle(before, &bundle, found, Timestamp::now());
             kept.bundles_read = elapsed;
         }
         let requested = secret.metadata.annotations.as_ref().and_then(|a| a.get(ROTATE_ANNOTATION)).cloned();
         let since = kept.carried.as_ref().map(|carried| carried.since);
         let step = decide(&state.facts(requested.as_deref(), since), &self.policy, now);
-        if step == Step::Wait {
+        if step == RotationStep::Wait {
             return Ok(());
         }
         let state = state.after(step, requested.as_deref(), &self.policy, now)?;
@@ -234,7 +236,7 @@ impl SelfSigned {
         let secret = Secret { data: Some(state.to_data()), ..secret };
         let what = "writing the CA Secret";
         deadline(what, CALL_DEADLINE, api.replace(&self.secret, &PostParams::default(), &secret)).await?;
-        kept.known = Some(Known { state: state.clone(), read: now });
+        kept.known = Some(CachedState { state: state.clone(), read: now });
         tracing::info!(?step, "certificate authority rotation");
         inject::ensure(&self.client, &self.places, Wanted::Exactly(&state.bundle())).await?;
         self.serve(&mut kept.leaf, &state, now)
@@ -242,7 +244,7 @@ impl SelfSigned {
 
     /// Whether to leave it to another replica to put the Secret back. Where a CA is trusted already, one that has read the
     /// Secret later knows better.
-    async fn waits(&self, kept: &mut Kept, elapsed: Duration) -> Result<bool, Error> {
+    async fn defers_recreation(&self, kept: &mut ReplicaState, elapsed: Duration) -> Result<bool, Error> {
         let gone = *kept.gone.get_or_insert(elapsed);
         let wait = match &kept.known {
             Some(known) if known.is_fresh(&self.policy, Timestamp::now()) => Duration::ZERO,
@@ -254,7 +256,7 @@ impl SelfSigned {
 
     /// Keeps a valid leaf of the current CA in the slot.
     fn serve(&self, leaf: &mut Option<Leaf>, state: &State, now: Timestamp) -> Result<(), Error> {
-        if leaf.as_ref().is_some_and(|leaf| fits(leaf, state, &self.policy, now)) {
+        if leaf.as_ref().is_some_and(|leaf| is_leaf_current(leaf, state, &self.policy, now)) {
             return Ok(());
         }
         let new = state.current.issue(&self.dns_names, now, self.policy.leaf_lifetime)?;
@@ -276,7 +278,7 @@ impl SelfSigned {
     async fn create(
         &self,
         api: &Api<Secret>,
-        known: Option<&Known>,
+        known: Option<&CachedState>,
         now: Timestamp,
     ) -> Result<Secret, Error> {
         let state =
@@ -320,13 +322,13 @@ impl Files {
     pub async fn run(self) {
         let mut served: Option<String> = None;
         loop {
-            self.look(&mut served).await;
+            self.reload(&mut served).await;
             tokio::time::sleep(if served.is_none() { FIRST_INTERVAL } else { INTERVAL }).await;
         }
     }
 
     /// Serves what the files hold now; what cannot be used leaves the last one in its place.
-    async fn look(&self, served: &mut Option<String>) {
+    async fn reload(&self, served: &mut Option<String>) {
         match read_files(&self.dir).await {
             Ok((certified, not_after, text)) if served.as_ref() != Some(&text) => {
                 self.slot.store(Some(Arc::new(certified)));
@@ -357,19 +359,19 @@ mod tests {
         let files = Files { dir: dir.path().to_owned(), slot: Slot::default(), expiry: Expiry::default() };
         let mut served = None;
 
-        files.look(&mut served).await;
+        files.reload(&mut served).await;
         assert!(files.slot.load().is_none());
         write("tls.crt", &old.cert_pem);
         write("tls.key", &old.key_pem);
-        files.look(&mut served).await;
+        files.reload(&mut served).await;
         let first = files.slot.load_full().unwrap();
         assert_eq!(files.expiry.seconds(), old.not_after.as_second());
 
         write("tls.crt", &new.cert_pem);
-        files.look(&mut served).await;
+        files.reload(&mut served).await;
         assert!(Arc::ptr_eq(&first, &files.slot.load_full().unwrap()), "the key does not fit it yet");
         write("tls.key", &new.key_pem);
-        files.look(&mut served).await;
+        files.reload(&mut served).await;
         assert_ne!(files.slot.load_full().unwrap().cert, first.cert);
         assert_eq!(files.expiry.seconds(), new.not_after.as_second());
     }

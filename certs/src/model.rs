@@ -16,8 +16,8 @@ use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use crate::authority::{Authority, Leaf};
 use crate::inject::{Found, Wanted};
-use crate::manage::{Carried, Known, carried, fits};
-use crate::phase::{Policy, Step, decide};
+use crate::manage::{CachedState, ConfirmedBundle, carried, fits};
+use crate::phase::{Policy, RotationStep, decide};
 use crate::state::State;
 
 /// The order of the real times: a turn is shorter than the propagation, that is shorter than a leaf's life.
@@ -116,7 +116,7 @@ impl Secret {
     }
 
     /// What the product makes of it; a CA that it generated gets the number `fresh`.
-    fn after(&self, step: Step, fresh: Ca, now: Timestamp) -> Self {
+    fn after(&self, step: RotationStep, fresh: Ca, now: Timestamp) -> Self {
         let state = self.state().after(step, self.request().as_deref(), &POLICY, now).unwrap();
         Self {
             current: number(&state.current.cert_pem),
@@ -261,7 +261,7 @@ impl Rotation {
     fn may_create(world: &World, who: usize) -> bool {
         let read = |replica: &Replica| replica.known.as_ref().map(|(_, read)| *read);
         let known = world.replicas[who].known.as_ref();
-        let known = known.map(|(secret, read)| Known { state: secret.state(), read: at(*read) });
+        let known = known.map(|(secret, read)| CachedState { state: secret.state(), read: at(*read) });
         known.is_some_and(|known| known.is_fresh(&POLICY, at(world.now)))
             || world.replicas.iter().all(|other| read(other) <= read(&world.replicas[who]))
     }
@@ -277,7 +277,7 @@ impl Rotation {
                 if std::mem::take(&mut world.gone) {
                     let (version, requested) = (world.secret.version + 1, world.secret.requested + 1);
                     let known = world.replicas[who].known.clone().filter(|_| self.bug != Bug::ForgetsTheCa);
-                    let anew = || {
+                    let generate = || {
                         world.made += 1;
                         Secret {
                             current: world.made - 1,
@@ -289,7 +289,7 @@ impl Rotation {
                         }
                     };
                     world.secret =
-                        known.map_or_else(anew, |(known, _)| Secret { requested, version, ..known });
+                        known.map_or_else(generate, |(known, _)| Secret { requested, version, ..known });
                 }
                 world.replicas[who].known = Some((world.secret.clone(), turn.began));
                 Self::serve(&mut world.replicas[who], &world.secret.state(), now);
@@ -320,11 +320,12 @@ impl Rotation {
                     Some(Call::Ensure(1))
                 } else {
                     let before = world.replicas[who].carried.take();
-                    let before = before.map(|(b, since)| Carried { bundle: text(&b), since: at(since) });
+                    let before =
+                        before.map(|(b, since)| ConfirmedBundle { bundle: text(&b), since: at(since) });
                     let found = Found { differed: turn.differed, absent: false };
                     let after = carried(before, &bundle, found, at(world.now));
                     world.replicas[who].carried = after.map(|c| (numbers(&c.bundle), c.since.as_second()));
-                    (self.step(world, who, &turn) != Step::Wait).then_some(Call::WriteSecret)
+                    (self.step(world, who, &turn) != RotationStep::Wait).then_some(Call::WriteSecret)
                 }
             }
             Call::WriteSecret => {
@@ -332,8 +333,8 @@ impl Rotation {
                 let read = turn.secret.take()?;
                 if read.version == world.secret.version && !world.gone {
                     world.secret = read.after(step, world.made, now);
-                    world.made += u8::from(step == Step::Publish);
-                    if self.bug == Bug::RetiresAtOnce && step == Step::Switch {
+                    world.made += u8::from(step == RotationStep::Publish);
+                    if self.bug == Bug::RetiresAtOnce && step == RotationStep::Switch {
                         world.secret.previous = None;
                     }
                     turn.secret = Some(world.secret.clone());
@@ -362,11 +363,11 @@ impl Rotation {
         Some(())
     }
 
-    fn step(&self, world: &World, who: usize, turn: &Turn) -> Step {
-        let Some(secret) = &turn.secret else { return Step::Wait };
+    fn step(&self, world: &World, who: usize, turn: &Turn) -> RotationStep {
+        let Some(secret) = &turn.secret else { return RotationStep::Wait };
         let mut since = world.replicas[who].carried.as_ref().map(|(_, since)| at(*since));
         match self.bug {
-            Bug::DoesNotPublishFirst if secret.next.is_some() => return Step::Switch,
+            Bug::DoesNotPublishFirst if secret.next.is_some() => return RotationStep::Switch,
             Bug::CountsFromThePublication if since.is_some() => {
                 since = secret.next.map(|(_, since)| at(since));
             }

@@ -63,7 +63,7 @@ pub struct Facts {
 
 /// What to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
+pub enum RotationStep {
     /// Nothing now.
     Wait,
     /// Make a next CA and publish it beside the current one.
@@ -74,25 +74,32 @@ pub enum Step {
     Retire,
 }
 
+/// The name in earlier releases.
+pub use RotationStep as Step;
+
 /// Decides (K2, K3). One thing at a time: a next CA is not published while a previous one is still there.
-pub fn decide(facts: &Facts, policy: &Policy, now: Timestamp) -> Step {
+pub fn decide(facts: &Facts, policy: &Policy, now: Timestamp) -> RotationStep {
     let since = |t: Timestamp| now.as_second() - t.as_second();
     let left = -since(facts.current_not_after);
     if facts.next_published_at.is_some() {
         // From the read-back and not from the publication: the bundle may have been injected much later, or put back
         // by another hand meanwhile. An expired CA protects nobody: no reason to wait for the caches then.
         let spread = |t| since(t) >= policy.propagation || left <= 0;
-        return if facts.carried_since.is_some_and(spread) { Step::Switch } else { Step::Wait };
+        return if facts.carried_since.is_some_and(spread) {
+            RotationStep::Switch
+        } else {
+            RotationStep::Wait
+        };
     }
     if let Some(switched) = facts.switched_at {
         // Its last leaf was issued before the switch was written, which is a moment after the time on record.
         let last = policy.leaf_lifetime + policy.propagation;
-        return if since(switched) > last { Step::Retire } else { Step::Wait };
+        return if since(switched) > last { RotationStep::Retire } else { RotationStep::Wait };
     }
     if facts.requested || left < policy.ca_renew_before {
-        return Step::Publish;
+        return RotationStep::Publish;
     }
-    Step::Wait
+    RotationStep::Wait
 }
 
 #[cfg(test)]
@@ -122,38 +129,38 @@ mod tests {
 
     #[test]
     fn a_steady_ca_is_left_alone_until_its_last_third_or_a_request() {
-        assert_eq!(decide(&steady(), &POLICY, at(700)), Step::Wait);
-        assert_eq!(decide(&steady(), &POLICY, at(701)), Step::Publish);
-        assert_eq!(decide(&Facts { requested: true, ..steady() }, &POLICY, at(0)), Step::Publish);
+        assert_eq!(decide(&steady(), &POLICY, at(700)), RotationStep::Wait);
+        assert_eq!(decide(&steady(), &POLICY, at(701)), RotationStep::Publish);
+        assert_eq!(decide(&Facts { requested: true, ..steady() }, &POLICY, at(0)), RotationStep::Publish);
     }
 
     #[test]
     fn leaves_switch_only_after_both_bundles_were_read_back_and_had_time_to_spread() {
         let f = Facts { next_published_at: Some(at(700)), carried_since: Some(at(705)), ..steady() };
-        assert_eq!(decide(&f, &POLICY, at(714)), Step::Wait);
-        assert_eq!(decide(&f, &POLICY, at(715)), Step::Switch);
-        assert_eq!(decide(&Facts { carried_since: None, ..f }, &POLICY, at(900)), Step::Wait);
+        assert_eq!(decide(&f, &POLICY, at(714)), RotationStep::Wait);
+        assert_eq!(decide(&f, &POLICY, at(715)), RotationStep::Switch);
+        assert_eq!(decide(&Facts { carried_since: None, ..f }, &POLICY, at(900)), RotationStep::Wait);
     }
 
     #[test]
-    fn a_bundle_that_was_put_back_by_another_hand_has_its_whole_time_to_spread_again() {
+    fn a_reverted_bundle_restarts_the_propagation_delay() {
         let f = Facts { next_published_at: Some(at(700)), carried_since: Some(at(805)), ..steady() };
-        assert_eq!(decide(&f, &POLICY, at(810)), Step::Wait);
-        assert_eq!(decide(&f, &POLICY, at(815)), Step::Switch);
+        assert_eq!(decide(&f, &POLICY, at(810)), RotationStep::Wait);
+        assert_eq!(decide(&f, &POLICY, at(815)), RotationStep::Switch);
     }
 
     #[test]
     fn an_expired_ca_does_not_wait_for_caches_but_for_the_bundles() {
         let f = Facts { next_published_at: Some(at(1000)), carried_since: Some(at(1001)), ..steady() };
-        assert_eq!(decide(&f, &POLICY, at(1001)), Step::Switch);
-        assert_eq!(decide(&Facts { carried_since: None, ..f }, &POLICY, at(1001)), Step::Wait);
+        assert_eq!(decide(&f, &POLICY, at(1001)), RotationStep::Switch);
+        assert_eq!(decide(&Facts { carried_since: None, ..f }, &POLICY, at(1001)), RotationStep::Wait);
     }
 
     #[test]
     fn the_old_ca_stays_until_its_last_leaf_has_expired_and_blocks_the_next_rotation() {
         let f =
             Facts { current_not_after: at(5000), switched_at: Some(at(710)), requested: true, ..steady() };
-        assert_eq!(decide(&f, &POLICY, at(820)), Step::Wait);
-        assert_eq!(decide(&f, &POLICY, at(821)), Step::Retire);
+        assert_eq!(decide(&f, &POLICY, at(820)), RotationStep::Wait);
+        assert_eq!(decide(&f, &POLICY, at(821)), RotationStep::Retire);
     }
 }

@@ -11,7 +11,7 @@ use k8s_openapi::ByteString;
 
 use crate::Error;
 use crate::authority::Authority;
-use crate::phase::{Facts, Policy, Step};
+use crate::phase::{Facts, Policy, RotationStep};
 
 /// Any new value on the Secret asks for one rotation.
 pub const ROTATE_ANNOTATION: &str = holdfast_crds::names::annotation::authority::ROTATE_WEBHOOK_CA;
@@ -130,26 +130,26 @@ impl State {
     /// The state after a step.
     pub fn after(
         mut self,
-        step: Step,
+        step: RotationStep,
         requested: Option<&str>,
         policy: &Policy,
         now: Timestamp,
     ) -> Result<Self, Error> {
         match step {
-            Step::Wait => {}
-            Step::Publish => {
+            RotationStep::Wait => {}
+            RotationStep::Publish => {
                 self.next = Some((Authority::generate(now, policy.ca_lifetime)?, now));
                 if let Some(requested) = requested {
                     self.handled = Some(requested.to_owned());
                 }
             }
-            Step::Switch => {
+            RotationStep::Switch => {
                 if let Some((next, _)) = self.next.take() {
                     let old = std::mem::replace(&mut self.current, next);
                     self.previous = Some((old.cert_pem, now));
                 }
             }
-            Step::Retire => self.previous = None,
+            RotationStep::Retire => self.previous = None,
         }
         Ok(self)
     }
@@ -175,14 +175,17 @@ mod tests {
             // The bundle of the publication is read back from then on.
             let carried = state.next.as_ref().map(|(_, published)| *published);
             let step = decide(&state.facts(Some("t1"), carried), &policy, at(second));
-            if step != Step::Wait {
+            if step != RotationStep::Wait {
                 steps.push((second, step));
             }
             state = state.after(step, Some("t1"), &policy, at(second)).unwrap();
             state = State::from_data(&state.to_data()).unwrap();
             assert!(state.bundle().contains(&state.current.cert_pem));
         }
-        assert_eq!(steps, [(0, Step::Publish), (10, Step::Switch), (125, Step::Retire)]);
+        assert_eq!(
+            steps,
+            [(0, RotationStep::Publish), (10, RotationStep::Switch), (125, RotationStep::Retire)]
+        );
         assert_ne!(state.current.cert_pem, first);
         assert!(!state.bundle().contains(&first));
     }

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_told_with_its_place() {
+    fn an_encoding_error_is_reported_with_its_position() {
         let mut cut: Vec<u8> = TEXT.encode_utf16().flat_map(u16::to_le_bytes).collect();
         cut.pop();
         assert!(decode(cut).unwrap_err().contains("save the file as UTF-8"));

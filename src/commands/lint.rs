@@ -58,7 +58,7 @@ pub fn main(args: &Args) -> ExitCode {
 fn run(args: &Args, live: &dyn Live) -> ExitCode {
     let mut report = Report::default();
     for path in &args.paths {
-        let judged = files(path).map_err(|error| format!("{}: {error}", path.display())).and_then(|files| {
+        let linted = files(path).map_err(|error| format!("{}: {error}", path.display())).and_then(|files| {
             for file in files {
                 let name =
                     if file == Path::new("-") { "standard input".into() } else { file.to_string_lossy() };
@@ -67,7 +67,7 @@ fn run(args: &Args, live: &dyn Live) -> ExitCode {
             }
             Ok(())
         });
-        if let Err(error) = judged {
+        if let Err(error) = linted {
             eprintln!("error: {error}");
             return ExitCode::from(2);
         }

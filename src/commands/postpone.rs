@@ -32,7 +32,7 @@ pub fn main(args: &Args) -> ExitCode {
 
 fn postpone(args: &Args, termination_log: &Path) -> ExitCode {
     let file = args.metadata_dir.join(FILE);
-    let said = run(&file, args.local_days, Timestamp::now()).unwrap_or_else(|error| {
+    let summary = run(&file, args.local_days, Timestamp::now()).unwrap_or_else(|error| {
         // The file is never created: outside of a Pod there is none.
         let log = File::options().write(true).truncate(true).open(termination_log);
         if let Err(unreported) = log.and_then(|mut log| write!(log, "{FILE}: {error}")) {
@@ -41,7 +41,7 @@ fn postpone(args: &Args, termination_log: &Path) -> ExitCode {
         format!("left unchanged ({error}): if this member was down over midnight, Garage may delete objects that were written in \
          that time")
     });
-    println!("{}: {said}", file.display());
+    println!("{}: {summary}", file.display());
     ExitCode::SUCCESS
 }
 
@@ -116,8 +116,8 @@ mod tests {
         let before = fs::metadata(&file).unwrap();
         // What an interrupted start left.
         fs::write(file.with_extension("next"), "half").unwrap();
-        let said = run(&file, false, now()).unwrap();
-        assert!(said.contains("resumes after 2026-03-05"), "{said}");
+        let summary = run(&file, false, now()).unwrap();
+        assert!(summary.contains("resumes after 2026-03-05"), "{summary}");
         assert!(fs::read(&file).unwrap().ends_with(b"2026-03-05"));
         let after = fs::metadata(&file).unwrap();
         assert_eq!((after.mode(), after.uid(), after.gid()), (before.mode(), before.uid(), before.gid()));
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_as_expected_stays_and_garage_starts_all_the_same() {
+    fn an_unexpected_file_is_kept_and_garage_still_starts() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join(FILE);
         let long = vec![b'x'; 1 << 20];

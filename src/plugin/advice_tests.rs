@@ -15,7 +15,7 @@ use crate::cluster::Site;
 use crate::report::report;
 use crate::report::tests::{cluster, id, member};
 use crate::request::{self, Plan};
-use crate::verdict::judge;
+use crate::verdict::evaluate;
 use crate::{Failure, withdraw};
 
 const PLUGIN: &str = "kubectl holdfast ";
@@ -182,7 +182,7 @@ fn no_next_step_is_for_the_other_kind_of_member() {
 }
 
 #[test]
-fn each_next_step_names_the_way_on() {
+fn each_next_step_says_how_to_continue() {
     let new_claims = "replace-claims -n objects site-a n2 --new all";
     let mut wrong = Vec::new();
     for (kind, reason, words, is_wanted) in [
@@ -215,7 +215,7 @@ fn a_command_in_the_message_of_a_hold_is_completed() {
     let message = "run `kubectl holdfast hold --unverified`, or `kubectl holdfast verify`";
     let site = reporting(ON_CLAIMS, "NodeLocalOutOfService", "WaitingForHealth", message);
     let expected = "run `kubectl holdfast hold -n objects site-a n2 --unverified`, or `kubectl holdfast verify -n objects site-a`";
-    assert_eq!(judge(&site, Goal::Hold).message(), format!("WaitingForHealth: {expected}"));
+    assert_eq!(evaluate(&site, Goal::Hold).message(), format!("WaitingForHealth: {expected}"));
     assert_eq!(report(&site.cluster, &site.nodes).conditions[0].message, expected);
 }
 

@@ -261,7 +261,7 @@ impl Cluster {
                 return Err(Failure::error(what));
             }
         }
-        told(&site, &planned, dry_run)
+        print_result(&site, &planned, dry_run)
     }
 
     /// Whether the plan was written. It was not where the site changed since it was judged, which fails on the `last` attempt.
@@ -309,7 +309,7 @@ impl Cluster {
         match tokio::time::timeout(DEADLINE, call).await {
             Ok(Ok(value)) => Ok(value),
             Ok(Err(error)) => Err(explain(resource, name, &self.namespace, &error)),
-            Err(_) => Err(Failure::away(format!(
+            Err(_) => Err(Failure::unavailable(format!(
                 "the API server did not answer within {} s when asked for {resource}",
                 DEADLINE.as_secs()
             ))),
@@ -324,7 +324,7 @@ impl Cluster {
 }
 
 /// Says what a plan changed.
-fn told(site: &Site, plan: &Plan, dry_run: bool) -> Result<(), Failure> {
+fn print_result(site: &Site, plan: &Plan, dry_run: bool) -> Result<(), Failure> {
     let changes =
         [(plan.key, &plan.value)].into_iter().chain(plan.also.iter().map(|(key, value)| (*key, value)));
     let what: Vec<String> = changes
@@ -343,7 +343,10 @@ fn told(site: &Site, plan: &Plan, dry_run: bool) -> Result<(), Failure> {
 
 fn explain(resource: &str, name: &str, namespace: &str, error: &kube::Error) -> Failure {
     let kube::Error::Api(status) = error else {
-        return Failure::away(format!("the API server could not be queried for {resource}: {}", all(error)));
+        return Failure::unavailable(format!(
+            "the API server could not be queried for {resource}: {}",
+            all(error)
+        ));
     };
     let message = one_line(&status.message);
     match status.code {
@@ -360,7 +363,7 @@ fn explain(resource: &str, name: &str, namespace: &str, error: &kube::Error) -> 
         404 => Failure::error(format!("{message} in namespace {namespace:?}; {ELSEWHERE}")),
         409 => Failure::error(format!("{name} was changed by another client at the same time; run it again")),
         403 if message.contains("admission webhook") => Failure::with(code::ACT, message),
-        429 | 500.. => Failure::away(message),
+        429 | 500.. => Failure::unavailable(message),
         _ => Failure::error(message),
     }
 }
@@ -436,7 +439,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_became_another_plan_meanwhile_is_not_done() {
+    async fn a_plan_that_changed_meanwhile_is_not_applied() {
         let (cluster, writes) = busy(1);
         let changing = |site: &Site| {
             let version = site.cluster.metadata.resource_version.as_deref().unwrap();
@@ -457,7 +460,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_site_that_changes_meanwhile_is_judged_anew_and_not_for_ever() {
+    async fn a_site_that_changes_is_validated_again_a_limited_number_of_times() {
         for changes in [0, 1, ATTEMPTS - 1] {
             let (cluster, writes) = busy(changes);
             verify(&cluster).await.unwrap();
@@ -469,45 +472,48 @@ mod tests {
         assert_eq!(writes.load(Ordering::SeqCst), ATTEMPTS);
     }
 
-    fn said(code: u16, message: &str, name: &str) -> Failure {
+    fn failure_for(code: u16, message: &str, name: &str) -> Failure {
         let status = Status { code, message: message.to_owned(), ..Status::default() };
         explain("garageclusters", name, "objects", &kube::Error::Api(Box::new(status)))
     }
 
     #[test]
     fn missing_definitions_are_told_from_a_missing_object() {
-        let missing = said(404, "the server could not find the requested resource", "site-a");
+        let missing = failure_for(404, "the server could not find the requested resource", "site-a");
         assert!(missing.what.contains("install the CRDs"), "{}", missing.what);
-        let absent = said(404, "garageclusters \"site-a\" not found", "site-a");
-        let told =
+        let absent = failure_for(404, "garageclusters \"site-a\" not found", "site-a");
+        let expected =
             "garageclusters \"site-a\" not found in namespace \"objects\"; use -n NAMESPACE for another";
-        assert!(absent.what.starts_with(told), "{}", absent.what);
+        assert!(absent.what.starts_with(expected), "{}", absent.what);
         // The path itself is unknown: the group was never installed.
-        let bare = said(404, "404 page not found", "site-a");
+        let bare = failure_for(404, "404 page not found", "site-a");
         assert!(bare.what.contains("install the CRDs"), "{}", bare.what);
     }
 
     #[test]
-    fn an_api_server_that_does_not_answer_now_is_away_and_one_that_refuses_is_not() {
+    fn an_api_server_outage_is_distinguished_from_a_rejection() {
         for code in [429, 500, 503, 504] {
-            assert!(said(code, "etcdserver: leader changed", "site-a").away, "{code}");
+            assert!(failure_for(code, "etcdserver: leader changed", "site-a").unavailable, "{code}");
         }
         for code in [400, 401, 403, 404, 409] {
-            assert!(!said(code, "garageclusters \"site-a\"", "site-a").away, "{code}");
+            assert!(!failure_for(code, "garageclusters \"site-a\"", "site-a").unavailable, "{code}");
         }
         assert!(
             explain("garageclusters", "site-a", "objects", &kube::Error::LinesCodecMaxLineLengthExceeded)
-                .away
+                .unavailable
         );
     }
 
     #[test]
-    fn a_refusal_of_a_webhook_is_one_that_a_person_must_act_on() {
-        let refused =
-            said(403, "admission webhook \"x\" denied the request: V6 (one hold\n at a time)", "site-a");
+    fn a_webhook_rejection_needs_an_administrator() {
+        let refused = failure_for(
+            403,
+            "admission webhook \"x\" denied the request: V6 (one hold\n at a time)",
+            "site-a",
+        );
         assert_eq!(refused.code, code::ACT);
         assert!(!refused.what.contains('\n'));
-        assert_eq!(said(403, "garageclusters is forbidden", "site-a").code, code::ERROR);
-        assert!(said(409, "conflict", "site-a").what.contains("run it again"));
+        assert_eq!(failure_for(403, "garageclusters is forbidden", "site-a").code, code::ERROR);
+        assert!(failure_for(409, "conflict", "site-a").what.contains("run it again"));
     }
 }

@@ -53,7 +53,7 @@ impl<'a> Checker<'a> {
     /// For `wait`: a site that was read after its operator was checked. A check that cannot be made is a failure.
     pub async fn site(&mut self, name: &str) -> Result<Site, Failure> {
         let closed = |failure: Failure| {
-            if failure.away {
+            if failure.unavailable {
                 return failure;
             }
             Failure::error(format!("{}. To wait without this check, add --trust-status", unchecked(&failure)))
@@ -93,7 +93,7 @@ impl<'a> Checker<'a> {
                 State::Running => return Ok(None),
                 State::Absent(notice) => return Ok(Some(notice)),
                 State::Undecided if self.started.elapsed().saturating_sub(asked) > SLOW => {
-                    return Err(Failure::away(format!(
+                    return Err(Failure::unavailable(format!(
                         "the API server answers too slowly to follow Lease {name}"
                     )));
                 }
@@ -125,7 +125,7 @@ mod tests {
     use crate::operator::tests::{deployment, lease};
     use crate::report::tests::{cluster, member};
     use crate::style::Style;
-    use crate::wait::{self, Wish};
+    use crate::wait::{self, WaitOptions};
     use crate::{code, table};
 
     /// A site whose status says `DisruptionAllowed=True`.
@@ -168,8 +168,9 @@ mod tests {
     async fn waited(world: World, lease: Option<&str>, trust: bool) -> Result<(), Failure> {
         let api = api(world);
         let checker = (!trust).then(|| Checker::new(&api, lease.map(|lease| lease.parse().unwrap())));
-        let wish = Wish { goal: Goal::Next, timeout: Some(Duration::from_millis(1)), keep_waiting: false };
-        Box::pin(wait::run(&api, Some("site-a"), wish, checker)).await
+        let options =
+            WaitOptions { goal: Goal::Next, timeout: Some(Duration::from_millis(1)), keep_waiting: false };
+        Box::pin(wait::run(&api, Some("site-a"), options, checker)).await
     }
 
     async fn first_line(world: World) -> String {
@@ -191,10 +192,10 @@ mod tests {
         let world = World { operator_runs: false, ..HEALTHY };
         let (end, line) = tokio::join!(waited(world, None, false), first_line(world));
         let end = end.unwrap_err();
-        let said =
+        let console =
             "No operator is running: Lease system/ours has not been renewed since 1970-01-01T00:18:20Z";
-        assert!(end.code == code::TIMEOUT && end.what.contains(said), "{end:?}");
-        assert!(line.contains(said), "{line}");
+        assert!(end.code == code::TIMEOUT && end.what.contains(console), "{end:?}");
+        assert!(line.contains(console), "{line}");
         let elsewhere = waited(HEALTHY, Some("other/ours"), false).await.unwrap_err();
         assert!(elsewhere.what.contains("Lease other/ours does not exist"), "{elsewhere:?}");
     }

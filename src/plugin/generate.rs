@@ -21,7 +21,7 @@ pub fn proposals(words: &[String]) -> String {
             command = found.clone();
         }
     }
-    let said = |name: String, about: Option<&StyledStr>| {
+    let proposal = |name: String, about: Option<&StyledStr>| {
         let about = about.map(ToString::to_string).unwrap_or_default();
         format!("{name}\t{}", about.lines().next().unwrap_or_default())
     };
@@ -37,15 +37,15 @@ pub fn proposals(words: &[String]) -> String {
         Some(flag) => flag
             .get_possible_values()
             .iter()
-            .map(|value| said(value.get_name().to_owned(), value.get_help()))
+            .map(|value| proposal(value.get_name().to_owned(), value.get_help()))
             .collect(),
         None if last.starts_with('-') => command
             .get_arguments()
-            .filter_map(|argument| Some(said(format!("--{}", argument.get_long()?), argument.get_help())))
+            .filter_map(|argument| Some(proposal(format!("--{}", argument.get_long()?), argument.get_help())))
             .collect(),
         None => command
             .get_subcommands()
-            .map(|command| said(command.get_name().to_owned(), command.get_about()))
+            .map(|command| proposal(command.get_name().to_owned(), command.get_about()))
             .collect(),
     };
     lines.retain(|line| line.starts_with(last));

@@ -93,12 +93,12 @@ fn trouble(pod: &Pod) -> String {
         .find_map(|container| container.state)
         .unwrap_or_default();
     let of_conditions = status.conditions.into_iter().flatten().find_map(|condition| condition.message);
-    let said = state
+    let cause = state
         .terminated
         .and_then(|it| it.message)
         .or_else(|| state.waiting?.message)
         .or(status.message)
         .or(of_conditions);
-    let said = said.unwrap_or_else(|| "its status gives no reason".to_owned());
-    said.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.').to_owned()
+    let cause = cause.unwrap_or_else(|| "its status gives no reason".to_owned());
+    cause.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.').to_owned()
 }

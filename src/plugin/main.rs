@@ -44,7 +44,7 @@ pub struct Failure {
     /// The exit code.
     code: u8,
     /// The API server did not answer, or not now: it may come back.
-    away: bool,
+    unavailable: bool,
 }
 
 impl Failure {
@@ -54,13 +54,13 @@ impl Failure {
     }
 
     /// The API server did not answer.
-    pub fn away(what: impl Into<String>) -> Self {
-        Self { away: true, ..Self::error(what) }
+    pub fn unavailable(what: impl Into<String>) -> Self {
+        Self { unavailable: true, ..Self::error(what) }
     }
 
     /// With an exit code of its own.
     pub fn with(code: u8, what: impl Into<String>) -> Self {
-        Self { what: what.into(), code, away: false }
+        Self { what: what.into(), code, unavailable: false }
     }
 }
 
@@ -130,8 +130,13 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
         }
         Command::Wait { cluster, goal, timeout, keep_waiting, operator, trust_status } => {
             let checker = (!trust_status).then(|| freshness::Checker::new(&api, operator.lease));
-            Box::pin(wait::run(&api, cluster.as_deref(), wait::Wish { goal, timeout, keep_waiting }, checker))
-                .await
+            Box::pin(wait::run(
+                &api,
+                cluster.as_deref(),
+                wait::WaitOptions { goal, timeout, keep_waiting },
+                checker,
+            ))
+            .await
         }
         Command::Hold { cluster, member, unverified, yes, dry_run } => {
             let plan = if unverified { request::hold_unverified } else { request::hold };

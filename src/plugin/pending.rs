@@ -51,7 +51,7 @@ pub fn proof_is_pending(cluster: &GarageCluster) -> bool {
 }
 
 /// Whether the hold in status is the one that the annotation asks for.
-pub fn hold_stands(cluster: &GarageCluster) -> bool {
+pub fn is_hold_requested(cluster: &GarageCluster) -> bool {
     cluster.service().is_some_and(|s| {
         s.is_hold() && cluster.annotation(key::OUT_OF_SERVICE).is_some_and(|asked| asked == s.member())
     })
@@ -74,7 +74,7 @@ pub fn pending(cluster: &GarageCluster) -> Vec<Pending> {
     {
         out.push(Pending { request: Asked::Hold, member: asked.to_owned() });
     }
-    let held = service.filter(|s| s.is_off() && !hold_stands(cluster));
+    let held = service.filter(|s| s.is_off() && !is_hold_requested(cluster));
     out.extend(held.map(|s| Pending { request: Asked::Release, member: s.member() }));
     if let Some(Ok(asked)) = cluster.annotation(key::REPLACE_IDENTITY).map(str::parse::<ReplaceRequest>)
         && !is_spent(cluster, key::REPLACE_IDENTITY)
@@ -97,7 +97,7 @@ fn hold_is_answered(cluster: &GarageCluster, asked: &str) -> bool {
         .node_local_service
         .as_ref()
         .is_none_or(|s| matches!(s.phase, ServicePhase::Restoring | ServicePhase::InService));
-    hold_stands(cluster) && !over
+    is_hold_requested(cluster) && !over
 }
 
 /// Whether a record is the one of this replacement. While it waits it names no identity yet.
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_request_is_pending_until_it_is_refused() {
+    fn a_malformed_request_is_pending_until_it_is_refused() {
         let annotations = json!({HOLD: "fast/"});
         let with = |reason: &str| {
             let conditions = json!([{"type": "NodeLocalOutOfService", "status": "False", "reason": reason, "message": "m",
@@ -155,8 +155,8 @@ mod tests {
     #[test]
     fn what_is_spent_is_not_pending() {
         let replace = format!("fast/kn-2/{}", id(2));
-        let stands = json!({HOLD: "fast/kn-1", REPLACE: replace});
-        let count = |spent: Value| pending(&cluster(&stands, &json!({ "spentRequests": spent }))).len();
+        let requested = json!({HOLD: "fast/kn-1", REPLACE: replace});
+        let count = |spent: Value| pending(&cluster(&requested, &json!({ "spentRequests": spent }))).len();
         assert_eq!(count(json!({"outOfService": "fast/kn-1", "completedReplacement": replace})), 0);
         assert_eq!(count(json!({"outOfService": "fast/kn-3"})), 2);
     }

@@ -167,16 +167,16 @@ fn withdraw(site: &Site, node: &GarageNode) -> Result<Plan, Failure> {
 /// The result of an earlier removal never answers a request that stands now.
 pub fn verdict(site: &Site) -> Verdict {
     let cluster = &site.cluster;
-    let said = condition(cluster, ConditionType::MemberRemoved);
+    let reported = condition(cluster, ConditionType::MemberRemoved);
     let requests = removal::requests(cluster, site.members());
     let is_answered = cluster.removal().is_some_and(|it| {
         it.phase == RemovalPhase::Waiting && requests.iter().any(|node| node.name_any() == it.garage_node)
     });
-    match said {
-        _ if is_answered || cluster.removal_under_way().is_some() => not_yet(site, said),
+    match reported {
+        _ if is_answered || cluster.removal_under_way().is_some() => not_yet(site, reported),
         _ if !requests.is_empty() => Verdict::Waiting("the operator has not seen the request yet".to_owned()),
-        Some(said) if said.status == "True" => Verdict::Reached(words(said)),
-        Some(said) => Verdict::Nothing(words(said)),
+        Some(reported) if reported.status == "True" => Verdict::Reached(words(reported)),
+        Some(reported) => Verdict::Nothing(words(reported)),
         None => not_requested(site, "removal", "remove"),
     }
 }

@@ -17,7 +17,7 @@ use crate::machines::PERMISSIONS;
 use crate::next;
 use crate::nodes::{Member, Node};
 use crate::notice::{Notice, Reason};
-use crate::pending::{Pending, hold_stands, pending, proof_is_pending};
+use crate::pending::{Pending, is_hold_requested, pending, proof_is_pending};
 
 /// A GarageCluster with its GarageNodes.
 #[derive(Debug, Clone, Serialize)]
@@ -135,7 +135,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         own.filter_map(|n| Some((n.member()?.to_string(), n.status.as_ref()?.snapshots.clone()?))).collect();
     let pending = pending(cluster);
     let mut service = status.node_local_service;
-    if !hold_stands(cluster) {
+    if !is_hold_requested(cluster) {
         // Whoever reads it here must not take an older answer for one to what is asked now.
         if let Some(service) = &mut service {
             service.safe_since = None;
@@ -244,7 +244,7 @@ fn condition(
 ) -> Condition {
     let outdated = c.status == "True"
         && c.type_ == ConditionType::NodeLocalOutOfService.as_str()
-        && !hold_stands(cluster);
+        && !is_hold_requested(cluster);
     let known = explain(&c.type_, &c.reason).filter(|e| e.status == c.status);
     let weight = if outdated { Some(Urgency::Waiting) } else { known.map(|e| e.urgency) };
     let step = known.filter(|e| e.next != "Nothing.").map(|e| next::step(e, c, cluster, nodes));

@@ -381,15 +381,18 @@ pub fn plan(site: &Site, change: Change, means: String, then: String) -> Result<
     let verdict =
         validate::validate(&request, &Lookup { members: Fact::Known(members), ..Lookup::default() });
     if let Some(refusal) = verdict.refusal {
-        let standing = standing(site.cluster.service());
-        let way_on = if refusal.rule == Rule::V2 { way_past_the_other(site, key) } else { String::new() };
-        return Err(Failure::with(code::ACT, format!("refused by {}{standing}{way_on}", refusal.message)));
+        let in_progress = in_progress(site.cluster.service());
+        let next_step = if refusal.rule == Rule::V2 { conflict_advice(site, key) } else { String::new() };
+        return Err(Failure::with(
+            code::ACT,
+            format!("refused by {}{in_progress}{next_step}", refusal.message),
+        ));
     }
     Ok(Plan { key, value, also, means, then, warnings: verdict.warnings, cost: "" })
 }
 
 /// The command that removes the replacement in the way of a hold, or the hold in the way of a replacement.
-fn way_past_the_other(site: &Site, asked: &str) -> String {
+fn conflict_advice(site: &Site, asked: &str) -> String {
     let arguments = site.arguments();
     if asked == key::REPLACE_IDENTITY {
         return format!("; end the hold with `kubectl holdfast release{arguments}`");
@@ -403,7 +406,7 @@ fn way_past_the_other(site: &Site, asked: &str) -> String {
 }
 
 /// What is under way, after a refusal.
-fn standing(service: Option<&NodeLocalService>) -> String {
+fn in_progress(service: Option<&NodeLocalService>) -> String {
     service.map_or_else(String::new, |s| {
         format!(" (status: {:?} of {} is in phase {:?})", s.operation, s.member(), s.phase)
     })
@@ -457,7 +460,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_member_is_named_by_its_identity_and_the_release_takes_both_away() {
+    fn a_broken_member_is_named_by_its_identity_and_the_release_removes_both_annotations() {
         let plan = hold_unverified(&plain(), "kn-2").unwrap();
         let annotations = json!({key::OUT_OF_SERVICE: "fast/kn-2", key::ACKNOWLEDGE_UNVERIFIED: id(2)});
         assert_eq!(patch(&plain(), &plan)["metadata"]["annotations"], annotations);
@@ -485,7 +488,7 @@ mod tests {
 
     /// The next disk can be serviced by the plugin alone: admission refuses a hold beside the last one's request.
     #[test]
-    fn a_hold_takes_the_request_of_a_completed_replacement_away_and_no_other() {
+    fn a_hold_removes_the_request_of_a_completed_replacement_and_no_other() {
         let after = |phase: &str, old: u8| {
             site(
                 &json!({key::REPLACE_IDENTITY: format!("fast/kn-3/{}", id(3))}),
@@ -520,17 +523,17 @@ mod tests {
 
     #[test]
     fn a_hold_that_came_with_the_manifest_is_not_asked_for_in_vain() {
-        let stands = site(
+        let with_request = site(
             &json!({key::OUT_OF_SERVICE: "fast/kn-1"}),
             &json!({"spentRequests": {"outOfService": "fast/kn-1"}}),
         );
-        let refused = hold(&stands, "kn-1").unwrap_err();
+        let refused = hold(&with_request, "kn-1").unwrap_err();
         assert!(
             refused.code == code::ACT && refused.what.contains("remove the annotation"),
             "{}",
             refused.what
         );
-        assert!(hold(&stands, "kn-2").is_ok());
+        assert!(hold(&with_request, "kn-2").is_ok());
     }
 
     #[test]

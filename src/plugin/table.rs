@@ -35,8 +35,8 @@ pub fn show(
             .map(|reports| to_yaml(&reports))
             .map_err(|error| Failure::error(format!("the status could not be written as YAML: {error}"))),
         None => Ok(match reports.as_slice() {
-            [one] => whole(one, style, now),
-            many if named => many.iter().map(|r| whole(r, style, now)).collect(),
+            [one] => details(one, style, now),
+            many if named => many.iter().map(|r| details(r, style, now)).collect(),
             many => summary(many, style),
         }),
     }
@@ -85,7 +85,7 @@ fn service_cell(r: &Report) -> Cell {
 }
 
 /// Everything about one site.
-pub fn whole(r: &Report, style: Style, now: Timestamp) -> String {
+pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
     let ago = |t: holdfast_crds::status::Time| span(now.as_second() - t.as_second());
     let mut out = notices(r, style);
     let mut head = style.heading(&format!("{}/{}", r.namespace, r.name));
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn one_site_is_shown_whole_without_colour_when_nobody_looks() {
+    fn one_site_is_shown_in_detail_and_without_colour_outside_a_terminal() {
         let text = show(&[site(&json!({}), &proving())], None, false, Style::PLAIN, now()).unwrap();
         let expected = "\
 objects/site-a  Running  layout 4  Garage v2.5.0
@@ -277,7 +277,7 @@ Foreign=True Whatever (4m5s)
     }
 
     #[test]
-    fn a_hold_that_nobody_looked_at_is_shown_as_requested_and_never_as_safe() {
+    fn a_pending_hold_is_shown_as_requested_and_never_as_safe() {
         let asked = json!({"garage.rajsingh.info/node-local-out-of-service": "fast/kn-2"});
         let text = show(&[site(&asked, &proving())], None, false, Style::PLAIN, now()).unwrap();
         let line = "request  do not touch the disk: hold of fast/kn-2 is requested, and the operator has not processed it yet\n";

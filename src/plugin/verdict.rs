@@ -34,7 +34,7 @@ impl Verdict {
 }
 
 /// Judges one look.
-pub fn judge(site: &Site, goal: Goal) -> Verdict {
+pub fn evaluate(site: &Site, goal: Goal) -> Verdict {
     let cluster = &site.cluster;
     for bad in [ConditionType::AnotherController, ConditionType::StatusPruned] {
         if let Some(c) = condition(cluster, bad).filter(|c| c.status == "True") {
@@ -66,12 +66,12 @@ pub fn not_yet(site: &Site, c: Option<&Condition>) -> Verdict {
     let Some(c) = c else {
         return Verdict::Waiting("the operator has not reconciled this site yet".to_owned());
     };
-    let said = words(&Condition { message: crate::next::message(c, &site.cluster), ..c.clone() });
+    let text = words(&Condition { message: crate::next::message(c, &site.cluster), ..c.clone() });
     match explain(&c.type_, &c.reason) {
         Some(e) if e.urgency == Urgency::Act => {
-            Verdict::Act(format!("{said}; next: {}", crate::next::step(e, c, &site.cluster, &site.nodes)))
+            Verdict::Act(format!("{text}; next: {}", crate::next::step(e, c, &site.cluster, &site.nodes)))
         }
-        _ => Verdict::Waiting(said),
+        _ => Verdict::Waiting(text),
     }
 }
 
@@ -85,7 +85,7 @@ pub fn not_requested(site: &Site, what: &str, command: &str) -> Verdict {
 
 /// Ends the wait if the returning member is still down and the pools report a fault that an administrator must fix, such as a missing
 /// marker file. A machine that is still booting is waited for.
-fn kept_away(site: &Site, service: &NodeLocalService) -> Option<Verdict> {
+fn blocked_return(site: &Site, service: &NodeLocalService) -> Option<Verdict> {
     let pair = service.pair()?;
     let node = site.members().find(|node| node.member().as_ref() == Some(&pair));
     if node.and_then(|node| node.status.as_ref()).is_some_and(|status| status.connected) {
@@ -155,7 +155,7 @@ fn release(site: &Site) -> Verdict {
                 Verdict::Waiting("the operator has not seen the release yet".to_owned())
             }
             c => match not_yet(site, c) {
-                Verdict::Waiting(message) => kept_away(site, s).unwrap_or(Verdict::Waiting(message)),
+                Verdict::Waiting(message) => blocked_return(site, s).unwrap_or(Verdict::Waiting(message)),
                 verdict => verdict,
             },
         },
@@ -211,8 +211,8 @@ mod tests {
     use super::*;
     use crate::report::tests::{cluster, id, member, service};
 
-    fn judge(cluster: &GarageCluster, goal: Goal) -> Verdict {
-        super::judge(&Site::new(cluster.clone(), Vec::new()), goal)
+    fn evaluate(cluster: &GarageCluster, goal: Goal) -> Verdict {
+        super::evaluate(&Site::new(cluster.clone(), Vec::new()), goal)
     }
 
     fn with(annotations: &Value, kind: &str, status: &str, reason: &str, rest: Value) -> GarageCluster {
@@ -223,11 +223,11 @@ mod tests {
     }
 
     fn replicated(status: &str, reason: &str) -> Verdict {
-        judge(&with(&json!({}), "FullyReplicated", status, reason, json!({})), Goal::Redundancy)
+        evaluate(&with(&json!({}), "FullyReplicated", status, reason, json!({})), Goal::Redundancy)
     }
 
     #[test]
-    fn redundancy_is_reached_by_true_alone() {
+    fn redundancy_is_reached_only_when_the_condition_is_true() {
         assert_eq!(replicated("True", "Verified"), Verdict::Reached("Verified: m".into()));
         assert_eq!(replicated("True", "VerifiedLocal"), Verdict::Reached("VerifiedLocal: m".into()));
         assert!(matches!(replicated("Unknown", "NotVerified"), Verdict::Nothing(_)));
@@ -240,17 +240,17 @@ mod tests {
     }
 
     #[test]
-    fn an_old_truth_is_not_the_answer_to_a_new_request() {
+    fn an_outdated_true_condition_does_not_answer_a_new_request() {
         let asked = json!({key::VERIFY_REDUNDANCY: "two"});
         let old = json!({"redundancy": {"verification": {"phase": "Verified", "requestToken": "one"}}});
         let seen = json!({"redundancy": {"verification": {"phase": "Verified", "requestToken": "two"}}});
-        let judged =
-            |rest| judge(&with(&asked, "FullyReplicated", "True", "Verified", rest), Goal::Redundancy);
-        assert!(matches!(judged(old), Verdict::Waiting(_)));
-        assert!(matches!(judged(seen), Verdict::Reached(_)));
+        let evaluated =
+            |rest| evaluate(&with(&asked, "FullyReplicated", "True", "Verified", rest), Goal::Redundancy);
+        assert!(matches!(evaluated(old), Verdict::Waiting(_)));
+        assert!(matches!(evaluated(seen), Verdict::Reached(_)));
         // Nothing is recorded of a request there, ever.
         let unset = with(&asked, "FullyReplicated", "Unknown", "SiteRoleUnset", json!({}));
-        assert!(matches!(judge(&unset, Goal::Redundancy), Verdict::Act(_)));
+        assert!(matches!(evaluate(&unset, Goal::Redundancy), Verdict::Act(_)));
     }
 
     #[test]
@@ -258,7 +258,7 @@ mod tests {
         for (kind, reason) in [("AnotherController", "StatusContested"), ("StatusPruned", "FieldNotStored")] {
             for goal in [Goal::Redundancy, Goal::Hold, Goal::Release, Goal::Replacement, Goal::Next] {
                 let cluster = with(&json!({}), kind, "True", reason, json!({}));
-                assert!(matches!(judge(&cluster, goal), Verdict::Act(_)), "{kind} {goal:?}");
+                assert!(matches!(evaluate(&cluster, goal), Verdict::Act(_)), "{kind} {goal:?}");
             }
         }
     }
@@ -267,29 +267,29 @@ mod tests {
     fn a_hold_is_reached_only_for_the_pair_that_was_asked_for() {
         let service = |node: &str| json!({"nodeLocalService": {"pool": "fast", "kubernetesNode": node, "operation": "OutOfService", "phase": "OutOfService"}});
         let asked = json!({key::OUT_OF_SERVICE: "fast/kn-1"});
-        let judged = |node, status, reason| {
-            judge(&with(&asked, "NodeLocalOutOfService", status, reason, service(node)), Goal::Hold)
+        let evaluated = |node, status, reason| {
+            evaluate(&with(&asked, "NodeLocalOutOfService", status, reason, service(node)), Goal::Hold)
         };
-        assert!(matches!(judged("kn-1", "True", "SafeToService"), Verdict::Reached(_)));
-        assert!(matches!(judged("kn-2", "True", "SafeToService"), Verdict::Waiting(_)));
-        assert!(matches!(judged("kn-1", "False", "WaitingForProof"), Verdict::Waiting(_)));
-        assert!(matches!(judged("kn-1", "False", "Refused"), Verdict::Act(_)));
-        assert!(matches!(judge(&cluster(&json!({}), &json!({})), Goal::Hold), Verdict::Nothing(_)));
+        assert!(matches!(evaluated("kn-1", "True", "SafeToService"), Verdict::Reached(_)));
+        assert!(matches!(evaluated("kn-2", "True", "SafeToService"), Verdict::Waiting(_)));
+        assert!(matches!(evaluated("kn-1", "False", "WaitingForProof"), Verdict::Waiting(_)));
+        assert!(matches!(evaluated("kn-1", "False", "Refused"), Verdict::Act(_)));
+        assert!(matches!(evaluate(&cluster(&json!({}), &json!({})), Goal::Hold), Verdict::Nothing(_)));
     }
 
     #[test]
     fn a_release_is_reached_when_the_member_is_back() {
         let at = |phase: &str, status: &str, reason: &str| {
             let rest = json!({"nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-1", "operation": "OutOfService", "phase": phase}});
-            judge(&with(&json!({}), "NodeLocalOutOfService", status, reason, rest), Goal::Release)
+            evaluate(&with(&json!({}), "NodeLocalOutOfService", status, reason, rest), Goal::Release)
         };
         assert!(matches!(at("OutOfService", "True", "SafeToService"), Verdict::Waiting(_)));
         assert!(matches!(at("Restoring", "False", "Restoring"), Verdict::Waiting(_)));
         assert!(matches!(at("Restoring", "False", "DifferentIdentity"), Verdict::Act(_)));
         assert!(matches!(at("InService", "False", "InService"), Verdict::Reached(_)));
-        assert!(matches!(judge(&cluster(&json!({}), &json!({})), Goal::Release), Verdict::Reached(_)));
+        assert!(matches!(evaluate(&cluster(&json!({}), &json!({})), Goal::Release), Verdict::Reached(_)));
         let held = cluster(&json!({key::OUT_OF_SERVICE: "fast/kn-1"}), &json!({}));
-        assert!(matches!(judge(&held, Goal::Release), Verdict::Nothing(_)));
+        assert!(matches!(evaluate(&held, Goal::Release), Verdict::Nothing(_)));
     }
 
     #[test]
@@ -309,13 +309,16 @@ mod tests {
                 node.status.as_mut().unwrap().connected = n != down;
                 node
             };
-            super::judge(&Site::new(cluster(&json!({}), &status), [1, 2, 10].map(node).into()), Goal::Release)
+            super::evaluate(
+                &Site::new(cluster(&json!({}), &status), [1, 2, 10].map(node).into()),
+                Goal::Release,
+            )
         };
         let waiting = Verdict::Waiting("Restoring: it returns".into());
         // The verdict is the same whichever member the message names.
         for message in ["fast/kn-1: no marker", "fast/kn-2: no marker", "no marker"] {
-            let Verdict::Act(said) = at(1, "MarkerMissing", message) else { panic!("waits: {message}") };
-            assert!(said.starts_with(&format!("MarkerMissing: {message}; next: Mount")), "{said}");
+            let Verdict::Act(text) = at(1, "MarkerMissing", message) else { panic!("waits: {message}") };
+            assert!(text.starts_with(&format!("MarkerMissing: {message}; next: Mount")), "{text}");
             for other in [2, 10] {
                 assert_eq!(at(other, "MarkerMissing", message), waiting);
             }
@@ -328,19 +331,19 @@ mod tests {
 
     #[test]
     fn the_next_machine_is_waited_for_until_it_may_go_and_not_where_none_ever_may() {
-        let judged = |status: &str, reason: &str| {
+        let evaluated = |status: &str, reason: &str| {
             let mut site = with(&json!({}), "DisruptionAllowed", status, reason, json!({}));
             site.spec.storage = Some(holdfast_crds::v1beta2::StorageTier::default());
-            judge(&site, Goal::Next)
+            evaluate(&site, Goal::Next)
         };
-        assert_eq!(judged("True", "AllCaughtUp"), Verdict::Reached("AllCaughtUp: m".into()));
+        assert_eq!(evaluated("True", "AllCaughtUp"), Verdict::Reached("AllCaughtUp: m".into()));
         for (status, reason) in [("False", "NodeAway"), ("False", "CatchingUp"), ("Unknown", "NotObserved")] {
-            assert!(matches!(judged(status, reason), Verdict::Waiting(_)), "{reason}");
+            assert!(matches!(evaluated(status, reason), Verdict::Waiting(_)), "{reason}");
         }
-        assert!(matches!(judged("False", "NoSpareNode"), Verdict::Nothing(_)));
+        assert!(matches!(evaluated("False", "NoSpareNode"), Verdict::Nothing(_)));
         let mut handle = with(&json!({}), "DisruptionAllowed", "True", "AllCaughtUp", json!({}));
         handle.spec.storage = None;
-        assert!(matches!(judge(&handle, Goal::Next), Verdict::Nothing(_)));
+        assert!(matches!(evaluate(&handle, Goal::Next), Verdict::Nothing(_)));
     }
 
     #[test]
@@ -349,7 +352,7 @@ mod tests {
         let at = |old: u8, phase: &str, status: &str, reason: &str| {
             let rest = json!({"nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-1", "operation": "ReplaceIdentity",
                 "phase": phase, "replacement": {"oldNodeId": id(old)}}});
-            judge(&with(&asked, "NodeLocalIdentityReplaced", status, reason, rest), Goal::Replacement)
+            evaluate(&with(&asked, "NodeLocalIdentityReplaced", status, reason, rest), Goal::Replacement)
         };
         assert!(matches!(at(1, "Completed", "True", "Replaced"), Verdict::Reached(_)));
         assert!(matches!(at(2, "Completed", "True", "Replaced"), Verdict::Waiting(_)));
@@ -358,10 +361,10 @@ mod tests {
         let waits = json!({"nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-1",
             "operation": "ReplaceIdentity", "phase": "Waiting"}});
         let waits = with(&asked, "NodeLocalIdentityReplaced", "False", "WaitingForNewProcess", waits);
-        let (Verdict::Act(message) | Verdict::Waiting(message)) = judge(&waits, Goal::Replacement) else {
+        let (Verdict::Act(message) | Verdict::Waiting(message)) = evaluate(&waits, Goal::Replacement) else {
             panic!("ended")
         };
         assert!(message.contains("WaitingForNewProcess"), "{message}");
-        assert!(matches!(judge(&cluster(&json!({}), &json!({})), Goal::Replacement), Verdict::Nothing(_)));
+        assert!(matches!(evaluate(&cluster(&json!({}), &json!({})), Goal::Replacement), Verdict::Nothing(_)));
     }
 }

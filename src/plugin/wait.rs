@@ -11,19 +11,19 @@ use crate::refill::Refill;
 use crate::report::report;
 use crate::screen::{self, Screen};
 use crate::style::{Style, span};
-use crate::verdict::{Verdict, judge};
+use crate::verdict::{Verdict, evaluate};
 use crate::{Failure, code, print};
 
 /// Between two looks.
-const EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// A bad end must stand this long: what is in status may still be about the request before.
-const SURE: Duration = Duration::from_secs(8);
+const FAILURE_GRACE: Duration = Duration::from_secs(8);
 /// So long an API server that does not answer is borne where no `--timeout` says how long.
-const AWAY: Duration = Duration::from_secs(120);
+const MAX_OUTAGE: Duration = Duration::from_secs(120);
 
 /// What ends a wait well or badly, and when.
 #[derive(Debug, Clone, Copy)]
-pub struct Wish {
+pub struct WaitOptions {
     /// What is waited for.
     pub goal: Goal,
     /// Longest wait; absent: no end.
@@ -36,7 +36,7 @@ pub struct Wish {
 pub async fn run(
     api: &Cluster,
     name: Option<&str>,
-    wish: Wish,
+    options: WaitOptions,
     mut checker: Option<Checker<'_>>,
 ) -> Result<(), Failure> {
     if checker.is_none() {
@@ -49,14 +49,14 @@ pub async fn run(
         None => api.only().await?,
     };
     let started = Instant::now();
-    let mut watch = Watch::new(wish);
+    let mut watch = Watch::new(options);
     let mut screen = Screen::new();
     loop {
         let site = match &mut checker {
             Some(checker) => Box::pin(checker.site(&name)).await,
             None => Box::pin(api.site(&name)).await,
         };
-        let end = look(&mut watch, &mut screen, site, started.elapsed());
+        let end = poll(&mut watch, &mut screen, site, started.elapsed());
         let now = started.elapsed();
         if let Some(end) = end.or_else(|| watch.out_of_time(&api.full_name(&name), now)) {
             screen.clear();
@@ -67,7 +67,7 @@ pub async fn run(
 }
 
 /// One look: shows it, and answers the end, if it is one.
-fn look(
+fn poll(
     watch: &mut Watch,
     screen: &mut Screen,
     site: Result<Site, Failure>,
@@ -75,31 +75,31 @@ fn look(
 ) -> Option<Result<String, Failure>> {
     match site {
         Ok(site) => {
-            screen.say(watch.is_back());
+            screen.say(watch.recovery_notice());
             // An operator comes back after a reboot and updates the status, so a stale one is waited out.
             let verdict = match site.notices.iter().find(|notice| notice.is_stale()) {
                 Some(stale) => Verdict::Waiting(stale.message.clone()),
-                None => judge(&site, watch.wish.goal),
+                None => evaluate(&site, watch.options.goal),
             };
             let redundancy = site.cluster.status.as_ref().and_then(|status| status.redundancy.as_ref());
             if let Some(status) =
-                redundancy.filter(|_| matches!(watch.wish.goal, Goal::Redundancy | Goal::Next))
+                redundancy.filter(|_| matches!(watch.options.goal, Goal::Redundancy | Goal::Next))
             {
                 watch.refill.observe(status, &report(&site.cluster, &site.nodes).nodes);
             }
             // What may be the end is said once, by the end itself.
             if !watch.may_end(&verdict) || screen.live {
                 let (style, live) = (screen.style, screen.live);
-                let picture = picture(&site, watch.wish.goal, &verdict, style, live, Timestamp::now());
+                let picture = picture(&site, watch.options.goal, &verdict, style, live, Timestamp::now());
                 watch.refill.progress.show(screen, picture, Timestamp::now().as_second());
             }
             watch.answered(&site.name(), verdict, now)
         }
         Err(failure) => {
-            let away = failure.away.then(|| watch.is_away(&failure)).flatten();
+            let unavailable = failure.unavailable.then(|| watch.outage_notice(&failure)).flatten();
             let end = watch.failed(failure, now);
             if end.is_none() {
-                screen.say(away);
+                screen.say(unavailable);
             }
             end
         }
@@ -109,28 +109,35 @@ fn look(
 /// What a wait remembers of its looks. Times are since its begin.
 #[derive(Debug)]
 struct Watch {
-    wish: Wish,
+    options: WaitOptions,
     /// When the API server last answered.
     answered: Option<Duration>,
     /// A bad end, and since when it stands.
     bad: Option<(Verdict, Duration)>,
     /// It was said that the API server is away.
-    away: bool,
+    unavailable: bool,
     /// What the last look said.
     last: String,
     refill: Refill,
 }
 
 impl Watch {
-    fn new(wish: Wish) -> Self {
-        Self { wish, answered: None, bad: None, away: false, last: String::new(), refill: Refill::default() }
+    fn new(options: WaitOptions) -> Self {
+        Self {
+            options,
+            answered: None,
+            bad: None,
+            unavailable: false,
+            last: String::new(),
+            refill: Refill::default(),
+        }
     }
 
     /// Whether a verdict ends the wait, now or when it stands for long enough.
     const fn may_end(&self, verdict: &Verdict) -> bool {
         match verdict {
             Verdict::Reached(_) | Verdict::Nothing(_) => true,
-            Verdict::Act(_) => !self.wish.keep_waiting,
+            Verdict::Act(_) => !self.options.keep_waiting,
             Verdict::Waiting(_) => false,
         }
     }
@@ -151,7 +158,7 @@ impl Watch {
             }
         };
         let since = self.bad.as_ref().filter(|(v, _)| *v == verdict).map_or(now, |(_, at)| *at);
-        let end = (now.saturating_sub(since) >= SURE)
+        let end = (now.saturating_sub(since) >= FAILURE_GRACE)
             .then(|| Err(Failure::with(code, format!("{name}: {}", verdict.message()))));
         self.bad = Some((verdict, since));
         end
@@ -163,8 +170,8 @@ impl Watch {
     /// has said how long that may take. The first look ends at once: it shows a wrong address.
     fn failed(&mut self, failure: Failure, now: Duration) -> Option<Result<String, Failure>> {
         let since = self.answered.map(|at| now.saturating_sub(at));
-        let until_the_timeout = failure.away && self.wish.timeout.is_some();
-        if since.is_none_or(|since| !until_the_timeout && since > AWAY) {
+        let until_the_timeout = failure.unavailable && self.options.timeout.is_some();
+        if since.is_none_or(|since| !until_the_timeout && since > MAX_OUTAGE) {
             return Some(Err(failure));
         }
         self.last = failure.what;
@@ -172,25 +179,25 @@ impl Watch {
     }
 
     /// That the API server went away, where that was not said yet.
-    fn is_away(&mut self, failure: &Failure) -> Option<String> {
-        if std::mem::replace(&mut self.away, true) {
+    fn outage_notice(&mut self, failure: &Failure) -> Option<String> {
+        if std::mem::replace(&mut self.unavailable, true) {
             return None;
         }
-        let until = match self.wish.timeout {
+        let until = match self.options.timeout {
             Some(_) => "until --timeout expires".to_owned(),
-            None => format!("for {}", span(i64::try_from(AWAY.as_secs()).unwrap_or(i64::MAX))),
+            None => format!("for {}", span(i64::try_from(MAX_OUTAGE.as_secs()).unwrap_or(i64::MAX))),
         };
         Some(format!("the API server is unavailable ({}); retrying {until}", failure.what))
     }
 
     /// That the API server is back, where it was said that it is away.
-    fn is_back(&mut self) -> Option<String> {
-        std::mem::take(&mut self.away).then(|| "the API server is back".to_owned())
+    fn recovery_notice(&mut self) -> Option<String> {
+        std::mem::take(&mut self.unavailable).then(|| "the API server is back".to_owned())
     }
 
     /// The end by `--timeout`.
     fn out_of_time(&self, name: &str, now: Duration) -> Option<Result<String, Failure>> {
-        self.wish.timeout.filter(|timeout| now >= *timeout)?;
+        self.options.timeout.filter(|timeout| now >= *timeout)?;
         let waited = span(i64::try_from(now.as_secs()).unwrap_or(i64::MAX));
         let what = format!("{name}: timed out after {waited}: {}", self.last);
         Some(Err(Failure::with(code::TIMEOUT, what)))
@@ -198,7 +205,7 @@ impl Watch {
 
     /// Until the next look.
     fn pause(&self, now: Duration) -> Duration {
-        self.wish.timeout.map_or(EVERY, |timeout| timeout.saturating_sub(now).min(EVERY))
+        self.options.timeout.map_or(POLL_INTERVAL, |timeout| timeout.saturating_sub(now).min(POLL_INTERVAL))
     }
 }
 
@@ -222,7 +229,11 @@ mod tests {
     use crate::report::tests::{cluster, member, proving};
 
     fn watch(timeout: Option<u64>, keep_waiting: bool) -> Watch {
-        Watch::new(Wish { goal: Goal::Redundancy, timeout: timeout.map(Duration::from_secs), keep_waiting })
+        Watch::new(WaitOptions {
+            goal: Goal::Redundancy,
+            timeout: timeout.map(Duration::from_secs),
+            keep_waiting,
+        })
     }
 
     const fn after(seconds: u64) -> Duration {
@@ -230,11 +241,11 @@ mod tests {
     }
 
     #[test]
-    fn an_api_server_that_is_away_is_waited_for_until_the_timeout() {
+    fn an_unavailable_api_server_is_retried_until_the_timeout() {
         let mut watch = watch(Some(3600), false);
         assert!(watch.answered("site", Verdict::Waiting("m".into()), after(0)).is_none());
         for second in [2, 121, 600, 3599] {
-            let end = watch.failed(Failure::away("connection refused"), after(second));
+            let end = watch.failed(Failure::unavailable("connection refused"), after(second));
             assert!(end.is_none(), "{second}: {end:?}");
             assert!(watch.out_of_time("site", after(second)).is_none(), "{second}");
         }
@@ -244,17 +255,17 @@ mod tests {
     }
 
     #[test]
-    fn without_a_timeout_it_is_borne_for_two_minutes_since_the_last_answer() {
+    fn without_a_timeout_an_outage_is_tolerated_for_two_minutes() {
         let mut watch = watch(None, false);
         assert!(watch.answered("site", Verdict::Waiting("m".into()), after(1000)).is_none());
-        assert!(watch.failed(Failure::away("refused"), after(1120)).is_none());
-        let end = watch.failed(Failure::away("refused"), after(1121)).unwrap().unwrap_err();
+        assert!(watch.failed(Failure::unavailable("refused"), after(1120)).is_none());
+        let end = watch.failed(Failure::unavailable("refused"), after(1121)).unwrap().unwrap_err();
         assert_eq!((end.code, end.what.as_str()), (code::ERROR, "refused"));
     }
 
     #[test]
-    fn what_is_not_there_does_not_come_by_waiting() {
-        let first = watch(Some(3600), false).failed(Failure::away("refused"), after(1));
+    fn a_missing_object_ends_the_wait() {
+        let first = watch(Some(3600), false).failed(Failure::unavailable("refused"), after(1));
         assert_eq!(first.unwrap().unwrap_err().code, code::ERROR);
         let mut watch = watch(Some(3600), false);
         assert!(watch.answered("site", Verdict::Waiting("m".into()), after(0)).is_none());
@@ -263,21 +274,21 @@ mod tests {
     }
 
     #[test]
-    fn it_is_said_once_that_the_api_server_is_away_and_once_that_it_is_back() {
+    fn an_outage_and_its_end_are_each_reported_once() {
         for (timeout, until) in [(Some(60), "until --timeout expires"), (None, "for 2m")] {
             let mut watch = watch(timeout, false);
-            assert_eq!(watch.is_back(), None);
-            let said = watch.is_away(&Failure::away("refused")).unwrap();
-            assert!(said.contains("unavailable (refused)") && said.contains(until), "{said}");
-            assert_eq!(watch.is_away(&Failure::away("refused")), None);
-            assert!(watch.is_back().is_some());
-            assert_eq!(watch.is_back(), None);
-            assert!(watch.is_away(&Failure::away("refused")).is_some(), "again");
+            assert_eq!(watch.recovery_notice(), None);
+            let text = watch.outage_notice(&Failure::unavailable("refused")).unwrap();
+            assert!(text.contains("unavailable (refused)") && text.contains(until), "{text}");
+            assert_eq!(watch.outage_notice(&Failure::unavailable("refused")), None);
+            assert!(watch.recovery_notice().is_some());
+            assert_eq!(watch.recovery_notice(), None);
+            assert!(watch.outage_notice(&Failure::unavailable("refused")).is_some(), "again");
         }
     }
 
     #[test]
-    fn a_bad_end_must_stand_and_a_person_can_be_waited_for() {
+    fn a_failure_must_persist_and_manual_action_can_be_waited_for() {
         let act = || Verdict::Act("m".into());
         let mut ends = watch(None, false);
         assert!(ends.answered("site", act(), after(0)).is_none());
@@ -305,7 +316,7 @@ mod tests {
     #[test]
     fn a_log_gets_lines_that_change_only_with_the_state() {
         let site = Site::new(cluster(&json!({}), &proving()), vec![member(1), member(2), member(3)]);
-        let verdict = judge(&site, Goal::Redundancy);
+        let verdict = evaluate(&site, Goal::Redundancy);
         let now = "2026-01-02T03:04:05Z".parse().unwrap();
         let text = picture(&site, Goal::Redundancy, &verdict, Style::PLAIN, false, now);
         assert_eq!(

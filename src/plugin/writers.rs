@@ -42,8 +42,8 @@ mod tests {
         for git in ["kustomize-controller", "argocd-controller"] {
             assert_eq!(by(git, "Apply").as_deref(), Some(git));
         }
-        for hand in ["holdfast", "garage-holdfast", "kubectl"] {
-            assert_eq!(by(hand, "Apply"), None, "{hand}");
+        for writer in ["holdfast", "garage-holdfast", "kubectl"] {
+            assert_eq!(by(writer, "Apply"), None, "{writer}");
         }
         assert_eq!(by("Mozilla", "Update"), None);
     }

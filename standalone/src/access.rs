@@ -18,7 +18,7 @@ pub use self::address::Address;
 use self::config::Config;
 pub(crate) use self::token::{Origin, Token};
 use crate::Failure;
-use crate::look::Nobody;
+use crate::observation::ProbeError;
 
 /// The port of Garage's Admin API in its documentation.
 const PORT: u16 = 3903;
@@ -81,7 +81,7 @@ pub struct Access {
     /// The discovered nodes.
     pub(crate) found: BTreeMap<NodeId, Address>,
     /// The most telling failure of each node that could not be discovered.
-    pub(crate) missed: BTreeMap<NodeId, (Address, Nobody)>,
+    pub(crate) missed: BTreeMap<NodeId, (Address, ProbeError)>,
     /// The token that opened each node's metrics page.
     pub(crate) page_tokens: BTreeMap<NodeId, Secret>,
     ca_file: Option<PathBuf>,

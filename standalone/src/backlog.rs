@@ -12,7 +12,7 @@ use holdfast_reconciler::garage::TableSizes;
 use holdfast_reconciler::observe::{Core, HistoryStatus, judge};
 use holdfast_reconciler::proof::Workers;
 
-use crate::look::Look;
+use crate::observation::Observation;
 
 /// A table sync that overlaps client writes copies a few references whose blocks are already there. More than one reference in this
 /// many is a refill.
@@ -115,8 +115,8 @@ impl fmt::Display for Behind {
     }
 }
 
-fn workers(look: &Look, id: NodeId) -> Option<Workers> {
-    Workers::read(look.garage.workers.get(&id)?.as_ref().ok()?)
+fn workers(observation: &Observation, id: NodeId) -> Option<Workers> {
+    Workers::read(observation.garage.workers.get(&id)?.as_ref().ok()?)
 }
 
 /// Checks that have not reached the resync queue yet.
@@ -126,12 +126,17 @@ fn deferred(workers: &Workers) -> u64 {
 
 /// The failed writes that each node that was asked counts towards `to`. The node `without` counts only while another node sees it:
 /// every call of a node that is cut off fails.
-pub(crate) fn missed(look: &Look, without: Option<NodeId>, to: &BTreeSet<NodeId>) -> BTreeMap<NodeId, u64> {
+pub(crate) fn missed(
+    observation: &Observation,
+    without: Option<NodeId>,
+    to: &BTreeSet<NodeId>,
+) -> BTreeMap<NodeId, u64> {
     let is_seen = |id: NodeId| {
-        let views = look.garage.peer_views.iter().flatten().filter(|(viewer, _)| **viewer != id);
+        let views = observation.garage.peer_views.iter().flatten().filter(|(viewer, _)| **viewer != id);
         views.filter_map(|(_, view)| view.as_ref().ok()).any(|view| view.up.contains(&id))
     };
-    let writers = look.garage.missed_writes.iter().filter(|(id, _)| Some(**id) != without || is_seen(**id));
+    let writers =
+        observation.garage.missed_writes.iter().filter(|(id, _)| Some(**id) != without || is_seen(**id));
     let sum = |counts: &BTreeMap<NodeId, u64>| {
         to.iter().filter_map(|id| counts.get(id)).copied().fold(0, u64::saturating_add)
     };
@@ -139,27 +144,31 @@ pub(crate) fn missed(look: &Look, without: Option<NodeId>, to: &BTreeSet<NodeId>
 }
 
 /// The failed writes that all nodes together count towards one.
-pub(crate) fn missed_by(look: &Look, without: Option<NodeId>, id: NodeId) -> u64 {
-    missed(look, without, &BTreeSet::from([id])).into_values().fold(0, u64::saturating_add)
+pub(crate) fn missed_by(observation: &Observation, without: Option<NodeId>, id: NodeId) -> u64 {
+    missed(observation, without, &BTreeSet::from([id])).into_values().fold(0, u64::saturating_add)
 }
 
 /// N45: the storage nodes that were asked, except `without`, that may lack data.
-pub(crate) fn behind(look: &Look, core: &Core, without: Option<NodeId>) -> BTreeMap<NodeId, Behind> {
+pub(crate) fn behind(
+    observation: &Observation,
+    core: &Core,
+    without: Option<NodeId>,
+) -> BTreeMap<NodeId, Behind> {
     let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
     // Only then do all nodes have the same rows.
-    let each_has_all = look.factor.is_some_and(|factor| storage.len() <= factor as usize);
+    let each_has_all = observation.factor.is_some_and(|factor| storage.len() <= factor as usize);
     let largest = |rows: fn(&TableSizes) -> u64| {
         storage
             .iter()
-            .filter_map(|id| look.backlogs.get(id))
+            .filter_map(|id| observation.backlogs.get(id))
             .map(|other| rows(&other.sizes))
             .max()
             .unwrap_or(0)
     };
     let (most_refs, most_objects) = (largest(|sizes| sizes.block_refs), largest(|sizes| sizes.objects));
-    let leaving = leaving(look, core).into_keys().next();
+    let leaving = leaving(observation, core).into_keys().next();
     let sign = |id: NodeId| {
-        let (Some(own), Some(workers)) = (look.backlogs.get(&id), workers(look, id)) else {
+        let (Some(own), Some(workers)) = (observation.backlogs.get(&id), workers(observation, id)) else {
             return Some(Behind::Unknown);
         };
         let tables = [(own.sizes.block_refs, most_refs), (own.sizes.objects, most_objects)];
@@ -183,7 +192,7 @@ pub(crate) fn behind(look: &Look, core: &Core, without: Option<NodeId>) -> BTree
             && own.queued == 0
             && workers.resync.nothing_deferred()
             && workers.metadata_queue == Some(0);
-        let missed = missed_by(look, without, id);
+        let missed = missed_by(observation, without, id);
         if missed > 0 && !is_complete {
             return Some(Behind::MissedWrites(missed));
         }
@@ -192,7 +201,8 @@ pub(crate) fn behind(look: &Look, core: &Core, without: Option<NodeId>) -> BTree
         }
         leaving.map(Behind::AwaitsHandOver)
     };
-    let asked = storage.iter().copied().filter(|id| Some(*id) != without && look.marks.contains_key(id));
+    let asked =
+        storage.iter().copied().filter(|id| Some(*id) != without && observation.marks.contains_key(id));
     asked.filter_map(|id| Some((id, sign(id)?))).collect()
 }
 
@@ -218,25 +228,25 @@ impl fmt::Display for HandOver {
 }
 
 /// N46: the nodes without a storage role that are known to have data to hand over.
-pub(crate) fn leaving(look: &Look, core: &Core) -> BTreeMap<NodeId, HandOver> {
+pub(crate) fn leaving(observation: &Observation, core: &Core) -> BTreeMap<NodeId, HandOver> {
     let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
     let left = |id: NodeId| {
         if core.nodes.get(&id).is_some_and(|node| node.draining) {
             return Some(HandOver::Draining);
         }
-        let own = look.backlogs.get(&id);
+        let own = observation.backlogs.get(&id);
         let rows = own.map_or(0, |own| own.sizes.objects.saturating_add(own.sizes.block_refs));
         if rows > 0 {
             return Some(HandOver::Rows(rows));
         }
         // The page is current. A worker shows the queue as it was at its last step.
-        let workers = workers(look, id);
+        let workers = workers(observation, id);
         let by_workers = || workers.as_ref()?.resync.queue.map(i64::unsigned_abs);
         let queued = own.map(|own| own.queued).or_else(by_workers).unwrap_or(0);
         let blocks = queued.saturating_add(workers.as_ref().map_or(0, deferred));
         (blocks > 0).then_some(HandOver::Blocks(blocks))
     };
-    let known: BTreeSet<NodeId> = core.nodes.keys().chain(look.met.keys()).copied().collect();
+    let known: BTreeSet<NodeId> = core.nodes.keys().chain(observation.met.keys()).copied().collect();
     known.difference(&storage).filter_map(|id| Some((*id, left(*id)?))).collect()
 }
 
@@ -246,8 +256,8 @@ pub(crate) fn is_draining(core: &Core) -> bool {
 }
 
 /// Whether a node's workers show that it is not offloading tables and has a queue that is known.
-pub(crate) fn is_at_rest(look: &Look, id: NodeId) -> bool {
-    workers(look, id).is_some_and(|workers| {
+pub(crate) fn is_at_rest(observation: &Observation, id: NodeId) -> bool {
+    workers(observation, id).is_some_and(|workers| {
         workers.resync.queue.is_some()
             && workers.resync.nothing_deferred()
             && workers.tables.is_some_and(|tables| tables.idle_and_empty)

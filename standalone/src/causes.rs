@@ -7,22 +7,22 @@ use holdfast_terminal::shell::quote;
 
 use crate::access::{Access, Address, Origin, noted};
 use crate::backlog;
-use crate::look::{Look, Nobody};
+use crate::observation::{Observation, ProbeError};
 
 const ONE_TOKEN: &str = "one token must open all nodes: give each the same admin_token, or create a token for the whole cluster \
      with `garage admin-token create holdfast`";
 
 /// Why an address has no node, and the fix. `others_accept` says that another node accepted the admin token.
-pub(crate) fn explain(access: &Access, why: Nobody, others_accept: bool) -> String {
+pub(crate) fn explain(access: &Access, why: ProbeError, others_accept: bool) -> String {
     let origin = &access.admin_origin;
     let fix = match why {
-        Nobody::TokenRefused if others_accept => {
+        ProbeError::TokenRefused if others_accept => {
             return format!(
                 "the admin token was refused there, but not by other nodes. It comes from {}; {ONE_TOKEN}",
                 origin.from
             );
         }
-        Nobody::TokenRefused => {
+        ProbeError::TokenRefused => {
             let fix = fault(origin).unwrap_or_else(|| {
                 if origin.scoped {
                     "check with `garage admin-token list` that it exists, has not expired and has the scope GetNodeInfo"
@@ -33,22 +33,24 @@ pub(crate) fn explain(access: &Access, why: Nobody, others_accept: bool) -> Stri
             });
             return format!("the admin token was refused. It comes from {}; {fix}", origin.from);
         }
-        Nobody::LacksScope => return lacks_scopes(access, &["GetNodeInfo"]),
-        Nobody::Silent(Error::Tls(TlsError::UnknownIssuer)) => "pass the CA's certificate with --ca-file",
-        Nobody::Silent(Error::Tls(TlsError::WrongName)) => "use a host name that the certificate lists",
-        Nobody::Silent(Error::Tls(TlsError::Expired)) => "renew it, or correct this machine's clock",
-        Nobody::Silent(Error::Tls(TlsError::InvalidCertificate)) => {
+        ProbeError::LacksScope => return lacks_scopes(access, &["GetNodeInfo"]),
+        ProbeError::Silent(Error::Tls(TlsError::UnknownIssuer)) => "pass the CA's certificate with --ca-file",
+        ProbeError::Silent(Error::Tls(TlsError::WrongName)) => "use a host name that the certificate lists",
+        ProbeError::Silent(Error::Tls(TlsError::Expired)) => "renew it, or correct this machine's clock",
+        ProbeError::Silent(Error::Tls(TlsError::InvalidCertificate)) => {
             "have a CA sign it, and pass the CA's certificate with --ca-file"
         }
-        Nobody::Silent(Error::Tls(TlsError::Handshake)) => {
+        ProbeError::Silent(Error::Tls(TlsError::Handshake)) => {
             "Garage itself serves plain HTTP, so use https:// only for a proxy"
         }
-        Nobody::Silent(Error::Status { code: 300..=399, .. }) => {
+        ProbeError::Silent(Error::Status { code: 300..=399, .. }) => {
             "redirects are not followed, so use the final URL"
         }
-        Nobody::Silent(Error::Status { code: 502..=504, .. }) => "the proxy cannot reach its node",
-        Nobody::NotGarage2 => "also check that this is the Admin API's port, and whether it needs https://",
-        Nobody::NoSuchName | Nobody::Silent(_) | Nobody::Other(_) => return why.to_string(),
+        ProbeError::Silent(Error::Status { code: 502..=504, .. }) => "the proxy cannot reach its node",
+        ProbeError::NotGarage2 => {
+            "also check that this is the Admin API's port, and whether it needs https://"
+        }
+        ProbeError::NoSuchName | ProbeError::Silent(_) | ProbeError::Other(_) => return why.to_string(),
     };
     format!("{why}; {fix}")
 }
@@ -71,10 +73,10 @@ pub(crate) fn lacks_scopes(access: &Access, scopes: &[&str]) -> String {
 }
 
 /// Each given address without a node, with the cause. Addresses with the same cause are listed together.
-pub(crate) fn silent(access: &Access, look: &Look) -> Vec<(String, String)> {
+pub(crate) fn silent(access: &Access, observation: &Observation) -> Vec<(String, String)> {
     let mut causes: Vec<(String, String)> = Vec::new();
-    for (address, why) in &look.nobody {
-        let why = explain(access, *why, is_accepted(access, look));
+    for (address, why) in &observation.nobody {
+        let why = explain(access, *why, is_accepted(access, observation));
         match causes.iter_mut().find(|(_, other)| *other == why) {
             Some((addresses, _)) => *addresses = format!("{addresses}, {address}"),
             None => causes.push((address.to_string(), why)),
@@ -83,16 +85,16 @@ pub(crate) fn silent(access: &Access, look: &Look) -> Vec<(String, String)> {
     causes
 }
 
-pub(crate) fn is_accepted(access: &Access, look: &Look) -> bool {
-    look.met.values().any(|met| met.endpoint.admin == access.admin)
+pub(crate) fn is_accepted(access: &Access, observation: &Observation) -> bool {
+    observation.met.values().any(|met| met.endpoint.admin == access.admin)
 }
 
 /// Why a node that is up was not queried, and the fix. The text follows "was not queried directly".
-pub(crate) fn unasked(access: &Access, look: &Look, id: NodeId) -> String {
+pub(crate) fn unasked(access: &Access, observation: &Observation, id: NodeId) -> String {
     let add = "add its address to --nodes";
     match access.missed.get(&id) {
-        Some((address, why @ (Nobody::TokenRefused | Nobody::LacksScope))) => {
-            format!("at {address}, {}", explain(access, *why, is_accepted(access, look)))
+        Some((address, why @ (ProbeError::TokenRefused | ProbeError::LacksScope))) => {
+            format!("at {address}, {}", explain(access, *why, is_accepted(access, observation)))
         }
         Some((address, why)) => noted(format!("{add}; {address} was tried ({why})"), access.note.as_deref()),
         None if access.discover && !may_use_plain_http(access) => {
@@ -132,21 +134,26 @@ pub(crate) fn closed_page(access: &Access) -> String {
 }
 
 /// The process without a role that may have taken the place of the storage node `old`, and its address.
-pub(crate) fn newcomer(access: &Access, look: &Look, core: &Core, old: NodeId) -> Option<(NodeId, Address)> {
-    let leaving = backlog::leaving(look, core);
+pub(crate) fn newcomer(
+    access: &Access,
+    observation: &Observation,
+    core: &Core,
+    old: NodeId,
+) -> Option<(NodeId, Address)> {
+    let leaving = backlog::leaving(observation, core);
     let is_free = |id: &NodeId| !core.layout.roles.contains_key(id) && !leaving.contains_key(id);
-    if let Some((address, Nobody::Other(new))) = access.missed.get(&old)
+    if let Some((address, ProbeError::Other(new))) = access.missed.get(&old)
         && is_free(new)
     {
         return Some((*new, address.clone()));
     }
-    let mut free = look.met.iter().filter(|(id, _)| is_free(id));
+    let mut free = observation.met.iter().filter(|(id, _)| is_free(id));
     free.next().filter(|_| free.next().is_none()).map(|(id, met)| (*id, met.given.clone()))
 }
 
 /// The next step for a storage node that is down.
-pub(crate) fn down(access: &Access, look: &Look, core: &Core, id: NodeId) -> String {
-    match newcomer(access, look, core, id) {
+pub(crate) fn down(access: &Access, observation: &Observation, core: &Core, id: NodeId) -> String {
+    match newcomer(access, observation, core, id) {
         Some((new, address)) if !judge::is_up(core, id) => format!(
             "{address} answers with a new identity ({}). If that node lost its metadata, run `garage-holdfast replace {}`",
             new.short(),

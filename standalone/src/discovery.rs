@@ -14,32 +14,32 @@ use holdfast_reconciler::observe::{Core, judge};
 use crate::Failure;
 use crate::access::{Access, Address};
 use crate::causes::{is_accepted, may_use_plain_http};
-use crate::look::{Look, Nobody, meet, whole_look};
+use crate::observation::{Observation, ProbeError, observe_with_retries, probe};
 use crate::scopes::{self, Needs, is_denied};
 
 /// The first observation of a command: finds the nodes and checks the token's scopes.
 ///
 /// # Errors
 /// The scopes that the token lacks.
-pub(crate) async fn survey(http: &Http, access: &mut Access, needs: Needs) -> Result<Look, Failure> {
-    let mut look = observe(http, access, needs).await;
+pub(crate) async fn survey(http: &Http, access: &mut Access, needs: Needs) -> Result<Observation, Failure> {
+    let mut observation = observe(http, access, needs).await;
     // On a node, `--nodes` may list only nodes that are down or new.
-    if look.garage.core.as_ref().map_or(true, |core| core.layout.roles.is_empty())
+    if observation.garage.core.as_ref().map_or(true, |core| core.layout.roles.is_empty())
         && let Some(own) = access.own.clone().filter(|own| !access.addresses.contains(own))
         && let Ok(id) = identify(http, access, &own).await
     {
         access.found.insert(id, own);
-        look = observe(http, access, needs).await;
+        observation = observe(http, access, needs).await;
     }
-    scopes::check(http, access, &look, needs).await?;
+    scopes::check(http, access, &observation, needs).await?;
     // A second round finds the tokens for the metrics pages of the nodes that the first one found.
     for _ in 0..2 {
-        if !learn(http, access, &look, |_, _| true).await {
+        if !learn(http, access, &observation, |_, _| true).await {
             break;
         }
-        look = observe(http, access, needs).await;
+        observation = observe(http, access, needs).await;
     }
-    if let Some(form) = access.admin_origin.placeholder.filter(|_| is_accepted(access, &look)) {
+    if let Some(form) = access.admin_origin.placeholder.filter(|_| is_accepted(access, &observation)) {
         eprintln!(
             "warning: the admin token from {} is a placeholder ({form}) that was never filled in, and Garage accepts it. Anyone \
              can guess it: set a random token",
@@ -47,37 +47,41 @@ pub(crate) async fn survey(http: &Http, access: &mut Access, needs: Needs) -> Re
         );
         access.admin_origin.placeholder = None;
     }
-    Ok(look)
+    Ok(observation)
 }
 
 /// One observation. A command that runs for minutes anyway repeats it while answers come late, as they do on a busy machine.
-async fn observe(http: &Http, access: &Access, needs: Needs) -> Look {
-    let mut look = whole_look(http, access, false).await;
+async fn observe(http: &Http, access: &Access, needs: Needs) -> Observation {
+    let mut observation = observe_with_retries(http, access, false).await;
     for _ in 0..if needs == Needs::Read { 0 } else { 3 } {
-        let has_answered =
-            |id| look.marks.contains_key(id) || look.closed.contains(id) || look.reopened.contains_key(id);
-        let is_late = look.nobody.iter().any(|(_, why)| *why == Nobody::Silent(Error::Timeout))
-            || access.found.keys().any(|id| !look.met.contains_key(id))
-            || !look.met.is_empty() && (look.garage.core.is_err() || !look.met.keys().all(has_answered));
+        let has_answered = |id| {
+            observation.marks.contains_key(id)
+                || observation.closed.contains(id)
+                || observation.reopened.contains_key(id)
+        };
+        let is_late = observation.nobody.iter().any(|(_, why)| *why == ProbeError::Silent(Error::Timeout))
+            || access.found.keys().any(|id| !observation.met.contains_key(id))
+            || !observation.met.is_empty()
+                && (observation.garage.core.is_err() || !observation.met.keys().all(has_answered));
         if !is_late {
             break;
         }
-        look = whole_look(http, access, false).await;
+        observation = observe_with_retries(http, access, false).await;
     }
-    look
+    observation
 }
 
 /// Looks for the `wanted` nodes that are up and did not answer. Returns whether the next observation will see more.
 pub(crate) async fn learn(
     http: &Http,
     access: &mut Access,
-    look: &Look,
+    observation: &Observation,
     wanted: impl Fn(&Core, NodeId) -> bool,
 ) -> bool {
-    let new_tokens = !look.reopened.is_empty();
-    access.page_tokens.extend(look.reopened.clone());
-    let Ok(core) = &look.garage.core else { return new_tokens };
-    let unmet = |id: &NodeId| !look.met.contains_key(id);
+    let new_tokens = !observation.reopened.is_empty();
+    access.page_tokens.extend(observation.reopened.clone());
+    let Ok(core) = &observation.garage.core else { return new_tokens };
+    let unmet = |id: &NodeId| !observation.met.contains_key(id);
     let was_found: Vec<NodeId> = access.found.keys().copied().collect();
     // The address of a node that is down may go to another machine.
     access.found.retain(|id, _| !unmet(id) || judge::is_up(core, *id));
@@ -87,10 +91,9 @@ pub(crate) async fn learn(
         unmet(id) && judge::is_up(core, *id) && is_wanted
     };
     let shared = &*access;
-    let searches =
-        core.nodes.keys().copied().filter(is_sought).map(|id| async move {
-            (id, search(http, shared, id, candidates(shared, look, core, id)).await)
-        });
+    let searches = core.nodes.keys().copied().filter(is_sought).map(|id| async move {
+        (id, search(http, shared, id, candidates(shared, observation, core, id)).await)
+    });
     let mut more = new_tokens;
     for (id, result) in join_all(searches).await {
         match result {
@@ -123,11 +126,11 @@ pub(crate) async fn revisit(http: &Http, access: &mut Access, core: &Core, last:
 }
 
 /// The node of the configuration file, and then the node's own host with each likely port.
-fn candidates(access: &Access, look: &Look, core: &Core, id: NodeId) -> Vec<Address> {
+fn candidates(access: &Access, observation: &Observation, core: &Core, id: NodeId) -> Vec<Address> {
     let mut all: Vec<Address> = access.own.iter().cloned().collect();
     let rpc = |id: &NodeId| core.nodes.get(id)?.addr;
     if let Some(own) = rpc(&id).filter(|_| access.discover && may_use_plain_http(access)) {
-        let direct = || look.met.iter().filter(|(_, met)| met.given.url().is_none());
+        let direct = || observation.met.iter().filter(|(_, met)| met.given.url().is_none());
         let same = direct().map(|(_, met)| met.endpoint.address.port());
         // Nodes that share a host have the same distance between their RPC and admin ports.
         let shifted = direct().filter_map(|(id, met)| {
@@ -141,7 +144,7 @@ fn candidates(access: &Access, look: &Look, core: &Core, id: NodeId) -> Vec<Addr
             }
         }
     }
-    all.retain(|address| !look.met.values().any(|met| met.given == *address));
+    all.retain(|address| !observation.met.values().any(|met| met.given == *address));
     all
 }
 
@@ -151,28 +154,31 @@ async fn search(
     access: &Access,
     id: NodeId,
     candidates: Vec<Address>,
-) -> Result<Address, Option<(Address, Nobody)>> {
+) -> Result<Address, Option<(Address, ProbeError)>> {
     let mut failures = Vec::new();
     for address in candidates {
         let why = match identify(http, access, &address).await {
             Ok(answering) if answering == id => return Ok(address),
-            Ok(other) => Nobody::Other(other),
+            Ok(other) => ProbeError::Other(other),
             Err(why) => why,
         };
         failures.push((address, why));
     }
     Err(failures.into_iter().min_by_key(|(address, why)| {
-        (!matches!(why, Nobody::TokenRefused | Nobody::LacksScope), access.own.as_ref() == Some(address))
+        (
+            !matches!(why, ProbeError::TokenRefused | ProbeError::LacksScope),
+            access.own.as_ref() == Some(address),
+        )
     }))
 }
 
 /// The identity at an address that nobody listed. Only a server that refuses an invalid token gets the real one.
-async fn identify(http: &Http, access: &Access, address: &Address) -> Result<NodeId, Nobody> {
-    let place = *address.resolve().await.first().ok_or(Nobody::NoSuchName)?;
+async fn identify(http: &Http, access: &Access, address: &Address) -> Result<NodeId, ProbeError> {
+    let place = *address.resolve().await.first().ok_or(ProbeError::NoSuchName)?;
     let url = address.url().cloned().unwrap_or_else(|| place.into());
     match Client::at(http, url, Secret::new("holdfast.probe")).own_info().await {
-        Err(error) if is_denied(error) => Ok(meet(http, access, address, place).await?.0.info.node_id),
-        Err(error) => Err(Nobody::from(error)),
-        Ok(_) => Err(Nobody::NotGarage2),
+        Err(error) if is_denied(error) => Ok(probe(http, access, address, place).await?.0.info.node_id),
+        Err(error) => Err(ProbeError::from(error)),
+        Ok(_) => Err(ProbeError::NotGarage2),
     }
 }

@@ -16,6 +16,8 @@ use crate::replace::Replacing;
 use crate::run::Run;
 use crate::{Failure, code};
 
+pub use crate::compat::Said;
+
 /// The shape of the file. Another one is not read.
 const FORMAT: u32 = 1;
 
@@ -36,7 +38,7 @@ pub struct Record {
     pub runs: BTreeMap<NodeId, Run>,
     /// What was said last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub said: Option<Said>,
+    pub said: Option<StoredCondition>,
     /// The proof, as a GarageCluster has it in `status.redundancy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redundancy: Option<Redundancy>,
@@ -54,7 +56,7 @@ pub struct Record {
 /// The condition `FullyReplicated`, as it was said last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Said {
+pub struct StoredCondition {
     /// `True`, `False` or `Unknown`.
     pub status: String,
     /// Its reason.
@@ -65,11 +67,11 @@ pub struct Said {
     pub since: Time,
 }
 
-impl Said {
+impl StoredCondition {
     /// What is said now; its time is kept while its status stays the same.
     pub fn next(before: Option<&Self>, condition: &Condition, now: Time) -> Self {
         let status = condition.status.as_str().to_owned();
-        let since = before.filter(|said| said.status == status).map_or(now, |said| said.since);
+        let since = before.filter(|stored| stored.status == status).map_or(now, |stored| stored.since);
         Self {
             status,
             reason: condition.reason.as_str().to_owned(),

@@ -7,24 +7,24 @@ use holdfast_reconciler::observe::judge;
 use holdfast_reconciler::proof::Workers;
 use holdfast_terminal::progress::{Fetched, Sample};
 
-use crate::look::Look;
+use crate::observation::Observation;
 
 /// Adds an observation to the counts.
-pub(crate) fn count(fetched: &mut BTreeMap<NodeId, Fetched>, look: &Look) {
-    for (id, backlog) in &look.backlogs {
+pub(crate) fn count(fetched: &mut BTreeMap<NodeId, Fetched>, observation: &Observation) {
+    for (id, backlog) in &observation.backlogs {
         fetched.entry(*id).or_insert(Fetched::starting_at(backlog.fetched)).add(backlog.fetched);
     }
 }
 
 /// The storage nodes that reported their queues.
 pub(crate) fn samples(
-    look: &Look,
+    observation: &Observation,
     fetched: &BTreeMap<NodeId, Fetched>,
     names: &BTreeMap<NodeId, String>,
 ) -> Vec<Sample> {
     let sample = |id: NodeId| {
-        let backlog = look.backlogs.get(&id)?;
-        let workers = Workers::read(look.garage.workers.get(&id)?.as_ref().ok()?)?;
+        let backlog = observation.backlogs.get(&id)?;
+        let workers = Workers::read(observation.garage.workers.get(&id)?.as_ref().ok()?)?;
         let deferred = workers.resync.deferred.flatten().map_or(0, i64::unsigned_abs);
         Some(Sample {
             id,
@@ -35,5 +35,5 @@ pub(crate) fn samples(
             syncing: workers.tables.is_none_or(|tables| tables.queue != Some(0)),
         })
     };
-    look.garage.core.iter().flat_map(judge::storage_nodes).filter_map(sample).collect()
+    observation.garage.core.iter().flat_map(judge::storage_nodes).filter_map(sample).collect()
 }

@@ -14,11 +14,12 @@ pub mod access;
 pub mod backlog;
 mod causes;
 pub mod cli;
+mod compat;
 mod discovery;
 pub mod evidence;
 mod fetched;
-pub mod look;
 pub mod may_stop;
+pub mod observation;
 pub mod replace;
 pub mod run;
 mod scopes;
@@ -38,6 +39,8 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::screen::Screen;
 use crate::style::Style;
+
+pub use crate::compat::look;
 
 /// How a command ends when it does not end well.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -24,7 +24,7 @@ use crate::backlog::{self, Behind, HandOver};
 use crate::cli::MayStop;
 use crate::discovery::survey;
 use crate::evidence::{Record, place};
-use crate::look::{Look, whole_look};
+use crate::observation::{Observation, observe_with_retries};
 use crate::scopes::Needs;
 use crate::session::{doubt, is_young, remember};
 use crate::status::verified_at;
@@ -33,9 +33,9 @@ use crate::watch::{Caught, Seen, Watch};
 use crate::{Failure, causes, code};
 
 /// Between two observations of one check.
-const EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// A check gives up after this many seconds if nodes are still restarting.
-const RESTLESS: i64 = 120;
+const MAX_CHECK_SECONDS: i64 = 120;
 /// Between two checks with `--wait`.
 const PAUSE: Duration = Duration::from_secs(10);
 
@@ -63,7 +63,7 @@ pub async fn run(
     let mut access = Access::find(&args.flags, &variable)?;
     let http = access.http()?;
     let begun = Instant::now();
-    let (mut watch, mut said) = (None, String::new());
+    let (mut watch, mut last_reason) = (None, String::new());
     loop {
         let answer = check(args, &http, &mut access, timings, &mut watch, &variable).await;
         let why = match &answer {
@@ -72,9 +72,9 @@ pub async fn run(
             _ => return answer,
         };
         let Some(left) = args.wait.and_then(|wait| wait.checked_sub(begun.elapsed())) else { return answer };
-        if *why != said {
+        if *why != last_reason {
             eprintln!("waiting: {why}");
-            said.clone_from(why);
+            last_reason.clone_from(why);
         }
         tokio::time::sleep(PAUSE.min(left)).await;
     }
@@ -102,15 +102,15 @@ async fn check(
         // Each node's own list of the blocks that it lacks is needed once, by the observation that may say yes.
         let last = is_over(&record);
         let (started, moment) = (Timestamp::now(), Instant::now());
-        let look = whole_look(http, access, last).await;
-        let core = reached(access, &look)?;
-        let node = named(&args.node, &look, core)?;
-        remember(&mut record, &look, now());
+        let observation = observe_with_retries(http, access, last).await;
+        let core = reached(access, &observation)?;
+        let node = named(&args.node, &observation, core)?;
+        remember(&mut record, &observation, now());
         // A node that keeps restarting may be the one that is to stop.
         record.runs.remove(&node);
-        let clock = doubt(&mut clock, moment, started, look.clock);
-        let seen = Seen { look: &look, core, access, timings, clock, now: now() };
-        window.add(node, &look, core);
+        let clock = doubt(&mut clock, moment, started, observation.clock);
+        let seen = Seen { observation: &observation, core, access, timings, clock, now: now() };
+        window.add(node, &observation, core);
         let mut advice = None;
         if !window.behind.is_empty() {
             let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
@@ -124,7 +124,7 @@ async fn check(
                 advice = Some(watch.advice(at, clock) + &unread.unwrap_or_default());
             }
         }
-        let answer = decide(node, &seen, &window, advice.as_deref(), &names(&record, &look));
+        let answer = decide(node, &seen, &window, advice.as_deref(), &names(&record, &observation));
         if last && is_over(&record) || answer.as_ref().is_err_and(|why| why.lasts) {
             let (may_stop, reason) = match answer {
                 Ok(reason) => (true, reason),
@@ -132,7 +132,7 @@ async fn check(
             };
             return Ok(Answer { may_stop, node_id: node, reason });
         }
-        if now().seconds_since(begun) > RESTLESS && is_young(&record, timings, now()) {
+        if now().seconds_since(begun) > MAX_CHECK_SECONDS && is_young(&record, timings, now()) {
             let newest = record.runs.iter().max_by_key(|(_, run)| run.since).map(|(id, _)| id.short());
             let reason = format!(
                 "node {} keeps restarting, or another program calls its GetWorkerInfo",
@@ -140,19 +140,19 @@ async fn check(
             );
             return Ok(Answer { may_stop: false, node_id: node, reason });
         }
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Which node somebody means.
-fn named(name: &str, look: &Look, core: &Core) -> Result<NodeId, Failure> {
+fn named(name: &str, observation: &Observation, core: &Core) -> Result<NodeId, Failure> {
     let ids = core.layout.roles.keys().chain(core.nodes.keys()).copied().collect::<BTreeSet<_>>();
     let called = |id: &NodeId| {
         let digits = name.to_lowercase();
         let hostname = core.nodes.get(id).and_then(|node| node.hostname.as_deref());
         digits.len() >= 4 && id.to_string().starts_with(&digits)
             || hostname == Some(name)
-            || look
+            || observation
                 .met
                 .get(id)
                 .is_some_and(|met| met.given.is_called(name) || met.endpoint.address.to_string() == name)
@@ -192,20 +192,21 @@ struct Window {
 }
 
 impl Window {
-    fn add(&mut self, node: NodeId, look: &Look, core: &Core) {
+    fn add(&mut self, node: NodeId, observation: &Observation, core: &Core) {
         let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
         if !storage.contains(&node) {
-            self.hand_over = backlog::leaving(look, core).remove(&node).or(self.hand_over);
-            self.rested.extend(backlog::is_at_rest(look, node).then_some(node));
+            self.hand_over = backlog::leaving(observation, core).remove(&node).or(self.hand_over);
+            self.rested.extend(backlog::is_at_rest(observation, node).then_some(node));
             return;
         }
         // A node that did not answer once is asked again. Every other sign counts for the whole check.
         self.behind.retain(|_, sign| *sign != Behind::Unknown);
-        self.behind.extend(backlog::behind(look, core, Some(node)));
+        self.behind.extend(backlog::behind(observation, core, Some(node)));
         for id in storage.into_iter().filter(|id| *id != node) {
-            let workers = look.garage.workers.get(&id).and_then(|list| Workers::read(list.as_ref().ok()?));
+            let workers =
+                observation.garage.workers.get(&id).and_then(|list| Workers::read(list.as_ref().ok()?));
             self.rested.extend(workers.filter(|workers| workers.resync.nothing_due()).map(|_| id));
-            for (writer, count) in backlog::missed(look, Some(node), &BTreeSet::from([id])) {
+            for (writer, count) in backlog::missed(observation, Some(node), &BTreeSet::from([id])) {
                 if count > *self.missed.entry((writer, id)).or_insert(count) {
                     self.unreached.insert(id);
                 }
@@ -267,7 +268,7 @@ fn decide(
     }
     // Garage counts a failed write on the node that sent it, which can be a gateway.
     let is_unread =
-        |id: &NodeId| judge::is_up(seen.core, *id) && !seen.look.garage.missed_writes.contains_key(id);
+        |id: &NodeId| judge::is_up(seen.core, *id) && !seen.observation.garage.missed_writes.contains_key(id);
     if let Some(id) = seen.core.layout.roles.keys().find(|id| **id != node && is_unread(id)) {
         return not_yet(format!(
             "node {} does not report which of its writes failed: add its address to --nodes, and its metrics token if it has one",
@@ -309,8 +310,8 @@ fn without_storage_role(
     seen: &Seen<'_>,
     window: &Window,
 ) -> Result<String, Refusal> {
-    let Seen { look, core, .. } = seen;
-    if !judge::is_seen_up(&look.garage, core, node) && !look.met.contains_key(&node) {
+    let Seen { observation, core, .. } = seen;
+    if !judge::is_seen_up(&observation.garage, core, node) && !observation.met.contains_key(&node) {
         return no(format!("node {name} is down, so it is not known whether it has data to hand over"));
     }
     if let Some(left) = window.hand_over {
@@ -323,7 +324,7 @@ fn without_storage_role(
         return no(format!("an older layout version is still in use, and node {name} may store data for it"));
     }
     let is_gateway = core.layout.roles.contains_key(&node);
-    if !is_gateway && !look.backlogs.contains_key(&node) {
+    if !is_gateway && !observation.backlogs.contains_key(&node) {
         return not_yet(format!(
             "it is not known whether node {name} has data to hand over: add its address to --nodes, and its metrics token if it has one"
         ));
@@ -346,13 +347,15 @@ fn has_spare(seen: &Seen<'_>) -> Result<(), Refusal> {
             judge::way_to_settle(seen.core, &why)
         ));
     }
-    match seen.look.factor {
+    match seen.observation.factor {
         Some(factor) if factor >= 3 => Ok(()),
         Some(1) => no("replication_factor is 1: this node has the only copy of its data".to_owned()),
         Some(_) => {
             no("replication_factor is 2: writes fail while one of the two copies is unavailable".to_owned())
         }
-        None if !seen.look.closed.is_empty() => no(format!("each node {}", causes::closed_page(seen.access))),
+        None if !seen.observation.closed.is_empty() => {
+            no(format!("each node {}", causes::closed_page(seen.access)))
+        }
         None => no("no node reports the replication factor on its metrics page: check --metrics-token-file"
             .to_owned()),
     }
@@ -364,35 +367,35 @@ fn are_connected(
     seen: &Seen<'_>,
     call: &impl Fn(NodeId) -> String,
 ) -> Result<(), Refusal> {
-    let Seen { look, core, .. } = seen;
+    let Seen { observation, core, .. } = seen;
     for id in others {
         let name = call(*id);
-        if !judge::is_seen_up(&look.garage, core, *id) {
+        if !judge::is_seen_up(&observation.garage, core, *id) {
             return no(format!("node {name} is down: two nodes would be down at once"));
         }
         if let Some((at, why)) =
-            causes::silent(seen.access, look).first().filter(|_| !look.met.contains_key(id))
+            causes::silent(seen.access, observation).first().filter(|_| !observation.met.contains_key(id))
         {
             return no(format!(
                 "node {name} did not answer at its own address: two nodes may be down at once ({at}: {why})"
             ));
         }
-        if !look.met.contains_key(id) {
+        if !observation.met.contains_key(id) {
             return no(format!(
                 "node {name} was not queried directly and may be cut off: {}",
-                causes::unasked(seen.access, look, *id)
+                causes::unasked(seen.access, observation, *id)
             ));
         }
-        if look.closed.contains(id) {
+        if observation.closed.contains(id) {
             return no(format!("node {name} {}", causes::closed_page(seen.access)));
         }
-        if !look.marks.contains_key(id) {
+        if !observation.marks.contains_key(id) {
             return no(format!(
                 "node {name} does not show its metrics page, so its restarts and failed writes are unknown (--metrics-token-file)"
             ));
         }
     }
     // Whether the node that is to stop sees the others, or is seen, no longer matters once it is down.
-    let missed = judge::peers_missed(look.garage.peer_views.as_ref(), others.iter().copied(), others);
+    let missed = judge::peers_missed(observation.garage.peer_views.as_ref(), others.iter().copied(), others);
     missed.first().map_or(Ok(()), |missed| no(format!("{missed}: two nodes would be down at once")))
 }

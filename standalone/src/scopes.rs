@@ -9,7 +9,7 @@ use holdfast_reconciler::garage::{Client, Error, Nodes, RepairKind, StatusKind};
 use crate::Failure;
 use crate::access::Access;
 use crate::causes;
-use crate::look::Look;
+use crate::observation::Observation;
 
 /// What a command does. Each includes the one before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,12 +30,12 @@ pub(crate) const fn is_denied(error: Error) -> bool {
 pub(crate) async fn check(
     http: &holdfast_reconciler::garage::Http,
     access: &Access,
-    look: &Look,
+    observation: &Observation,
     needs: Needs,
 ) -> Result<(), Failure> {
-    let accepting = look.met.values().find(|met| met.endpoint.admin == access.admin);
+    let accepting = observation.met.values().find(|met| met.endpoint.admin == access.admin);
     let Some(met) = accepting.filter(|_| access.admin_origin.scoped) else { return Ok(()) };
-    let lacking = lacking(&look.http(http).client(&met.endpoint), needs).await;
+    let lacking = lacking(&observation.http(http).client(&met.endpoint), needs).await;
     if lacking.is_empty() {
         return Ok(());
     }
@@ -44,17 +44,20 @@ pub(crate) async fn check(
 
 async fn lacking(client: &Client, needs: Needs) -> Vec<&'static str> {
     // Garage checks the token first, and then rejects this node and this version.
-    let (nobody, never) = (NodeId::from_bytes([0; 32]), LayoutVersion(0));
+    let (unknown_node, never) = (NodeId::from_bytes([0; 32]), LayoutVersion(0));
     let mut tried = vec![
         ("GetClusterHealth", client.health().await.err()),
         ("GetClusterStatus", client.status().await.err()),
         ("GetClusterLayout", client.layout().await.err()),
         ("GetClusterLayoutHistory", client.history().await.err()),
-        ("ListWorkers", client.list_workers(Nodes::One(nobody)).await.err()),
-        ("ListBlockErrors", client.list_block_errors(Nodes::One(nobody)).await.err()),
+        ("ListWorkers", client.list_workers(Nodes::One(unknown_node)).await.err()),
+        ("ListBlockErrors", client.list_block_errors(Nodes::One(unknown_node)).await.err()),
     ];
     if needs >= Needs::Repair {
-        tried.push(("LaunchRepairOperation", client.launch_repair(nobody, RepairKind::Tables).await.err()));
+        tried.push((
+            "LaunchRepairOperation",
+            client.launch_repair(unknown_node, RepairKind::Tables).await.err(),
+        ));
     }
     if needs >= Needs::Replace {
         tried.extend([
@@ -63,8 +66,8 @@ async fn lacking(client: &Client, needs: Needs) -> Vec<&'static str> {
             ("PreviewClusterLayoutChanges", client.preview_layout().await.err()),
             ("ApplyClusterLayout", client.apply_layout(never).await.err()),
             ("ClusterLayoutSkipDeadNodes", client.skip_dead_nodes(never).await.err()),
-            ("GetWorkerVariable", client.worker_variables(nobody).await.err()),
-            ("SetWorkerVariable", client.set_worker_variable(nobody, "", "").await.err()),
+            ("GetWorkerVariable", client.worker_variables(unknown_node).await.err()),
+            ("SetWorkerVariable", client.set_worker_variable(unknown_node, "", "").await.err()),
         ]);
     }
     tried.into_iter().filter(|(_, error)| error.is_some_and(is_denied)).map(|(scope, _)| scope).collect()

@@ -15,9 +15,11 @@ use holdfast_reconciler::proof::{
 use jiff::Timestamp;
 
 use crate::access::{Access, Flags};
-use crate::evidence::{Record, Said, Store, place};
-use crate::look::{Look, look};
+use crate::evidence::{Record, Store, StoredCondition, place};
+use crate::observation::{Observation, observe_once};
 use crate::{Failure, code, discovery, fetched, run};
+
+pub use crate::compat::Passed;
 
 /// A proof at work.
 #[derive(Debug)]
@@ -40,9 +42,9 @@ pub struct Session {
 
 /// What a pass came to.
 #[derive(Debug)]
-pub struct Passed {
+pub struct Reconciled {
     /// What it saw.
-    pub look: Look,
+    pub look: Observation,
     /// What it says.
     pub condition: Condition,
     /// A repair was asked for: the next pass sees soon what became of it.
@@ -83,38 +85,46 @@ impl Session {
     /// Looks, and decides nothing: the nodes are to be known for some seconds first.
     pub async fn meet(&mut self) {
         let (now, moment) = (Timestamp::now(), Instant::now());
-        let look = look(&self.http, &self.access, known(&self.record), false).await;
-        let _ = doubt(&mut self.clock, moment, now, look.clock);
-        remember(&mut self.record, &look, Time::new(Timestamp::now()));
+        let observation = observe_once(&self.http, &self.access, known(&self.record), false).await;
+        let _ = doubt(&mut self.clock, moment, now, observation.clock);
+        remember(&mut self.record, &observation, Time::new(Timestamp::now()));
     }
 
     /// One pass.
     ///
     /// # Errors
     /// That the file could not be written: then nothing was launched.
-    pub async fn pass(&mut self) -> Result<Passed, Failure> {
+    pub async fn reconcile(&mut self) -> Result<Reconciled, Failure> {
         let (now, moment) = (Timestamp::now(), Instant::now());
         let listed =
             proof::needs_block_errors(self.record.redundancy.as_ref(), Time::new(now), &self.settings);
-        let look = look(&self.http, &self.access, known(&self.record), listed).await;
+        let observation = observe_once(&self.http, &self.access, known(&self.record), listed).await;
         let mut next = self.record.clone();
-        remember(&mut next, &look, Time::new(Timestamp::now()));
-        fetched::count(&mut next.fetched, &look);
-        let doubt = doubt(&mut self.clock, moment, now, look.clock);
-        let site =
-            Site { accepted_loss: self.accepted_loss.clone(), ..site(&next, &look, &self.access, doubt) };
-        let step =
-            proof::step(&site, &look.garage, self.record.redundancy.as_ref(), Time::new(now), &self.settings);
-        let condition = step.condition.unwrap_or_else(nothing_said);
+        remember(&mut next, &observation, Time::new(Timestamp::now()));
+        fetched::count(&mut next.fetched, &observation);
+        let doubt = doubt(&mut self.clock, moment, now, observation.clock);
+        let site = Site {
+            accepted_loss: self.accepted_loss.clone(),
+            ..site(&next, &observation, &self.access, doubt)
+        };
+        let step = proof::step(
+            &site,
+            &observation.garage,
+            self.record.redundancy.as_ref(),
+            Time::new(now),
+            &self.settings,
+        );
+        let condition = step.condition.unwrap_or_else(no_storage_condition);
         next.redundancy = step.redundancy;
-        next.said = Some(Said::next(self.record.said.as_ref(), &condition, Time::new(now)));
+        next.said = Some(StoredCondition::next(self.record.said.as_ref(), &condition, Time::new(now)));
         self.keep(next)?;
         let acted = !step.actions.is_empty();
         for action in &step.actions {
-            self.act(action, &look).await?;
+            self.act(action, &observation).await?;
         }
-        Box::pin(discovery::learn(&self.http, &mut self.access, &look, discovery::has_storage_role)).await;
-        Ok(Passed { look, condition, acted })
+        Box::pin(discovery::learn(&self.http, &mut self.access, &observation, discovery::has_storage_role))
+            .await;
+        Ok(Reconciled { look: observation, condition, acted })
     }
 
     /// Writes what changed. Only then does it count.
@@ -126,10 +136,10 @@ impl Session {
         Ok(())
     }
 
-    async fn act(&mut self, action: &Action, look: &Look) -> Result<(), Failure> {
+    async fn act(&mut self, action: &Action, observation: &Observation) -> Result<(), Failure> {
         let Action::LaunchRepair { node, kind } = action else { return Ok(()) };
-        let (http, running) = (look.http(&self.http), look.endpoints());
-        let outcome = if may_launch(&http, &running, &look.garage, action).await {
+        let (http, running) = (observation.http(&self.http), observation.endpoints());
+        let outcome = if may_launch(&http, &running, &observation.garage, action).await {
             match Endpoints::new(http, running).launch_repair(*node, *kind).await {
                 Ok(()) => LaunchOutcome::Accepted,
                 Err(CallFailure::NotExecuted(_)) => LaunchOutcome::NotExecuted,
@@ -145,7 +155,7 @@ impl Session {
     }
 }
 
-fn nothing_said() -> Condition {
+fn no_storage_condition() -> Condition {
     Condition {
         status: holdfast_crds::conditions::ConditionStatus::Unknown,
         reason: holdfast_crds::conditions::FullyReplicatedReason::NotObserved,
@@ -176,12 +186,12 @@ pub fn doubt(
 }
 
 /// Keeps who is asked where, and which run of it answered.
-pub fn remember(record: &mut Record, look: &Look, now: Time) {
-    record.asked.extend(look.met.iter().map(|(id, met)| (*id, met.given.to_string())));
-    run::remember(&mut record.runs, &look.marks, now);
-    if let Ok(core) = &look.garage.core {
+pub fn remember(record: &mut Record, observation: &Observation, now: Time) {
+    record.asked.extend(observation.met.iter().map(|(id, met)| (*id, met.given.to_string())));
+    run::remember(&mut record.runs, &observation.marks, now);
+    if let Ok(core) = &observation.garage.core {
         // Replaced nodes do not come back.
-        let known = |id: &NodeId| core.layout.roles.contains_key(id) || look.met.contains_key(id);
+        let known = |id: &NodeId| core.layout.roles.contains_key(id) || observation.met.contains_key(id);
         record.asked.retain(|id, _| known(id));
         record.runs.retain(|id, _| known(id));
         record.fetched.retain(|id, _| known(id));
@@ -189,11 +199,16 @@ pub fn remember(record: &mut Record, look: &Look, now: Time) {
 }
 
 /// What the proof needs to know that Kubernetes tells elsewhere (P30, P31).
-pub fn site(record: &Record, look: &Look, access: &Access, clock: Option<&'static str>) -> Site {
+pub fn site(
+    record: &Record,
+    observation: &Observation,
+    access: &Access,
+    clock: Option<&'static str>,
+) -> Site {
     // A discovered node stays a member while it is down.
     let is_discovered = |id: NodeId| {
         access.discover
-            && look.garage.core.as_ref().map_or(true, |core| discovery::has_storage_role(core, id))
+            && observation.garage.core.as_ref().map_or(true, |core| discovery::has_storage_role(core, id))
     };
     let asked = record.asked.iter().filter(|(id, given)| access.is_given(given) || is_discovered(**id));
     let asked = asked.map(|(id, _)| *id);
@@ -205,24 +220,24 @@ pub fn site(record: &Record, look: &Look, access: &Access, clock: Option<&'stati
     Site {
         storage_tier: true,
         token: record.request.clone(),
-        replication_factor: look.factor.and_then(|factor| usize::try_from(factor).ok()),
+        replication_factor: observation.factor.and_then(|factor| usize::try_from(factor).ok()),
         rpc_timeout: access.rpc_timeout,
         members: Some(
             asked.iter().map(|id| Member { id: Some(*id), external: false, gateway: false }).collect(),
         ),
         pods: asked.iter().filter_map(run).collect(),
-        busy: unsuitable(record, look),
+        busy: unsuitable(record, observation),
         clock,
         alone: true,
-        condition: record.said.as_ref().map(Said::previous),
+        condition: record.said.as_ref().map(StoredCondition::previous),
         ..Site::default()
     }
 }
 
 /// A node with which no proof can end.
-fn unsuitable(record: &Record, look: &Look) -> Option<Busy> {
-    let core = look.garage.core.as_ref().ok()?;
-    let met = judge::storage_nodes(core).filter_map(|id| Some((id, look.met.get(&id)?)));
+fn unsuitable(record: &Record, observation: &Observation) -> Option<Busy> {
+    let core = observation.garage.core.as_ref().ok()?;
+    let met = judge::storage_nodes(core).filter_map(|id| Some((id, observation.met.get(&id)?)));
     let what = met.into_iter().find_map(|(id, met)| {
         if met.info.database.as_deref().is_some_and(|engine| engine.to_lowercase().contains("fjall")) {
             return Some(format!(

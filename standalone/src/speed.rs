@@ -12,7 +12,7 @@ use holdfast_terminal::shell::quote;
 use jiff::Timestamp;
 
 use crate::Failure;
-use crate::look::{Look, look};
+use crate::observation::{Observation, observe_once};
 use crate::screen::Screen;
 use crate::session::Session;
 
@@ -39,7 +39,7 @@ impl Speed {
     pub(crate) async fn step(
         &mut self,
         session: &mut Session,
-        seen: &Look,
+        seen: &Observation,
         expected: bool,
         screen: &mut Screen,
     ) -> Result<(), Failure> {
@@ -99,7 +99,7 @@ pub(crate) async fn restore(session: &mut Session, screen: &mut Screen) -> Optio
     if session.record.speeds.is_empty() {
         return None;
     }
-    let seen = look(&session.http, &session.access, None, false).await;
+    let seen = observe_once(&session.http, &session.access, None, false).await;
     let mut remaining = Vec::new();
     for (id, refill) in session.record.speeds.clone() {
         let restoring = async {

@@ -19,7 +19,7 @@ use serde::Serialize;
 use crate::access::Access;
 use crate::discovery::{revisit, survey};
 use crate::evidence::{Record, place};
-use crate::look::Look;
+use crate::observation::Observation;
 use crate::scopes::Needs;
 use crate::session::{doubt, remember, site};
 use crate::style::{Cell, Style, columns};
@@ -129,9 +129,9 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
         revisit(&http, &mut access, core, &record.asked).await;
     }
     let doubt = doubt(&mut Clock::default(), moment, now.timestamp(), seen.clock);
-    let mut proof = stands(record.clone(), &seen, core, &access, doubt, now);
+    let mut proof = evaluate_proof(record.clone(), &seen, core, &access, doubt, now);
     let timings = Timings::default();
-    let observed = Seen { look: &seen, core, access: &access, timings: &timings, clock: doubt, now };
+    let observed = Seen { observation: &seen, core, access: &access, timings: &timings, clock: doubt, now };
     let mut advice = None;
     if !backlog::behind(&seen, core, None).is_empty() {
         let mut watch = Watch::open(path);
@@ -164,9 +164,9 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
 }
 
 /// What the evidence says together with this look: as the next pass of a proof would, and nothing is launched or written.
-fn stands(
+fn evaluate_proof(
     record: Option<Record>,
-    look: &Look,
+    observation: &Observation,
     core: &Core,
     access: &Access,
     doubt: Option<&'static str>,
@@ -179,16 +179,17 @@ fn stands(
         let none = || "no proof is recorded on this machine: run `garage-holdfast verify`".to_owned();
         return not(operated(core).unwrap_or_else(none));
     };
-    remember(&mut record, look, now);
+    remember(&mut record, observation, now);
     let phase = record.redundancy.as_ref().and_then(|r| r.verification.as_ref()).map(|v| v.phase);
     if phase.is_some_and(|phase| phase.is_active() || phase == Phase::Partial) {
-        let said = record.said.map(|said| format!("{}: {}", said.reason, said.message)).unwrap_or_default();
+        let last_state =
+            record.said.map(|stored| format!("{}: {}", stored.reason, stored.message)).unwrap_or_default();
         return not(format!(
-            "a proof is not finished: run `garage-holdfast verify` to resume it. Last state: {said}"
+            "a proof is not finished: run `garage-holdfast verify` to resume it. Last state: {last_state}"
         ));
     }
-    let site = site(&record, look, access, doubt);
-    let step = proof::step(&site, &look.garage, record.redundancy.as_ref(), now, &Settings::default());
+    let site = site(&record, observation, access, doubt);
+    let step = proof::step(&site, &observation.garage, record.redundancy.as_ref(), now, &Settings::default());
     let Some(condition) = step.condition else { return not("the cluster has no storage".to_owned()) };
     let stands = condition.status == holdfast_crds::conditions::ConditionStatus::True;
     let when = verified_at.map(|at| {
@@ -204,8 +205,8 @@ fn stands(
 /// The nodes for which `verify` would now refuse a blocks repair (P34).
 fn lost_metadata(record: &Record, seen: &Seen<'_>, names: &BTreeMap<NodeId, String>) -> Vec<String> {
     let Some(previous) = &record.redundancy else { return Vec::new() };
-    let site = site(record, seen.look, seen.access, seen.clock);
-    let step = proof::step(&site, &seen.look.garage, Some(previous), seen.now, &Settings::default());
+    let site = site(record, seen.observation, seen.access, seen.clock);
+    let step = proof::step(&site, &seen.observation.garage, Some(previous), seen.now, &Settings::default());
     let records = step.redundancy.into_iter().flat_map(|redundancy| redundancy.databases);
     let line = |id: NodeId| {
         format!(
@@ -221,11 +222,19 @@ fn lost_metadata(record: &Record, seen: &Seen<'_>, names: &BTreeMap<NodeId, Stri
 pub(crate) fn verified_at(record: &Record, seen: &Seen<'_>) -> Option<Time> {
     let at = record.redundancy.as_ref()?.verification.as_ref()?.verified_at?;
     let is_valid = record.is_about(judge::storage_nodes(seen.core))
-        && stands(Some(record.clone()), seen.look, seen.core, seen.access, seen.clock, seen.now).stands;
+        && evaluate_proof(
+            Some(record.clone()),
+            seen.observation,
+            seen.core,
+            seen.access,
+            seen.clock,
+            seen.now,
+        )
+        .stands;
     is_valid.then_some(at)
 }
 
-fn nodes(look: &Look, core: &Core, names: &BTreeMap<NodeId, String>) -> Vec<Node> {
+fn nodes(observation: &Observation, core: &Core, names: &BTreeMap<NodeId, String>) -> Vec<Node> {
     let ids: BTreeSet<NodeId> = core
         .layout
         .roles
@@ -235,8 +244,8 @@ fn nodes(look: &Look, core: &Core, names: &BTreeMap<NodeId, String>) -> Vec<Node
         .collect();
     let one = |id: NodeId| {
         let (role, state) = (core.layout.roles.get(&id), core.nodes.get(&id));
-        let workers = look.garage.workers.get(&id).and_then(|list| Workers::read(list.as_ref().ok()?));
-        let errors = look.garage.block_errors.get(&id).and_then(|list| list.as_ref().ok());
+        let workers = observation.garage.workers.get(&id).and_then(|list| Workers::read(list.as_ref().ok()?));
+        let errors = observation.garage.block_errors.get(&id).and_then(|list| list.as_ref().ok());
         let version = state.and_then(|state| state.version.clone());
         Node {
             node_id: id,
@@ -248,8 +257,8 @@ fn nodes(look: &Look, core: &Core, names: &BTreeMap<NodeId, String>) -> Vec<Node
             },
             zone: role.map(|role| role.zone.clone()),
             capacity: role.and_then(|role| role.capacity),
-            up: judge::is_seen_up(&look.garage, core, id),
-            asked: look.met.contains_key(&id),
+            up: judge::is_seen_up(&observation.garage, core, id),
+            asked: observation.met.contains_key(&id),
             data_available: state.and_then(|state| state.data_partition).map(|disk| disk.available),
             metadata_available: state.and_then(|state| state.metadata_partition).map(|disk| disk.available),
             resync_queue_length: workers.as_ref().and_then(|workers| workers.resync.queue),
@@ -276,24 +285,25 @@ pub(crate) fn checks(
     catching_up: Option<&str>,
     names: &BTreeMap<NodeId, String>,
 ) -> Vec<Check> {
-    let Seen { look, core, access, .. } = *seen;
+    let Seen { observation, core, access, .. } = *seen;
     let call =
         |id: NodeId| names.get(&id).map_or_else(|| id.short(), |name| format!("{name} ({})", id.short()));
     let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
     let mut all: Vec<Check> = Vec::new();
     let mut check = |name, well: &str, wrong: Vec<String>| all.extend(check(name, well, wrong));
-    let silent =
-        causes::silent(access, look).into_iter().map(|(at, why)| format!("no node answers at {at}: {why}"));
-    let unasked = storage.iter().filter(|id| !look.met.contains_key(id)).map(|id| {
+    let silent = causes::silent(access, observation)
+        .into_iter()
+        .map(|(at, why)| format!("no node answers at {at}: {why}"));
+    let unasked = storage.iter().filter(|id| !observation.met.contains_key(id)).map(|id| {
         let at = core.nodes.get(id).and_then(|node| node.addr).map(|addr| format!(" at {}", addr.ip()));
         let why = if judge::is_up(core, *id) {
-            causes::unasked(access, look, *id)
+            causes::unasked(access, observation, *id)
         } else {
             "it is down".to_owned()
         };
         format!("storage node {}{} was not queried directly: {why}", call(*id), at.unwrap_or_default())
     });
-    let closed: Vec<String> = storage.intersection(&look.closed).map(|id| call(*id)).collect();
+    let closed: Vec<String> = storage.intersection(&observation.closed).map(|id| call(*id)).collect();
     let which = if closed.len() > 1 { "each of the nodes" } else { "node" };
     let closed = (!closed.is_empty())
         .then(|| format!("{which} {} {}", closed.join(", "), causes::closed_page(access)));
@@ -314,7 +324,11 @@ pub(crate) fn checks(
                 .filter(|(_, fault)| is(fault))
                 .map(|(id, fault)| match fault {
                     Fault::Down => {
-                        format!("node {} {fault}: {}", call(*id), causes::down(access, look, core, *id))
+                        format!(
+                            "node {} {fault}: {}",
+                            call(*id),
+                            causes::down(access, observation, core, *id)
+                        )
                     }
                     _ => format!("node {} {fault}", call(*id)),
                 })
@@ -322,9 +336,9 @@ pub(crate) fn checks(
             Err(what) => vec![format!("the state of the nodes is not known: no answer from {what}")],
         }
     };
-    let is_asked = |id: &NodeId| look.met.contains_key(id) && !look.closed.contains(id);
+    let is_asked = |id: &NodeId| observation.met.contains_key(id) && !observation.closed.contains(id);
     let asked: BTreeSet<NodeId> = storage.iter().copied().filter(is_asked).collect();
-    let views = look.garage.peer_views.as_ref();
+    let views = observation.garage.peer_views.as_ref();
     let mut missed = judge::peers_missed(views, asked.iter().copied(), &storage);
     if missed.is_empty() {
         missed.extend(judge::all_healthy(views, &asked, &storage).err());
@@ -338,8 +352,9 @@ pub(crate) fn checks(
         "the layout is settled",
         unsettled.iter().map(|why| judge::way_to_settle(core, why)).collect(),
     );
-    let leaving = backlog::leaving(look, core);
-    let listed = look.met.iter().filter(|(_, met)| access.is_given(&met.given.to_string())).map(|(id, _)| id);
+    let leaving = backlog::leaving(observation, core);
+    let listed =
+        observation.met.iter().filter(|(_, met)| access.is_given(&met.given.to_string())).map(|(id, _)| id);
     let idle = listed.filter(|id| !core.layout.roles.contains_key(id) && !leaving.contains_key(id));
     let idle = idle.map(|id| {
         format!(
@@ -347,7 +362,7 @@ pub(crate) fn checks(
             call(*id)
         )
     });
-    let leaving = leaving.iter().filter(|(id, _)| judge::is_seen_up(&look.garage, core, **id));
+    let leaving = leaving.iter().filter(|(id, _)| judge::is_seen_up(&observation.garage, core, **id));
     let leaving = leaving.map(|(id, left)| format!("keep node {} running: it {left}", call(*id)));
     check("roles", "every node has a role and no data to hand over", leaving.chain(idle).collect());
     check(
@@ -359,7 +374,7 @@ pub(crate) fn checks(
     let lacking = faults(|fault| matches!(fault, Fault::LacksBlocks(_) | Fault::Silent));
     check("blocks", "no storage node reports a missing block", lacking);
     let behind = catching_up.into_iter().flat_map(|advice| {
-        backlog::behind(look, core, None)
+        backlog::behind(observation, core, None)
             .into_iter()
             .map(move |(id, sign)| format!("node {} {sign}: {advice}", call(id)))
     });

@@ -21,17 +21,17 @@ pub(crate) use self::open::{reached, refuse_closed, refuse_operated, unasked};
 use crate::access::Access;
 use crate::cli::Verify;
 use crate::evidence::Record;
-use crate::look::Look;
 use crate::nodes::{Member, Node, State, nodes};
+use crate::observation::Observation;
 use crate::screen::{self, Screen};
-use crate::session::{Passed, Session, has_launched, is_unfinished, is_young};
+use crate::session::{Reconciled, Session, has_launched, is_unfinished, is_young};
 use crate::style::span;
 use crate::{Failure, code, fetched};
 
 /// A bad end must stand this long.
-const SURE: Duration = Duration::from_secs(8);
+const FAILURE_GRACE: Duration = Duration::from_secs(8);
 /// So long a cluster that does not answer is borne where no `--timeout` says how long.
-const AWAY: Duration = Duration::from_secs(120);
+const MAX_OUTAGE: Duration = Duration::from_secs(120);
 
 /// How a proof ended, for programs.
 #[derive(Debug, Serialize)]
@@ -85,9 +85,9 @@ pub async fn run(
 ) -> Result<Outcome, (Failure, Option<Box<Outcome>>)> {
     let begun = Instant::now();
     let left = || args.timeout.map(|timeout| timeout.saturating_sub(begun.elapsed()));
-    let alone = |failure| (failure, None);
-    let mut access = Access::find(&args.flags, &variable).map_err(alone)?;
-    let http = access.http().map_err(alone)?;
+    let without_outcome = |failure| (failure, None);
+    let mut access = Access::find(&args.flags, &variable).map_err(without_outcome)?;
+    let http = access.http().map_err(without_outcome)?;
     let settings = Settings { timings: timings.clone() };
     let mut session = loop {
         match Box::pin(open(args, &mut access, &http, &settings, &variable, screen)).await {
@@ -100,32 +100,38 @@ pub async fn run(
                 screen.show(format!("waiting: {}\n", failure.what));
                 tokio::time::sleep(left().map_or(every(timings), |left| left.min(every(timings)))).await;
             }
-            Err(failure) => return Err(alone(failure)),
+            Err(failure) => return Err(without_outcome(failure)),
         }
     };
-    let goes_on = continues(args, &session.record);
-    if !goes_on {
+    let resumes = continues(args, &session.record);
+    if !resumes {
         session.record.fetched.clear();
     }
-    screen.say(Some(introduction(&session, goes_on, true)));
-    let wish = Wish { goes_on, begun, timeout: args.timeout, keep_waiting: args.keep_waiting, sure: SURE };
-    let outcome = prove(&mut session, wish, screen, async |_, _, _| Ok(())).await?;
+    screen.say(Some(introduction(&session, resumes, true)));
+    let options = ProofOptions {
+        resumes,
+        begun,
+        timeout: args.timeout,
+        keep_waiting: args.keep_waiting,
+        failure_grace: FAILURE_GRACE,
+    };
+    let outcome = prove(&mut session, options, screen, async |_, _, _| Ok(())).await?;
     // The proof was the last step of any replacement.
-    session.update(|record| record.replacing = None).map_err(alone)?;
+    session.update(|record| record.replacing = None).map_err(without_outcome)?;
     Ok(outcome)
 }
 
 /// How a proof is run.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Wish {
+pub(crate) struct ProofOptions {
     /// Whether it continues the proof in the state file.
-    pub goes_on: bool,
+    pub resumes: bool,
     /// When the command began.
     pub begun: Instant,
     pub timeout: Option<Duration>,
     pub keep_waiting: bool,
     /// How long a bad end must last.
-    pub sure: Duration,
+    pub failure_grace: Duration,
 }
 
 /// The pause between two observations: at least two fit into the shortest wait that ends with one.
@@ -136,14 +142,14 @@ fn every(timings: &Timings) -> Duration {
 /// Runs the proof to its end, and calls `after_each` after each step.
 pub(crate) async fn prove(
     session: &mut Session,
-    wish: Wish,
+    options: ProofOptions,
     screen: &mut Screen,
-    mut after_each: impl AsyncFnMut(&mut Session, &Look, &mut Screen) -> Result<(), Failure>,
+    mut after_each: impl AsyncFnMut(&mut Session, &Observation, &mut Screen) -> Result<(), Failure>,
 ) -> Result<Outcome, (Failure, Option<Box<Outcome>>)> {
-    let left = || wish.timeout.map(|timeout| timeout.saturating_sub(wish.begun.elapsed()));
-    let alone = |failure| (failure, None);
+    let left = || options.timeout.map(|timeout| timeout.saturating_sub(options.begun.elapsed()));
+    let without_outcome = |failure| (failure, None);
     let timings = &session.settings.timings.clone();
-    if !wish.goes_on && has_expired(&session.record) {
+    if !options.resumes && has_expired(&session.record) {
         screen.say(Some(
             "The unfinished proof made no progress for more than a day, so it starts again.".to_owned(),
         ));
@@ -157,21 +163,21 @@ pub(crate) async fn prove(
         tokio::time::sleep(AFTER_ACTION).await;
         Box::pin(session.meet()).await;
     }
-    if !wish.goes_on {
+    if !options.resumes {
         session.record.request = Some(Timestamp::now().to_string());
     }
 
     let mut bad: Option<(Verdict, Instant)> = None;
     let (mut answered, mut progress) = (Instant::now(), Progress::default());
     loop {
-        let (previous, looked) = (session.record.redundancy.clone(), Time::new(Timestamp::now()));
-        let passed = Box::pin(session.pass()).await.map_err(alone)?;
-        after_each(session, &passed.look, screen).await.map_err(alone)?;
-        let verdict = judge_pass(&passed.condition, &session.record, wish.keep_waiting);
-        if passed.condition.reason != Reason::NotObserved {
+        let (previous, observed_at) = (session.record.redundancy.clone(), Time::new(Timestamp::now()));
+        let reconciled = Box::pin(session.reconcile()).await.map_err(without_outcome)?;
+        after_each(session, &reconciled.look, screen).await.map_err(without_outcome)?;
+        let verdict = verdict_of(&reconciled.condition, &session.record, options.keep_waiting);
+        if reconciled.condition.reason != Reason::NotObserved {
             answered = Instant::now();
         }
-        let outcome = outcome(session, &passed);
+        let outcome = outcome(session, &reconciled);
         match &verdict {
             Verdict::Proven => return Ok(outcome),
             Verdict::Ends(code) => {
@@ -179,30 +185,34 @@ pub(crate) async fn prove(
                     .as_ref()
                     .filter(|(before, _)| *before == verdict)
                     .map_or_else(Instant::now, |(_, at)| *at);
-                if since.elapsed() >= wish.sure {
+                if since.elapsed() >= options.failure_grace {
                     return Err((Failure::with(*code, outcome.message.clone()), Some(Box::new(outcome))));
                 }
                 bad = Some((verdict, since));
             }
             Verdict::Waiting => bad = None,
         }
-        let samples =
-            fetched::samples(&passed.look, &session.record.fetched, &names(&session.record, &passed.look));
-        progress.observe(looked.as_second(), &samples);
+        let samples = fetched::samples(
+            &reconciled.look,
+            &session.record.fetched,
+            &names(&session.record, &reconciled.look),
+        );
+        progress.observe(observed_at.as_second(), &samples);
         let picture = picture(screen, session, &outcome);
-        progress.show(screen, picture, looked.as_second());
-        if wish.timeout.is_none() && answered.elapsed() > AWAY {
+        progress.show(screen, picture, observed_at.as_second());
+        if options.timeout.is_none() && answered.elapsed() > MAX_OUTAGE {
             return Err((Failure::error(outcome.message.clone()), Some(Box::new(outcome))));
         }
         if left().is_some_and(|left| left.is_zero()) {
-            let waited = span(i64::try_from(wish.begun.elapsed().as_secs()).unwrap_or(i64::MAX));
+            let waited = span(i64::try_from(options.begun.elapsed().as_secs()).unwrap_or(i64::MAX));
             return Err((
                 Failure::with(code::TIMEOUT, format!("not proven after {waited}: {}", outcome.message)),
                 Some(Box::new(outcome)),
             ));
         }
-        let pause = if passed.acted { AFTER_ACTION.min(every(timings)) } else { every(timings) };
-        let due = proof::next_look(previous.as_ref(), session.record.redundancy.as_ref(), looked, timings);
+        let pause = if reconciled.acted { AFTER_ACTION.min(every(timings)) } else { every(timings) };
+        let due =
+            proof::next_look(previous.as_ref(), session.record.redundancy.as_ref(), observed_at, timings);
         let pause = due.map_or(pause, |due| due.min(pause));
         tokio::time::sleep(left().map_or(pause, |left| left.min(pause))).await;
     }
@@ -229,14 +239,14 @@ fn picture(screen: &Screen, session: &Session, outcome: &Outcome) -> String {
 }
 
 /// What a proof is about to do, and with `gentler` how to reduce its load.
-pub(crate) fn introduction(session: &Session, goes_on: bool, gentler: bool) -> String {
+pub(crate) fn introduction(session: &Session, resumes: bool, gentler: bool) -> String {
     let (record, timings) = (&session.record, &session.settings.timings);
     let gentler = if gentler {
         " To reduce disk load, run `garage worker set -a resync-tranquility 4` (the default is 2)."
     } else {
         ""
     };
-    let begins = if goes_on { "Resuming the unfinished proof. " } else { "" };
+    let begins = if resumes { "Resuming the unfinished proof. " } else { "" };
     let timeout = session
         .access
         .rpc_timeout
@@ -260,7 +270,7 @@ fn least_duration(nodes: i64, timings: &Timings, rpc_timeout: i64) -> i64 {
     nodes * timings.clean_gap + timings.quiet_period(rpc_timeout)
 }
 
-fn judge_pass(condition: &Condition, record: &Record, keep_waiting: bool) -> Verdict {
+fn verdict_of(condition: &Condition, record: &Record, keep_waiting: bool) -> Verdict {
     let phase = record.redundancy.as_ref().and_then(|r| r.verification.as_ref()).map(|v| v.phase);
     if condition.status == ConditionStatus::True {
         return Verdict::Proven;
@@ -283,28 +293,28 @@ fn has_only_failures(record: &Record) -> bool {
     !deferred.is_empty() && deferred.iter().all(|node| node.reason == DeferReason::RepairFailed)
 }
 
-fn outcome(session: &Session, passed: &Passed) -> Outcome {
-    let silent = passed.condition.reason == Reason::NotObserved;
+fn outcome(session: &Session, reconciled: &Reconciled) -> Outcome {
+    let silent = reconciled.condition.reason == Reason::NotObserved;
     Outcome {
-        proven: passed.condition.status == ConditionStatus::True,
-        reason: passed.condition.reason.as_str(),
-        message: passed.condition.message.clone(),
+        proven: reconciled.condition.status == ConditionStatus::True,
+        reason: reconciled.condition.reason.as_str(),
+        message: reconciled.condition.message.clone(),
         oldest_scan_at: session
             .record
             .redundancy
             .as_ref()
             .and_then(|r| r.verification.as_ref()?.oldest_scan_at),
         state: session.store.path().display().to_string(),
-        nodes: table(&session.record, &passed.look, silent),
+        nodes: table(&session.record, &reconciled.look, silent),
         fetched_blocks: session.record.fetched.iter().map(|(id, fetched)| (*id, fetched.total)).collect(),
     }
 }
 
 /// The storage nodes with the names that a person knows them by.
-pub fn table(record: &Record, look: &Look, silent: bool) -> Vec<Node> {
-    let names = names(record, look);
+pub fn table(record: &Record, observation: &Observation, silent: bool) -> Vec<Node> {
+    let names = names(record, observation);
     let name = |id: &NodeId| names.get(id).cloned();
-    let core = look.garage.core.as_ref().ok();
+    let core = observation.garage.core.as_ref().ok();
     let asked = record
         .asked
         .keys()
@@ -328,8 +338,8 @@ pub fn table(record: &Record, look: &Look, silent: bool) -> Vec<Node> {
 }
 
 /// Hostnames where each node has one of its own, else the addresses as they were given.
-pub fn names(record: &Record, look: &Look) -> BTreeMap<NodeId, String> {
-    let core = look.garage.core.as_ref().ok();
+pub fn names(record: &Record, observation: &Observation) -> BTreeMap<NodeId, String> {
+    let core = observation.garage.core.as_ref().ok();
     let hostnames: BTreeMap<NodeId, String> = core
         .into_iter()
         .flat_map(|core| &core.nodes)

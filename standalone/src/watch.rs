@@ -17,12 +17,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::Access;
 use crate::backlog;
-use crate::look::Look;
+use crate::observation::Observation;
 
 /// One observation, with what is needed to evaluate it as the operator would.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Seen<'a> {
-    pub look: &'a Look,
+    pub observation: &'a Observation,
     pub core: &'a Core,
     pub access: &'a Access,
     pub timings: &'a Timings,
@@ -44,7 +44,7 @@ impl Seen<'_> {
             storage_tier: true,
             rpc_timeout: self.access.rpc_timeout,
             members: Some(judge::storage_nodes(self.core).map(member).collect()),
-            pods: self.look.marks.iter().map(|(id, mark)| (*id, run(mark))).collect(),
+            pods: self.observation.marks.iter().map(|(id, mark)| (*id, run(mark))).collect(),
             serviced: without,
             is_out: without.is_some(),
             clock: self.clock,
@@ -52,7 +52,7 @@ impl Seen<'_> {
             ..Site::default()
         };
         let settings = Settings { timings: self.timings.clone() };
-        Facts::read(&site, &self.look.garage, self.now, &settings).map(|facts| with(&facts))
+        Facts::read(&site, &self.observation.garage, self.now, &settings).map(|facts| with(&facts))
     }
 }
 
@@ -105,15 +105,19 @@ impl Waits {
 
 impl Wait {
     fn advance(&mut self, seen: &Seen<'_>, without: Option<NodeId>, verified_at: Option<Time>) -> Caught {
-        let look = seen.look;
+        let observation = seen.observation;
         let nodes: BTreeSet<NodeId> =
             judge::storage_nodes(seen.core).filter(|id| Some(*id) != without).collect();
         // Without the process and the counters of each node, a restart or a failed write would go unnoticed.
-        if !nodes.iter().all(|id| look.marks.contains_key(id) && look.garage.missed_writes.contains_key(id)) {
+        if !nodes
+            .iter()
+            .all(|id| observation.marks.contains_key(id) && observation.garage.missed_writes.contains_key(id))
+        {
             return Caught::NotBefore(None);
         }
-        for (writer, count) in backlog::missed(look, without, &nodes) {
-            let Some(mark) = look.marks.get(&writer).filter(|_| count > 0 && !nodes.contains(&writer)) else {
+        for (writer, count) in backlog::missed(observation, without, &nodes) {
+            let Some(mark) = observation.marks.get(&writer).filter(|_| count > 0 && !nodes.contains(&writer))
+            else {
                 continue;
             };
             let now = (mark.clone(), count);

@@ -119,7 +119,7 @@ impl Progress {
 
     fn due(&mut self, now: i64) -> Vec<String> {
         let lines = self.lines();
-        let is_old = |(then, said): &(i64, Vec<String>)| now - then >= LOG_EVERY && *said != lines;
+        let is_old = |(then, printed): &(i64, Vec<String>)| now - then >= LOG_EVERY && *printed != lines;
         if lines.is_empty() || !self.logged.as_ref().is_none_or(is_old) {
             return Vec::new();
         }

@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_staged_beside_changes_of_another_hand() {
+    async fn nothing_is_staged_beside_changes_of_another_writer() {
         let node = node(vec![change(9)]);
         let outcome = update(&node, None, LayoutVersion(1), &[change(1)], &[change(1)]).await;
         assert!(matches!(outcome, Outcome::NotExecuted(Refusal::Layout(_))), "{outcome:?}");
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_applied_when_another_hand_staged_in_between() {
+    async fn nothing_is_applied_when_another_writer_staged_in_between() {
         let mut node = node(vec![]);
         node.late = Some(change(9));
         let staged = update(&node, None, LayoutVersion(1), &[change(1)], &[change(1)]).await;
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_version_that_another_hand_made_is_not_taken_for_ours() {
+    async fn a_version_from_another_writer_is_not_mistaken_for_ours() {
         let node = node(vec![change(9)]);
         node.apply_layout(None, LayoutVersion(2)).await.unwrap();
         let outcome = apply(&node, None, LayoutVersion(2), &[change(1)]).await;

@@ -221,7 +221,7 @@ mod tests {
 
     /// A busy API server was told as one that refuses the configuration.
     #[test]
-    fn an_answer_that_says_nothing_of_the_content_is_no_refusal() {
+    fn a_transient_error_is_not_reported_as_a_rejection() {
         let target = Target::namespaced(Kind::ConfigMap, "objects", "site-a");
         let answer = |code: u16, message: &str| {
             failure(&target, &Error::Api(Box::new(Status::failure(message, "any").with_code(code))))
@@ -235,10 +235,10 @@ mod tests {
         }
         for (code, message) in [(403, "no"), (422, "no"), (429, "admission webhook \"x\" denied the request")]
         {
-            let said = answer(code, message);
+            let actual = answer(code, message);
             let refused =
-                matches!(&said, Outcome::NotExecuted(Refusal::Denied { .. } | Refusal::Conflict(_)));
-            assert!(refused, "{code}: {said:?}");
+                matches!(&actual, Outcome::NotExecuted(Refusal::Denied { .. } | Refusal::Conflict(_)));
+            assert!(refused, "{code}: {actual:?}");
         }
         assert!(matches!(answer(503, "away"), Outcome::Unknown(_)));
     }

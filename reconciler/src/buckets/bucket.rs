@@ -66,7 +66,7 @@ pub(crate) fn check_alias(
         "have its ID added to bucketIds on the GarageCluster entry of the GarageReferenceGrant in namespace {}, then {pin}",
         cluster.namespace
     );
-    let other_way = match previous {
+    let alternative = match previous {
         Some(previous) if bucket.id().is_some() && directory.may_take_over(bucket, &previous) => format!(
             ". This object already has a bucket; to continue that of GarageBucket {previous} instead, delete this object and apply \
              it again"
@@ -84,7 +84,7 @@ pub(crate) fn check_alias(
         _ => format!(". To manage that bucket, {listed}"),
     };
     Err(Failure::new(format!(
-        "another bucket has the alias {alias}; set another spec.globalAlias{other_way}"
+        "another bucket has the alias {alias}; set another spec.globalAlias{alternative}"
     )))
 }
 
@@ -230,7 +230,7 @@ pub(crate) fn plan(bucket: &GarageBucket, info: &BucketInfo, directory: &Directo
         }
         if entries
             .iter()
-            .any(|entry| entry.local_alias.as_ref() == Some(&local.alias) && entry.stands_for(&local.key_id))
+            .any(|entry| entry.local_alias.as_ref() == Some(&local.alias) && entry.refers_to(&local.key_id))
         {
             after.managed_local_aliases = union(&after.managed_local_aliases, std::slice::from_ref(local));
         } else {

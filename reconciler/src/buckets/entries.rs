@@ -42,7 +42,7 @@ impl Entry {
         self.ids.as_deref().unwrap_or_default()
     }
 
-    pub(super) fn stands_for(&self, id: &str) -> bool {
+    pub(super) fn refers_to(&self, id: &str) -> bool {
         self.ids().iter().any(|one| one == id)
     }
 

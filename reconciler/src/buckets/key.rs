@@ -178,7 +178,7 @@ pub(crate) fn plan(
             own: Declared::by_key(key, &entries, bucket, directory, now),
             other: Declared::of_bucket(bucket, names, key, key_id, directory),
         };
-        let is_named = pair.own.keeps_any() && entries.iter().any(|entry| entry.stands_for(bucket));
+        let is_named = pair.own.keeps_any() && entries.iter().any(|entry| entry.refers_to(bucket));
         if unparsed.is_some() || (is_named && before.managed_bucket_grants.binary_search(bucket).is_ok()) {
             after.managed_bucket_grants.push(bucket.clone());
         }

@@ -70,7 +70,7 @@ pub(crate) const SLOW: Duration = Duration::from_secs(4);
 ///
 /// Garage reads each bucket of the key to answer. To delete the key, it rewrites the key's whole list once for each bucket, including
 /// those that the key has lost, and starts over if the client stops waiting.
-pub(crate) fn patience(is_deletion: bool, buckets: usize, timeouts: u32) -> Duration {
+pub(crate) fn extra_timeout(is_deletion: bool, buckets: usize, timeouts: u32) -> Duration {
     let buckets = u32::try_from(buckets).unwrap_or(u32::MAX);
     let each = if is_deletion {
         Duration::from_millis(200) + Duration::from_micros(100).saturating_mul(buckets)

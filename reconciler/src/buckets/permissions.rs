@@ -64,7 +64,7 @@ impl Declared {
                 .filter(counts)
                 .fold(Permissions::default(), |all, entry| all.union(entry.permissions))
         };
-        Self { granted: sum(&|entry| entry.resolved() == Some(id)), kept: sum(&|entry| entry.stands_for(id)) }
+        Self { granted: sum(&|entry| entry.resolved() == Some(id)), kept: sum(&|entry| entry.refers_to(id)) }
     }
 
     /// What a key declares for a bucket.

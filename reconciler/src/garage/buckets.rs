@@ -324,9 +324,9 @@ impl Client {
     }
 
     /// `GetKeyInfo`, with the secret. It may take `patience` longer than other reads.
-    pub(crate) async fn key(&self, id: &str, patience: Duration) -> Result<Option<KeyInfo>, Error> {
+    pub(crate) async fn key(&self, id: &str, extra_timeout: Duration) -> Result<Option<KeyInfo>, Error> {
         let (path, deadline) =
-            (with_id("GetKeyInfo", id) + "&showSecretKey=true", self.http.deadlines().read + patience);
+            (with_id("GetKeyInfo", id) + "&showSecretKey=true", self.http.deadlines().read + extra_timeout);
         found(self.call(Method::GET, &path, None::<&()>, deadline).await, StatusKind::NoSuchAccessKey)
     }
 
@@ -347,11 +347,12 @@ impl Client {
     }
 
     /// Makes one change. It may take `patience` longer than others.
-    pub(crate) async fn change(&self, call: &Call, patience: Duration) -> Result<Reply, Error> {
+    pub(crate) async fn change(&self, call: &Call, extra_timeout: Duration) -> Result<Reply, Error> {
         let (id, body) = call.request();
         let path = id.map_or_else(|| call.name().to_owned(), |id| with_id(call.name(), id));
         let is_creation = matches!(call, Call::CreateBucket { .. });
-        let deadline = if is_creation { CREATION_DEADLINE } else { self.http.deadlines().write + patience };
+        let deadline =
+            if is_creation { CREATION_DEADLINE } else { self.http.deadlines().write + extra_timeout };
         let answer = self.call(Method::POST, &path, body.as_ref(), deadline).await?;
         match call {
             Call::CleanUploads { .. } | Call::DeleteBucket { .. } | Call::DeleteKey { .. } => Ok(Reply::Done),

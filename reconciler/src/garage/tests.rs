@@ -143,7 +143,7 @@ fn worker_states_beyond_those_known_are_never_idle_and_never_done() {
 }
 
 #[test]
-fn one_nodes_nonsense_is_that_nodes_alone() {
+fn a_malformed_answer_affects_only_its_node() {
     let good = r#"[{"id":1,"name":"a","state":"idle","errors":0,"consecutiveErrors":0}]"#;
     for bad in [
         // The same worker twice, a huge number, a negative one, a key missing, another type.
@@ -364,7 +364,7 @@ async fn calls_that_change_something_send_what_garage_wants() {
 }
 
 #[tokio::test]
-async fn the_ways_to_fail_are_told_apart() {
+async fn each_kind_of_failure_has_its_own_error() {
     let fake = Fake::start(1, 3).await;
     let client = client(&fake);
     let apply = || client.apply_layout(LayoutVersion(7));

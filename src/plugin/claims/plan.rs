@@ -12,7 +12,7 @@ use kube::ResourceExt as _;
 use kube::api::ObjectMeta;
 
 use crate::cluster::Site;
-use crate::pending::hold_stands;
+use crate::pending::is_hold_requested;
 use crate::{Failure, code};
 
 /// The name of the metadata volume in a member's Pod.
@@ -107,7 +107,7 @@ impl Stopped<'_> {
         let refuse = |what: String| Err(Failure::with(code::ACT, what));
         let service = cluster
             .service()
-            .filter(|service| service.pair().as_ref() == Some(member) && hold_stands(cluster));
+            .filter(|service| service.pair().as_ref() == Some(member) && is_hold_requested(cluster));
         let Some(service) = service else {
             return refuse(format!(
                 "{member} is not out of service, so Garage may be running. Run `kubectl holdfast hold{arguments} {member}` (with \
@@ -146,7 +146,7 @@ impl Stopped<'_> {
 
 /// What is done to one claim.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Step {
+pub enum ClaimAction {
     /// The claim does not exist. The operator creates it at the release.
     Absent,
     /// The claim was created while the member was stopped, so Garage has never used it.
@@ -176,11 +176,11 @@ pub struct Found {
 }
 
 /// H31.
-pub fn step(mounted: &Mounted, found: Found, stopped_since: Option<Time>) -> Result<Step, Failure> {
+pub fn step(mounted: &Mounted, found: Found, stopped_since: Option<Time>) -> Result<ClaimAction, Failure> {
     let Some(claim) = found.claim else {
         return match (mounted.existing, found.recorded) {
-            (false, _) => Ok(Step::Absent),
-            (true, Some(recorded)) => Ok(Step::Create(Box::new(recorded))),
+            (false, _) => Ok(ClaimAction::Absent),
+            (true, Some(recorded)) => Ok(ClaimAction::Create(Box::new(recorded))),
             (true, None) => Err(Failure::with(
                 code::ACT,
                 format!(
@@ -195,7 +195,7 @@ pub fn step(mounted: &Mounted, found: Found, stopped_since: Option<Time>) -> Res
     if claim.metadata.deletion_timestamp.is_none()
         && created.zip(stopped_since).is_some_and(|(at, since)| at >= since)
     {
-        return Ok(Step::AlreadyNew);
+        return Ok(ClaimAction::AlreadyNew);
     }
     if let Some(volume) = found.volume.as_ref().filter(|volume| bound_claim(volume) != claim.uid().as_deref())
     {
@@ -208,7 +208,7 @@ pub fn step(mounted: &Mounted, found: Found, stopped_since: Option<Time>) -> Res
             ),
         ));
     }
-    Ok(Step::Replace {
+    Ok(ClaimAction::Replace {
         keep: found.volume.map(|volume| volume.name_any()),
         successor: mounted.existing.then(|| Box::new(successor(&claim))),
         claim: Box::new(claim),

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::helper;
 use super::kept::{self, Record};
-use super::plan::{self, Found, METADATA, Mounted, Selection, Step, Stopped};
+use super::plan::{self, ClaimAction, Found, METADATA, Mounted, Selection, Stopped};
 use crate::cluster::{Cluster, Site};
 use crate::disk::New;
 use crate::helper_pod::{self, await_deletion};
@@ -85,7 +85,7 @@ impl Held {
         self.mounted.iter().find(|one| one.volume == METADATA)
     }
 
-    async fn step(&self, api: &Cluster, mounted: &Mounted) -> Result<Step, Failure> {
+    async fn step(&self, api: &Cluster, mounted: &Mounted) -> Result<ClaimAction, Failure> {
         let mut found = Found { claim: api.get(&mounted.claim).await?, ..Found::default() };
         let volume = found.claim.as_ref().and_then(|claim| claim.spec.as_ref()?.volume_name.clone());
         if let Some(name) = volume.filter(|name| !name.is_empty()) {
@@ -180,7 +180,7 @@ pub async fn replace(api: &Cluster, cluster: &str, word: &str, options: &Options
     // Garage does not start on an empty data volume while its metadata records the old one.
     let mut edited = None;
     if let Some(metadata) = held.metadata().filter(|_| !new.includes(METADATA))
-        && matches!(Box::pin(held.step(api, metadata)).await?, Step::Replace { keep: Some(_), .. })
+        && matches!(Box::pin(held.step(api, metadata)).await?, ClaimAction::Replace { keep: Some(_), .. })
     {
         edited = Some(&metadata.claim);
     }
@@ -200,7 +200,7 @@ pub async fn replace(api: &Cluster, cluster: &str, word: &str, options: &Options
     // The warning is no reason to require the permission to list volumes.
     let volumes = api.volumes().await.unwrap_or_default();
     for (_, step) in &steps {
-        if let Step::Replace { keep: Some(volume), .. } = step
+        if let ClaimAction::Replace { keep: Some(volume), .. } = step
             && let Some(warning) = kept::reuse_warning(volume, &volumes)
         {
             eprintln!("warning: {warning}");
@@ -242,12 +242,12 @@ pub async fn replace(api: &Cluster, cluster: &str, word: &str, options: &Options
     ))
 }
 
-fn describe(step: &Step) -> String {
+fn describe(step: &ClaimAction) -> String {
     match step {
-        Step::Absent => "is already deleted; the operator creates it at the release".to_owned(),
-        Step::AlreadyNew => "was created during this hold and stays".to_owned(),
-        Step::Create(_) => "is already deleted, and is created again".to_owned(),
-        Step::Replace { keep, successor, .. } => format!(
+        ClaimAction::Absent => "is already deleted; the operator creates it at the release".to_owned(),
+        ClaimAction::AlreadyNew => "was created during this hold and stays".to_owned(),
+        ClaimAction::Create(_) => "is already deleted, and is created again".to_owned(),
+        ClaimAction::Replace { keep, successor, .. } => format!(
             "is deleted and created again {}; {}",
             if successor.is_some() { "now" } else { "at the release" },
             keep.as_ref()
@@ -256,11 +256,11 @@ fn describe(step: &Step) -> String {
     }
 }
 
-async fn perform(api: &Cluster, held: &Held, step: Step) -> Result<(), Failure> {
+async fn perform(api: &Cluster, held: &Held, step: ClaimAction) -> Result<(), Failure> {
     let (claim, keep, successor) = match step {
-        Step::Absent | Step::AlreadyNew => return Ok(()),
-        Step::Create(claim) => return api.create(&*claim).await.map(drop),
-        Step::Replace { claim, keep, successor } => (claim, keep, successor),
+        ClaimAction::Absent | ClaimAction::AlreadyNew => return Ok(()),
+        ClaimAction::Create(claim) => return api.create(&*claim).await.map(drop),
+        ClaimAction::Replace { claim, keep, successor } => (claim, keep, successor),
     };
     if let Some(volume) = keep {
         let now = Time::new(jiff::Timestamp::now());

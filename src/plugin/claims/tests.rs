@@ -11,7 +11,7 @@ use serde_json::{Value, from_value, json};
 
 use super::helper;
 use super::kept::{self, Inventory, Record, State};
-use super::plan::{self, Found, Mounted, Selection, Step, Stopped};
+use super::plan::{self, ClaimAction, Found, Mounted, Selection, Stopped};
 use crate::cluster::Site;
 use crate::machines::Machines;
 use crate::machines::tests::{node, pod, status};
@@ -111,7 +111,7 @@ fn a_permission_is_outdated_by_the_pod_of_a_member_on_claims() {
             .collect(),
         nodes: (1..=3).map(|n| (format!("kn-{n}"), from_value(node("True")).unwrap())).collect(),
     };
-    let said = |members: &[u8], status: &Value| {
+    let advice_for = |members: &[u8], status: &Value| {
         machines(members)
             .notices(&site(&json!({}), status))
             .pop()
@@ -120,9 +120,9 @@ fn a_permission_is_outdated_by_the_pod_of_a_member_on_claims() {
     };
     let mut safe = status("NodeLocalOutOfService", "True");
     safe["nodeLocalService"] = service("OutOfService");
-    assert_eq!(said(&[2, 3], &safe), "");
-    assert!(said(&[1, 2, 3], &safe).ends_with("the held member site-a-storage-1 has Pod pod-1"));
-    assert!(said(&[3], &safe).ends_with("Garage is not running on site-a-storage-2"));
+    assert_eq!(advice_for(&[2, 3], &safe), "");
+    assert!(advice_for(&[1, 2, 3], &safe).ends_with("the held member site-a-storage-1 has Pod pod-1"));
+    assert!(advice_for(&[3], &safe).ends_with("Garage is not running on site-a-storage-2"));
 }
 
 #[test]
@@ -197,7 +197,8 @@ fn each_state_of_an_interrupted_replacement_has_its_next_step() {
         plan::step(&mounted, Found { claim, volume, recorded }, Some(at(10)))
     };
     let bound = || Some(volume("c-1", "Bound"));
-    let Step::Replace { keep, successor, .. } = step(true, Some(claim(1)), bound(), None).unwrap() else {
+    let ClaimAction::Replace { keep, successor, .. } = step(true, Some(claim(1)), bound(), None).unwrap()
+    else {
         panic!()
     };
     assert_eq!(keep.as_deref(), Some("pv-1"));
@@ -207,11 +208,11 @@ fn each_state_of_an_interrupted_replacement_has_its_next_step() {
 
     assert!(matches!(
         step(false, Some(claim(1)), None, None),
-        Ok(Step::Replace { keep: None, successor: None, .. })
+        Ok(ClaimAction::Replace { keep: None, successor: None, .. })
     ));
-    assert_eq!(step(false, None, None, None).unwrap(), Step::Absent);
-    assert_eq!(step(true, None, None, Some(*successor.clone())).unwrap(), Step::Create(successor));
-    assert_eq!(step(true, Some(claim(11)), bound(), None).unwrap(), Step::AlreadyNew);
+    assert_eq!(step(false, None, None, None).unwrap(), ClaimAction::Absent);
+    assert_eq!(step(true, None, None, Some(*successor.clone())).unwrap(), ClaimAction::Create(successor));
+    assert_eq!(step(true, Some(claim(11)), bound(), None).unwrap(), ClaimAction::AlreadyNew);
     assert!(step(true, None, None, None).unwrap_err().what.contains("create it"));
     assert!(
         step(false, Some(claim(1)), Some(volume("other", "Bound")), None)

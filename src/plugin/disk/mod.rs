@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use self::script::Work;
 pub use self::script::on_metadata;
 use crate::cluster::Site;
-use crate::pending::hold_stands;
+use crate::pending::is_hold_requested;
 use crate::restore::Disk;
 use crate::{Failure, code, request};
 
@@ -92,7 +92,7 @@ fn held_disks<'a>(site: &'a Site, pair: &Pair) -> Result<(&'a NodeLocalPool, Dis
 fn is_out(site: &Site, pair: &Pair) -> Result<(), Failure> {
     let service = site.cluster.service().filter(|service| service.pair().as_ref() == Some(pair));
     if service.is_some_and(|service: &NodeLocalService| service.phase == ServicePhase::OutOfService)
-        && hold_stands(&site.cluster)
+        && is_hold_requested(&site.cluster)
     {
         return Ok(());
     }

@@ -48,19 +48,19 @@ fn pool(metadata: &str, data: &str) -> Value {
 #[derive(Debug)]
 struct Ran {
     ok: bool,
-    said: String,
+    console: String,
     files: Vec<String>,
 }
 
 impl Ran {
     #[track_caller]
     fn refused(&self, words: &str, files: &[&str]) {
-        assert!(!self.ok && self.said.contains(words) && self.files == files, "{self:#?}");
+        assert!(!self.ok && self.console.contains(words) && self.files == files, "{self:#?}");
     }
 
     #[track_caller]
     fn left(&self, files: &[&str]) {
-        assert!(self.ok && self.said.contains("Done") && self.files == files, "{self:#?}");
+        assert!(self.ok && self.console.contains("Done") && self.files == files, "{self:#?}");
     }
 }
 
@@ -77,7 +77,7 @@ fn on_a_node(setup: &str, start: &str, text: &str) -> Ran {
     let read = |name| fs::read_to_string(folder.path().join(name)).unwrap();
     let mut files: Vec<String> = read("files").lines().map(|file| format!("/{file}")).collect();
     files.sort();
-    Ran { ok: folder.path().join("ok").exists(), said: read("said"), files }
+    Ran { ok: folder.path().join("ok").exists(), console: read("said"), files }
 }
 
 fn in_a_shell(setup: &str, command: &str) -> Ran {
@@ -197,7 +197,7 @@ fn a_damaged_database_is_put_aside_whatever_engine_made_it() {
     let database = format!("{old} node/srv/meta/db.sqlite node/srv/meta/db.sqlite-wal");
     for ran in both(&database, &pool(META, DATA), New::Database, &[]) {
         let aside = ran.files[0].strip_suffix("/db.sqlite").unwrap();
-        assert!(aside.starts_with("/srv/meta/damaged-") && ran.said.contains(aside), "{ran:#?}");
+        assert!(aside.starts_with("/srv/meta/damaged-") && ran.console.contains(aside), "{ran:#?}");
         ran.left(&[&format!("{aside}/db.sqlite"), &format!("{aside}/db.sqlite-wal"), "/srv/meta/node_key"]);
     }
     for ran in both(old, &pool(META, DATA), New::Database, &[]) {
@@ -227,7 +227,7 @@ fn a_refusal_leaves_the_callers_shell_open_and_in_its_directory() {
     let command = text(&site_in("OutOfService", &pool(META, DATA)), "kn-2", New::All, &[], None).unwrap();
     let setup = "disk /srv/meta; touch node/srv/meta/node_key";
     let ran = in_a_shell(setup, &format!("cd /var\n{command}echo \"$? in $PWD\"\n"));
-    assert!(ran.ok && ran.said.ends_with("\n1 in /var\n"), "{ran:#?}");
+    assert!(ran.ok && ran.console.ends_with("\n1 in /var\n"), "{ran:#?}");
 }
 
 #[test]
@@ -276,7 +276,7 @@ fn new_directories_belong_to_the_user_that_garage_runs_as() {
 }
 
 #[test]
-fn nothing_is_said_about_the_disk_of_a_member_that_may_run() {
+fn no_script_is_printed_for_a_member_that_may_run() {
     let printed = |site: &Site, member| text(site, member, New::All, &[], None);
     let failure = printed(&site_in("Terminating", &pool(META, DATA)), "kn-2").unwrap_err();
     assert_eq!((failure.code, failure.what.contains("hold -n objects site-a fast/kn-2")), (code::ACT, true));

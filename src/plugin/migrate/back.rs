@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::checks::{self, Findings};
 use super::installation::{self, Installation, KEEP};
 use super::inventory::{Inventory, annotation, condition, items, label_of, name, namespace, text, title};
-use super::steps::{FORCE, FORCE_NOTE, INJECT_CA, Step, Tools, step, word, words};
+use super::steps::{FORCE, FORCE_NOTE, INJECT_CA, Instruction, Tools, step, word, words};
 use super::{Verdict, render};
 
 /// Conditions that every supported release of garage-operator maintains.
@@ -127,9 +127,9 @@ fn check(inventory: &Inventory, found: &mut Findings) {
     }
 }
 
-fn remaining(inventory: &Inventory, tools: &Tools) -> Vec<Step> {
+fn remaining(inventory: &Inventory, tools: &Tools) -> Vec<Instruction> {
     let ours = installations(inventory);
-    let mut steps: Vec<Step> = ours.iter().flat_map(|it| it.stop(tools)).collect();
+    let mut steps: Vec<Instruction> = ours.iter().flat_map(|it| it.stop(tools)).collect();
     steps.extend(installation::delete_webhooks(
         label::APP_NAME_HOLDFAST,
         &inventory.own_webhooks,
@@ -152,7 +152,7 @@ fn remaining(inventory: &Inventory, tools: &Tools) -> Vec<Step> {
 }
 
 /// Removes the conditions that nobody would update, and the requests that would take effect again without their records.
-pub fn clean_up(inventory: &Inventory, tools: &Tools) -> Option<Step> {
+pub fn clean_up(inventory: &Inventory, tools: &Tools) -> Option<Instruction> {
     let is_shared = inventory.previous_runs();
     // While garage-operator runs, a hold or a replacement may be its own.
     let requests = RequestKind::all().filter(|kind| !is_shared || !kind.spec().names_member);
@@ -206,7 +206,7 @@ fn without_own_conditions(object: &Value) -> Value {
     operations.into()
 }
 
-fn remove_finalizers(inventory: &Inventory, tools: &Tools) -> Option<Step> {
+fn remove_finalizers(inventory: &Inventory, tools: &Tools) -> Option<Instruction> {
     let remove = |cluster: &Value| {
         let index = items(&cluster["metadata"]["finalizers"]).position(|it| it == DELETE_CLAIMS_FINALIZER)?;
         let entry = format!("/metadata/finalizers/{index}");
@@ -225,7 +225,7 @@ fn remove_finalizers(inventory: &Inventory, tools: &Tools) -> Option<Step> {
 }
 
 /// Earlier releases wrote two records of the credentials in a form that garage-operator refuses (N82).
-fn complete_records(inventory: &Inventory, tools: &Tools) -> Option<Step> {
+fn complete_records(inventory: &Inventory, tools: &Tools) -> Option<Instruction> {
     let mut commands = Vec::new();
     for cluster in &inventory.clusters {
         let kubectl = tools.kubectl_in(namespace(cluster));
@@ -253,7 +253,7 @@ fn complete_records(inventory: &Inventory, tools: &Tools) -> Option<Step> {
 }
 
 /// A CA bundle forbids a CRD without a conversion webhook, and a stale keep policy would make the next release look safe to uninstall.
-fn release_crds(inventory: &Inventory, tools: &Tools) -> Step {
+fn release_crds(inventory: &Inventory, tools: &Tools) -> Instruction {
     let kubectl = tools.kubectl();
     let own =
         inventory.crds.iter().filter(|crd| label_of(crd, label::APP_NAME) == Some(label::APP_NAME_HOLDFAST));
@@ -266,7 +266,7 @@ fn release_crds(inventory: &Inventory, tools: &Tools) -> Step {
     step("Remove what garage-holdfast added to the CRDs.", annotate.into_iter().chain(patch).collect())
 }
 
-fn start_previous(inventory: &Inventory, tools: &Tools) -> Step {
+fn start_previous(inventory: &Inventory, tools: &Tools) -> Instruction {
     let stopped = inventory.previous.first().map(|it| Installation::new(inventory, previous::NAME, it));
     let (place, release) = match stopped {
         Some(Installation { gitops: Some(tool), .. }) => {

@@ -11,7 +11,7 @@ use super::steps::{Tools, word};
 
 const PULL_FAILURES: [&str; 4] =
     ["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"];
-const CURE: &str =
+const REMEDY: &str =
     "set spec.imagePullSecrets of the GarageCluster, or the chart value pools.postponeLifecycle=false";
 
 /// The image of the init container, and the Deployment that asks for it.
@@ -69,7 +69,7 @@ pub fn check(inventory: &Inventory, cluster: &Value, site: &str, found: &mut Fin
         let mut reasons = states(pod, image).map(|state| text(&state["waiting"]["reason"]));
         if let Some(reason) = reasons.find(|reason| PULL_FAILURES.contains(reason)) {
             found.decisions.push(format!(
-                "{site}: Node {} cannot pull {image} ({reason}), so Pod {} does not start; {CURE}, and then delete the Pod",
+                "{site}: Node {} cannot pull {image} ({reason}), so Pod {} does not start; {REMEDY}, and then delete the Pod",
                 node_of(pod),
                 name(pod)
             ));
@@ -89,7 +89,7 @@ pub fn check(inventory: &Inventory, cluster: &Value, site: &str, found: &mut Fin
     });
     found.warnings.push(format!(
         "{site}: these Nodes are not known to have the image of the init container: {}. A restarted member stays down if its Node \
-         cannot pull {image}.{hint} If a pull fails, {CURE}",
+         cannot pull {image}.{hint} If a pull fails, {REMEDY}",
         members.into_keys().collect::<Vec<_>>().join(", ")
     ));
 }

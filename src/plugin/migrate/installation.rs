@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::inventory::{
     Inventory, annotation, has_pods, is_deleted, items, label_of, name, namespace, text, title,
 };
-use super::steps::{Step, Tools, step, word, words};
+use super::steps::{Instruction, Tools, step, word, words};
 
 pub const KEEP: &str = "helm.sh/resource-policy";
 pub const RELEASE_NAME: &str = "meta.helm.sh/release-name";
@@ -86,7 +86,7 @@ impl<'a> Installation<'a> {
     }
 
     /// The steps after which it has no Pod.
-    pub fn stop(&self, tools: &Tools) -> Vec<Step> {
+    pub fn stop(&self, tools: &Tools) -> Vec<Instruction> {
         let Self { product, deployment, .. } = *self;
         if !has_pods(deployment) {
             return Vec::new();
@@ -129,7 +129,7 @@ impl<'a> Installation<'a> {
     }
 
     /// Exempts the CRDs from pruning, and the operator's namespace if it is in use.
-    fn protect(&self, tools: &Tools) -> Option<Step> {
+    fn protect(&self, tools: &Tools) -> Option<Instruction> {
         let GitOps { name: tool, protection: (key, value) } = self.gitops?;
         let Inventory { crds, namespaces, clusters, others, ours, previous, .. } = self.inventory;
         let place = namespace(self.deployment);
@@ -160,7 +160,7 @@ impl<'a> Installation<'a> {
     }
 
     /// The steps that remove a stopped installation. The Deployment goes last, so that they are printed until all have run.
-    pub fn remove(&self, tools: &Tools) -> Vec<Step> {
+    pub fn remove(&self, tools: &Tools) -> Vec<Instruction> {
         let Self { product, deployment, .. } = *self;
         let kubectl = tools.kubectl_in(namespace(deployment));
         let mut commands = Vec::new();
@@ -243,7 +243,7 @@ pub fn delete_webhooks(
     webhooks: &[Value],
     stopped: &[Installation<'_>],
     tools: &Tools,
-) -> Option<Step> {
+) -> Option<Instruction> {
     let running = stopped.iter().filter(|it| has_pods(it.deployment) && !is_deleted(it.deployment));
     let uninstalled: Vec<Release<'_>> = running.filter_map(Installation::uninstallable).collect();
     let left = webhooks.iter().filter(|it| release(it).is_none_or(|own| !uninstalled.contains(&own)));

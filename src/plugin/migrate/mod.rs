@@ -15,7 +15,7 @@ use std::fmt::Write as _;
 
 use self::checks::Findings;
 use self::inventory::Inventory;
-use self::steps::{Step, Tools};
+use self::steps::{Instruction, Tools};
 use crate::cli::Target;
 use crate::cluster::Cluster;
 use crate::freshness::Checker;
@@ -121,7 +121,7 @@ fn report(inventory: &Inventory, tools: &Tools) -> (Verdict, String) {
     (verdict, render(&checks::operators(inventory), &found, conclusion, &steps))
 }
 
-fn render(operators: &[String], found: &Findings, conclusion: &str, steps: &[Step]) -> String {
+fn render(operators: &[String], found: &Findings, conclusion: &str, steps: &[Instruction]) -> String {
     // Names and messages come from the cluster, and must not control the terminal.
     let plain = |line: &str| line.replace(char::is_control, " ");
     let mut text = String::new();
@@ -141,7 +141,7 @@ fn render(operators: &[String], found: &Findings, conclusion: &str, steps: &[Ste
         text.push('\n');
     }
     let _ = writeln!(text, "{conclusion}");
-    for (index, Step { what, commands }) in steps.iter().enumerate() {
+    for (index, Instruction { what, commands }) in steps.iter().enumerate() {
         let _ = writeln!(text, "\n{}. {}", index + 1, plain(what));
         for command in commands {
             let _ = writeln!(text, "     {command}");

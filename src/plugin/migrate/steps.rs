@@ -21,13 +21,13 @@ pub const FORCE_NOTE: &str = "With Helm 3, leave out the last two flags.";
 
 /// What to do, and its commands.
 #[derive(Debug, Clone)]
-pub struct Step {
+pub struct Instruction {
     pub what: String,
     pub commands: Vec<String>,
 }
 
-pub fn step(what: &str, commands: Vec<String>) -> Step {
-    Step { what: what.to_owned(), commands }
+pub fn step(what: &str, commands: Vec<String>) -> Instruction {
+    Instruction { what: what.to_owned(), commands }
 }
 
 /// The flags that make a printed command reach the cluster that was checked.
@@ -63,7 +63,7 @@ impl Tools {
         format!("helm{}", self.helm)
     }
 
-    pub fn confirm(&self, flags: &str) -> Step {
+    pub fn confirm(&self, flags: &str) -> Instruction {
         step("Confirm the result.", vec![format!("kubectl holdfast{} migrate {flags}", self.kubectl)])
     }
 }
@@ -83,9 +83,9 @@ pub fn installations(inventory: &Inventory) -> Vec<Installation<'_>> {
 }
 
 /// The steps that have not been run yet.
-pub fn remaining(inventory: &Inventory, tools: &Tools) -> Vec<Step> {
+pub fn remaining(inventory: &Inventory, tools: &Tools) -> Vec<Instruction> {
     let Tools { kubectl, helm } = tools;
-    let mut steps: Vec<Step> = installations(inventory).iter().flat_map(|it| it.stop(tools)).collect();
+    let mut steps: Vec<Instruction> = installations(inventory).iter().flat_map(|it| it.stop(tools)).collect();
     steps.extend(delete_webhooks(inventory, tools));
     if inventory.previous_runs() && !inventory.ours_runs() {
         // What an earlier installation of this operator left would count as current.
@@ -117,7 +117,7 @@ pub fn remaining(inventory: &Inventory, tools: &Tools) -> Vec<Step> {
     steps
 }
 
-pub fn delete_webhooks(inventory: &Inventory, tools: &Tools) -> Option<Step> {
+pub fn delete_webhooks(inventory: &Inventory, tools: &Tools) -> Option<Instruction> {
     installation::delete_webhooks(previous::NAME, &inventory.webhooks, &installations(inventory), tools)
 }
 
@@ -127,7 +127,7 @@ fn manages_buckets(deployment: &Value) -> bool {
 }
 
 /// The chart takes these CRDs over only together with that of GarageCluster, and its earlier releases never did (N103).
-fn replace_bucket_crds(inventory: &Inventory, tools: &Tools) -> Option<Step> {
+fn replace_bucket_crds(inventory: &Inventory, tools: &Tools) -> Option<Instruction> {
     let operator = inventory.ours.iter().find(|it| manages_buckets(it))?;
     let lacks = |(kind, field): (&str, &str)| {
         let pointer = format!("/schema/openAPIV3Schema/properties/spec/properties/{field}");
@@ -170,7 +170,7 @@ fn replace_bucket_crds(inventory: &Inventory, tools: &Tools) -> Option<Step> {
 }
 
 /// What is left to do on sites that were adopted.
-pub fn afterwards(inventory: &Inventory, tools: &Tools) -> Vec<Step> {
+pub fn afterwards(inventory: &Inventory, tools: &Tools) -> Vec<Instruction> {
     let flags = &tools.kubectl;
     let (mut pulls, mut proofs, mut tokens) = (Vec::new(), Vec::new(), Vec::new());
     for cluster in inventory.clusters.iter().filter(|it| !it["spec"]["storage"].is_null()) {

@@ -62,7 +62,7 @@ fn before() -> Inventory {
     }
 }
 
-fn said(change: impl FnOnce(&mut Inventory)) -> (Verdict, String) {
+fn checked(change: impl FnOnce(&mut Inventory)) -> (Verdict, String) {
     let mut inventory = before();
     change(&mut inventory);
     report(&inventory, &Tools::default())
@@ -125,7 +125,7 @@ fn of_site(kind: &str, place: &str, name: &str, mut spec: Value) -> Value {
 
 #[test]
 fn a_healthy_site_gets_its_steps_in_order() {
-    let (verdict, text) = said(|_| ());
+    let (verdict, text) = checked(|_| ());
     assert_eq!(verdict, Verdict::Ready, "{text}");
     let expected = [
         "members 1, claims 2, layout version 1",
@@ -148,7 +148,7 @@ fn an_uninstall_that_could_delete_the_crds_is_never_suggested() {
         |it| it.previous[0]["metadata"]["annotations"] = Value::Null,
     ];
     for change in changes {
-        let (_, text) = said(change);
+        let (_, text) = checked(change);
         assert!(
             !text.contains("helm uninstall") && text.contains(SCALE) && text.contains(DELETE_WEBHOOK),
             "{text}"
@@ -183,7 +183,7 @@ fn unfinished_operations_and_fields_that_could_break_a_site_forbid_a_migration()
         }),
     ];
     for (named, change) in cases {
-        let (verdict, text) = said(change);
+        let (verdict, text) = checked(change);
         assert_eq!(verdict, Verdict::Blocked, "{named}: {text}");
         assert!(section(&text, "Blockers").contains(named) && !text.contains("helm "), "{named}: {text}");
     }
@@ -191,8 +191,8 @@ fn unfinished_operations_and_fields_that_could_break_a_site_forbid_a_migration()
 
 #[test]
 fn a_migration_is_complete_only_when_a_running_operator_has_adopted_every_site() {
-    assert_eq!(said(switch).0, Verdict::Adopting);
-    let (verdict, text) = said(adopt);
+    assert_eq!(checked(switch).0, Verdict::Adopting);
+    let (verdict, text) = checked(adopt);
     assert_eq!(verdict, Verdict::Complete, "{text}");
     for part in [
         "1 of 1 Pods are older",
@@ -211,7 +211,7 @@ fn a_migration_is_complete_only_when_a_running_operator_has_adopted_every_site()
         },
     ];
     for change in changes {
-        let (verdict, text) = said(|it| {
+        let (verdict, text) = checked(|it| {
             adopt(it);
             change(it);
         });
@@ -250,7 +250,7 @@ fn a_release_is_not_uninstalled_if_its_manifest_is_unknown_or_has_more_than_the_
         |it| it.namespaces.push(released("Namespace", "garage")),
     ];
     for change in changes {
-        let (_, text) = said(change);
+        let (_, text) = checked(change);
         assert!(!text.contains("helm uninstall old") && text.contains(SCALE), "{text}");
     }
 }
@@ -258,14 +258,14 @@ fn a_release_is_not_uninstalled_if_its_manifest_is_unknown_or_has_more_than_the_
 #[test]
 fn an_operator_that_is_being_deleted_is_only_awaited() {
     let (_, text) =
-        said(|it| it.previous[0]["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z"));
+        checked(|it| it.previous[0]["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z"));
     assert!(text.contains("garage-operator is being deleted") && text.contains("--for=delete"), "{text}");
     assert!(!text.contains("helm uninstall") && !text.contains(SCALE), "{text}");
 }
 
 /// The report of a complete migration that left garage-operator scaled to 0.
 fn with_idle(change: impl FnOnce(&mut Inventory)) -> String {
-    let (verdict, text) = said(|it| {
+    let (verdict, text) = checked(|it| {
         let (previous, records) = (it.previous.clone(), it.helm_records.clone());
         adopt(it);
         (it.previous, it.helm_records) = (previous, records);
@@ -342,7 +342,7 @@ fn the_removal_of_an_installation_spares_whatever_shares_its_release_or_its_labe
 
 #[test]
 fn a_release_that_outlived_its_deployment_is_named() {
-    let (_, text) = said(|it| {
+    let (_, text) = checked(|it| {
         adopt(it);
         it.helm_records = before().helm_records;
         it.crds.push(released("CustomResourceDefinition", "garageadmintokens.garage.rajsingh.info"));
@@ -353,7 +353,7 @@ fn a_release_that_outlived_its_deployment_is_named() {
 #[test]
 fn crds_that_lack_retain_or_bucket_scope_are_replaced_before_a_migration_is_complete() {
     let with = |field: &str, args: Value| {
-        said(|it| {
+        checked(|it| {
             adopt(it);
             let mut crd = released("CustomResourceDefinition", "garagebuckets.garage.rajsingh.info");
             let schema = json!({"properties": {"spec": {"properties": {field: {}}}}});
@@ -375,7 +375,7 @@ fn crds_that_lack_retain_or_bucket_scope_are_replaced_before_a_migration_is_comp
 #[test]
 fn a_network_policy_is_named_unless_it_admits_the_operator_to_the_admin_port() {
     let is_named = |place: &str, spec: &Value| {
-        let (_, text) = said(|it| {
+        let (_, text) = checked(|it| {
             it.namespaces.push(
                 json!({"metadata": {"name": "garage", "labels": {"kubernetes.io/metadata.name": "garage"}}}),
             );
@@ -419,14 +419,14 @@ fn a_network_policy_is_named_unless_it_admits_the_operator_to_the_admin_port() {
 fn an_init_image_that_a_storage_node_may_not_get_is_named() {
     const IMAGE: &str = "registry.example/garage-holdfast:0.1.0";
     let with = |change: fn(&mut Inventory)| {
-        said(|it| {
+        checked(|it| {
             adopt(it);
             it.ours[0]["spec"]["template"]["spec"]["containers"][0]["env"] =
                 json!([{"name": "HOLDFAST_IMAGE", "value": IMAGE}]);
             change(it);
         })
     };
-    assert!(said(|_| ()).1.contains("spec.imagePullSecrets"));
+    assert!(checked(|_| ()).1.contains("spec.imagePullSecrets"));
 
     let (_, text) = with(|it| it.pods[0]["spec"]["imagePullSecrets"] = json!([{"name": "of-the-site"}]));
     assert_in_order(section(&text, "Warnings"), &["kn-1", IMAGE]);
@@ -468,17 +468,17 @@ fn a_missing_bucket_scope_is_named_before_the_switch_and_awaited_after_it() {
                 "spec": {"from": from, "to": [{"kind": "GarageCluster", "bucketScope": scope}]}}),
         ]
     };
-    let (_, text) = said(|it| it.others = objects(Value::Null));
+    let (_, text) = checked(|it| it.others = objects(Value::Null));
     for name in ["apps/all", "apps/by-alias", "apps/pinned"] {
         assert!(
             section(&text, "Warnings").lines().any(|it| it.contains(name) && it.contains("bucketScope")),
             "{name}: {text}"
         );
     }
-    assert!(!said(|it| it.others = objects(json!("Cluster"))).1.contains("bucketScope"));
+    assert!(!checked(|it| it.others = objects(json!("Cluster"))).1.contains("bucketScope"));
 
     // Such a bucket fails before it is compared, so it has no condition `Adopted`.
-    let (verdict, text) = said(|it| {
+    let (verdict, text) = checked(|it| {
         adopt(it);
         it.others = objects(Value::Null).split_off(2);
         it.others[0]["status"]["phase"] = json!("Failed");
@@ -488,7 +488,7 @@ fn a_missing_bucket_scope_is_named_before_the_switch_and_awaited_after_it() {
 
 #[test]
 fn a_difference_asks_for_a_review_and_names_the_bucket() {
-    let (_, text) = said(|it| {
+    let (_, text) = checked(|it| {
         adopt(it);
         it.others = vec![
             of_site("GarageBucket", "garage", "b", json!({})),
@@ -507,7 +507,7 @@ fn a_difference_asks_for_a_review_and_names_the_bucket() {
 
 #[test]
 fn a_manifest_in_a_version_that_ends_is_named() {
-    let (_, text) = said(|it| {
+    let (_, text) = checked(|it| {
         it.others.push(of_site("GarageBucket", "garage", "b", json!({})));
         it.others[0]["metadata"]["managedFields"] = json!([{"apiVersion": "garage.rajsingh.info/v1alpha1"}]);
     });
@@ -524,7 +524,7 @@ fn run_here(inventory: &mut Inventory) {
     inventory.others.push(bucket);
 }
 
-fn said_back(change: impl FnOnce(&mut Inventory)) -> (Verdict, String) {
+fn checked_back(change: impl FnOnce(&mut Inventory)) -> (Verdict, String) {
     let mut inventory = before();
     run_here(&mut inventory);
     change(&mut inventory);
@@ -539,7 +539,7 @@ fn reinstall_previous(inventory: &mut Inventory) {
 
 #[test]
 fn the_way_back_removes_conditions_and_requests_between_the_two_operators() {
-    let (verdict, text) = said_back(|_| ());
+    let (verdict, text) = checked_back(|_| ());
     assert_eq!(verdict, Verdict::Ready, "{text}");
     assert_in_order(section(&text, "Warnings"), &["restart", "garage/plain", "Retain"]);
     let steps = [
@@ -554,7 +554,7 @@ fn the_way_back_removes_conditions_and_requests_between_the_two_operators() {
     ];
     assert_in_order(&text, &steps);
 
-    let (_, text) = said_back(|it| {
+    let (_, text) = checked_back(|it| {
         it.previous = before().previous;
         it.previous[0]["spec"]["replicas"] = json!(0);
     });
@@ -563,8 +563,8 @@ fn the_way_back_removes_conditions_and_requests_between_the_two_operators() {
 
 #[test]
 fn the_way_back_removes_only_the_finalizer_of_this_operator() {
-    assert!(!said_back(|_| ()).1.contains("finalizers"));
-    let (_, text) = said_back(|it| {
+    assert!(!checked_back(|_| ()).1.contains("finalizers"));
+    let (_, text) = checked_back(|it| {
         it.clusters[0]["metadata"]["finalizers"] =
             json!(["example.org/other", "garage.rajsingh.info/delete-claims"]);
     });
@@ -585,7 +585,7 @@ fn the_way_back_waits_for_every_operation() {
         ("rollout", |it| it["status"]["memberRollout"]["since"] = json!("2026-02-01T00:00:00Z")),
     ];
     for (named, change) in cases {
-        let (verdict, text) = said_back(|it| change(&mut it.clusters[0]));
+        let (verdict, text) = checked_back(|it| change(&mut it.clusters[0]));
         assert_eq!(verdict, Verdict::Blocked, "{text}");
         assert!(section(&text, "Blockers").contains(named) && !text.contains("     "), "{text}");
     }
@@ -596,8 +596,8 @@ fn the_way_back_completes_the_records_that_earlier_releases_wrote() {
     const REVISION: &str = "annotate secret garage-credentials-6ba21b2169815c93 --overwrite 'garage.rajsingh.info/static-credentials-revision=6ba21b2169815c93ea9f";
     const SOURCES: &str =
         r#"static-credentials-sources={"admin-token":"garage/a:b","metrics-token":"garage/c:d"}"#;
-    assert!(!said_back(|_| ()).1.contains("static-credentials"));
-    let (_, text) = said_back(|it| {
+    assert!(!checked_back(|_| ()).1.contains("static-credentials"));
+    let (_, text) = checked_back(|it| {
         it.credentials[0]["metadata"]["annotations"] = Value::Null;
         it.clusters[0]["metadata"]["annotations"]["garage.rajsingh.info/static-credentials-sources"] =
             json!("admin-token=garage/a:b,metrics-token=garage/c:d");
@@ -608,10 +608,10 @@ fn the_way_back_completes_the_records_that_earlier_releases_wrote() {
 #[test]
 fn conditions_that_outlived_this_operator_are_removed_and_those_of_garage_operator_stay() {
     const REMOVAL: &str = r#"[{"op":"test","path":"/status/conditions/1/type","value":"DisruptionAllowed"},{"op":"remove","path":"/status/conditions/1"}]"#;
-    let (verdict, back) = said_back(reinstall_previous);
+    let (verdict, back) = checked_back(reinstall_previous);
     assert_eq!(verdict, Verdict::Ready, "{back}");
     // Otherwise a second migration would skip the review of every bucket and key.
-    let (_, again) = said(|it| {
+    let (_, again) = checked(|it| {
         run_here(it);
         reinstall_previous(it);
     });
@@ -621,7 +621,7 @@ fn conditions_that_outlived_this_operator_are_removed_and_those_of_garage_operat
     }
     assert_in_order(&again, &[UNINSTALL, REMOVAL, "helm install"]);
 
-    let (verdict, text) = said_back(|it| {
+    let (verdict, text) = checked_back(|it| {
         reinstall_previous(it);
         it.clusters[0]["status"]["conditions"] = conditions(&["Ready", "FullyReplicated"]);
         it.others.clear();

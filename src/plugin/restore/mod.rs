@@ -40,7 +40,7 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     helper_pod::remove(api, pod["metadata"]["name"].as_str().unwrap_or_default()).await?;
     // The question and the removal take time, in which the hold can end.
     let (site, pair, pod) = Box::pin(read(api, arguments)).await?;
-    let said = Box::pin(helper_pod::run(api, pod, None)).await?.map_err(|why| {
+    let console = Box::pin(helper_pod::run(api, pod, None)).await?.map_err(|why| {
         let what = if arguments.choice.dry_run {
             format!("the dry run for {pair} failed")
         } else {
@@ -48,7 +48,7 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
         };
         Failure::with(code::ACT, format!("{what}: {why}"))
     })?;
-    print(&format!("{}\n", said.trim_end()))?;
+    print(&format!("{}\n", console.trim_end()))?;
     if arguments.choice.dry_run {
         return print("nothing was changed\n");
     }

@@ -80,10 +80,10 @@ impl Member {
         let output =
             Command::new("/bin/sh").args(&words[1..]).env("PATH", path).current_dir(&self.folder).output();
         let output = output.unwrap();
-        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        let console = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert_eq!(fs::read(self.meta().join("node_key")).unwrap(), b"identity");
         assert!(!self.folder.path().join("x").exists());
-        if output.status.success() { Ok(said) } else { Err(said) }
+        if output.status.success() { Ok(console) } else { Err(console) }
     }
 
     fn run(&self, choice: &Choice) -> Result<String, String> {
@@ -92,8 +92,8 @@ impl Member {
 
     #[track_caller]
     fn refuses(&self, choice: &Choice, words: &str) {
-        let said = self.run(choice).unwrap_err();
-        assert!(said.contains("Nothing was changed") && said.contains(words), "{said}");
+        let console = self.run(choice).unwrap_err();
+        assert!(console.contains("Nothing was changed") && console.contains(words), "{console}");
         assert_eq!(fs::read(self.database()).unwrap(), b"damaged");
     }
 
@@ -138,8 +138,8 @@ fn the_newest_complete_snapshot_is_restored_once_and_the_damaged_database_is_kep
         let listed = member.run(&Choice { dry_run: true, ..Choice::default() }).unwrap();
         assert!(listed.contains(&ago(8)) && listed.contains(&format!("{} would be", ago(2))), "{listed}");
         assert_eq!(fs::read(member.database()).unwrap(), b"damaged");
-        for said in ["is restored", "is already restored"] {
-            assert!(member.run(&Choice::default()).unwrap().contains(said));
+        for console in ["is restored", "is already restored"] {
+            assert!(member.run(&Choice::default()).unwrap().contains(console));
             member.has(&database(engine, 4, 2));
         }
     }
@@ -169,8 +169,8 @@ fn an_old_or_a_much_smaller_snapshot_is_restored_only_on_request() {
 fn a_pod_that_starts_late_changes_nothing() {
     let member = Member::new("lmdb");
     member.snapshot(2, &database("lmdb", 4, 1));
-    let said = member.run_at(&Choice::default(), Timestamp::now() - SignedDuration::from_hours(1));
-    assert!(said.unwrap_err().contains("too late"));
+    let console = member.run_at(&Choice::default(), Timestamp::now() - SignedDuration::from_hours(1));
+    assert!(console.unwrap_err().contains("too late"));
     assert_eq!(fs::read(member.database()).unwrap(), b"damaged");
 }
 

@@ -67,16 +67,16 @@ fn garages_own_file_gives_tokens_port_and_timeout_and_is_overruled() {
 }
 
 #[test]
-fn what_is_missing_is_said_with_how_to_give_it_and_no_secret_is_shown() {
-    let said = |flags: &Flags, environment: &[(&str, &str)]| found(flags, environment).unwrap_err().what;
-    assert!(said(&flags(&[], None), &[]).contains("--nodes"));
-    assert!(said(&flags(&["a"], None), &[]).contains("--admin-token-file"));
+fn a_missing_setting_is_reported_with_its_fix_and_no_secret_is_shown() {
+    let message = |flags: &Flags, environment: &[(&str, &str)]| found(flags, environment).unwrap_err().what;
+    assert!(message(&flags(&[], None), &[]).contains("--nodes"));
+    assert!(message(&flags(&["a"], None), &[]).contains("--admin-token-file"));
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("garage.toml");
     std::fs::write(&file, "[admin]\nadmin_token = \"very-secret\n").unwrap();
-    let what = said(&flags(&["a"], Some(&file)), &[]);
+    let what = message(&flags(&["a"], Some(&file)), &[]);
     assert!(what.contains("line 2") && !what.contains("secret"), "{what}");
-    assert!(said(&flags(&["a"], Some(&folder.path().join("none"))), &[]).contains("none"));
+    assert!(message(&flags(&["a"], Some(&folder.path().join("none"))), &[]).contains("none"));
 }
 
 /// Reads `text` as the configuration file, with one address in `--nodes`.
@@ -143,7 +143,7 @@ fn a_refusal_names_the_origin_of_the_token_and_never_the_token() {
         ("admin_token = 'secret'", "the one that Garage runs with"),
     ] {
         let access = with_config(format!("[admin]\n{line}\n"), &[]).unwrap();
-        let what = crate::causes::explain(&access, crate::look::Nobody::TokenRefused, false);
+        let what = crate::causes::explain(&access, crate::observation::ProbeError::TokenRefused, false);
         assert!(what.contains(words) && what.contains("admin_token in "), "{what}");
         assert!(!what.to_lowercase().contains("secret"), "{what}");
     }

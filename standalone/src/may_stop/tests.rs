@@ -12,11 +12,11 @@ use holdfast_reconciler::proof::REPAIRED_TABLES;
 use super::*;
 use crate::access::Address;
 use crate::backlog::Backlog;
-use crate::look::Met;
+use crate::observation::ReachedNode;
 use crate::status::checks;
 use crate::watch::Waits;
 
-pub(crate) type Change = fn(&mut Look);
+pub(crate) type Change = fn(&mut Observation);
 
 pub(crate) fn id(byte: u8) -> NodeId {
     NodeId::from_bytes([byte; 32])
@@ -42,7 +42,7 @@ fn workers() -> Vec<Worker> {
 }
 
 /// Three busy storage nodes with nothing wrong, and node 4, which has no role and no data.
-fn whole() -> Look {
+fn whole() -> Observation {
     let ids = [id(1), id(2), id(3), id(4)];
     let storage = &ids[..3];
     let disk = Some(Partition { available: 1 << 40, total: 1 << 41 });
@@ -88,7 +88,7 @@ fn whole() -> Look {
         },
     };
     let view = PeerView { health, up: ids.into_iter().collect(), heard: BTreeMap::new() };
-    let met = |id: NodeId| Met {
+    let met = |id: NodeId| ReachedNode {
         given: Address::parse("127.0.0.1", 3903).unwrap(),
         endpoint: Endpoint {
             address: "127.0.0.1:3903".parse().unwrap(),
@@ -119,7 +119,7 @@ fn whole() -> Look {
     garage.block_errors = ids.iter().map(|id| (*id, Ok([].into_iter().collect()))).collect();
     garage.peer_views = Some(ids.iter().map(|id| (*id, Ok(view.clone()))).collect());
     garage.missed_writes = ids.iter().map(|id| (*id, storage.iter().map(|to| (*to, 0)).collect())).collect();
-    Look {
+    Observation {
         met: ids.iter().map(|id| (*id, met(*id))).collect(),
         nobody: Vec::new(),
         garage,
@@ -133,110 +133,122 @@ fn whole() -> Look {
     }
 }
 
-pub(crate) fn core(look: &mut Look) -> &mut Core {
-    look.garage.core.as_mut().unwrap()
+pub(crate) fn core(observation: &mut Observation) -> &mut Core {
+    observation.garage.core.as_mut().unwrap()
 }
 
-pub(crate) fn backlog(look: &mut Look, node: u8) -> &mut Backlog {
-    look.backlogs.get_mut(&id(node)).unwrap()
+pub(crate) fn backlog(observation: &mut Observation, node: u8) -> &mut Backlog {
+    observation.backlogs.get_mut(&id(node)).unwrap()
 }
 
-fn worker(look: &mut Look, node: u8, n: usize) -> &mut Worker {
-    &mut look.garage.workers.get_mut(&id(node)).unwrap().as_mut().unwrap()[n]
+fn worker(observation: &mut Observation, node: u8, n: usize) -> &mut Worker {
+    &mut observation.garage.workers.get_mut(&id(node)).unwrap().as_mut().unwrap()[n]
 }
 
-fn miss(look: &mut Look, writer: u8, to: u8) {
-    *look.garage.missed_writes.get_mut(&id(writer)).unwrap().get_mut(&id(to)).unwrap() += 30;
+fn miss(observation: &mut Observation, writer: u8, to: u8) {
+    *observation.garage.missed_writes.get_mut(&id(writer)).unwrap().get_mut(&id(to)).unwrap() += 30;
 }
 
-fn unask(look: &mut Look, node: u8) {
-    look.met.remove(&id(node));
-    look.marks.remove(&id(node));
-    look.backlogs.remove(&id(node));
-    look.garage.missed_writes.remove(&id(node));
-    look.garage.peer_views.as_mut().unwrap().remove(&id(node));
+fn unask(observation: &mut Observation, node: u8) {
+    observation.met.remove(&id(node));
+    observation.marks.remove(&id(node));
+    observation.backlogs.remove(&id(node));
+    observation.garage.missed_writes.remove(&id(node));
+    observation.garage.peer_views.as_mut().unwrap().remove(&id(node));
 }
 
-pub(crate) fn kill(look: &mut Look, node: u8) {
-    unask(look, node);
-    core(look).nodes.get_mut(&id(node)).unwrap().is_up = false;
-    look.garage.workers.insert(id(node), Err(Silence::NotConnected));
-    for view in look.garage.peer_views.iter_mut().flat_map(|views| views.values_mut()).flatten() {
+pub(crate) fn kill(observation: &mut Observation, node: u8) {
+    unask(observation, node);
+    core(observation).nodes.get_mut(&id(node)).unwrap().is_up = false;
+    observation.garage.workers.insert(id(node), Err(Silence::NotConnected));
+    for view in observation.garage.peer_views.iter_mut().flat_map(|views| views.values_mut()).flatten() {
         view.up.remove(&id(node));
     }
 }
 
-pub(crate) fn changed(change: Change) -> Look {
-    let mut look = whole();
-    change(&mut look);
-    look
+pub(crate) fn changed(change: Change) -> Observation {
+    let mut observation = whole();
+    change(&mut observation);
+    observation
 }
 
 fn at(second: i64) -> Time {
     Time::new(Timestamp::from_second(second).unwrap())
 }
 
-fn seen<T>(look: &Look, second: i64, with: impl FnOnce(&Seen<'_>) -> T) -> T {
+fn seen<T>(observation: &Observation, second: i64, with: impl FnOnce(&Seen<'_>) -> T) -> T {
     let access = Access::new(Secret::new("a"));
-    let core = look.garage.core.as_ref().unwrap();
-    with(&Seen { look, core, access: &access, timings: &Timings::default(), clock: None, now: at(second) })
+    let core = observation.garage.core.as_ref().unwrap();
+    with(&Seen {
+        observation,
+        core,
+        access: &access,
+        timings: &Timings::default(),
+        clock: None,
+        now: at(second),
+    })
 }
 
 /// The answer after these observations, with no earlier wait on record.
-fn asked(node: u8, looks: &[&Look]) -> Result<String, String> {
+fn asked(node: u8, observations: &[&Observation]) -> Result<String, String> {
     let mut window = Window::default();
-    for look in looks {
-        window.add(id(node), look, look.garage.core.as_ref().unwrap());
+    for observation in observations {
+        window.add(id(node), observation, observation.garage.core.as_ref().unwrap());
     }
-    seen(looks.last().unwrap(), 0, |seen| decide(id(node), seen, &window, Some("wait"), &BTreeMap::new()))
-        .map_err(|why| why.what)
+    seen(observations.last().unwrap(), 0, |seen| {
+        decide(id(node), seen, &window, Some("wait"), &BTreeMap::new())
+    })
+    .map_err(|why| why.what)
 }
 
 /// What `status` reports as wrong.
-fn wrong(look: &Look) -> String {
-    let all = seen(look, 0, |seen| checks(seen, Some("wait"), &BTreeMap::new()));
+fn wrong(observation: &Observation) -> String {
+    let all = seen(observation, 0, |seen| checks(seen, Some("wait"), &BTreeMap::new()));
     all.into_iter().filter(|check| !check.ok).map(|check| check.what).collect::<Vec<_>>().join("\n")
 }
 
 #[test]
 fn a_busy_healthy_cluster_lets_a_node_stop_whatever_is_wrong_with_that_node() {
-    assert_eq!(wrong(&changed(|look| unask(look, 4))), "");
+    assert_eq!(wrong(&changed(|observation| unask(observation, 4))), "");
     let changes: [Change; 6] = [
         |_| {},
-        |look| kill(look, 1),
-        |look| miss(look, 2, 1),
-        |look| backlog(look, 1).refs_synced = 10_000,
-        |look| worker(look, 1, 0).consecutive_errors = 5,
+        |observation| kill(observation, 1),
+        |observation| miss(observation, 2, 1),
+        |observation| backlog(observation, 1).refs_synced = 10_000,
+        |observation| worker(observation, 1, 0).consecutive_errors = 5,
         // With more nodes than copies, each node has its own share of the rows.
-        |look| {
-            let role = core(look).layout.roles[&id(1)].clone();
-            core(look).layout.roles.insert(id(4), role);
-            backlog(look, 4).sizes.block_refs = 100;
+        |observation| {
+            let role = core(observation).layout.roles[&id(1)].clone();
+            core(observation).layout.roles.insert(id(4), role);
+            backlog(observation, 4).sizes.block_refs = 100;
         },
     ];
     for change in changes {
-        let said = asked(1, &[&changed(change)]).unwrap();
-        assert!(said.contains("may be stopped") && said.contains("leave its disk as it is"), "{said}");
+        let message = asked(1, &[&changed(change)]).unwrap();
+        assert!(
+            message.contains("may be stopped") && message.contains("leave its disk as it is"),
+            "{message}"
+        );
     }
 }
 
 #[test]
 fn writes_that_cannot_be_checked_are_never_passed_over_in_silence() {
-    let mut look = changed(|look| {
-        core(look).nodes.values_mut().for_each(|node| node.version = Some("v2.5.0".to_owned()));
-        core(look)
+    let mut observation = changed(|observation| {
+        core(observation).nodes.values_mut().for_each(|node| node.version = Some("v2.5.0".to_owned()));
+        core(observation)
             .layout
             .roles
             .insert(id(4), Role { zone: "here".to_owned(), capacity: None, tags: Vec::new() });
     });
-    assert!(asked(1, &[&look]).unwrap().ends_with("does not verify the data"));
-    look.garage.missed_writes.remove(&id(1));
-    assert!(asked(1, &[&look]).unwrap().contains("Its own failed writes were not read"));
-    core(&mut look).nodes.get_mut(&id(2)).unwrap().version = Some("v2.0.0".to_owned());
-    assert!(asked(1, &[&look]).unwrap().contains("older than 2.3.0"));
-    unask(&mut look, 4);
+    assert!(asked(1, &[&observation]).unwrap().ends_with("does not verify the data"));
+    observation.garage.missed_writes.remove(&id(1));
+    assert!(asked(1, &[&observation]).unwrap().contains("Its own failed writes were not read"));
+    core(&mut observation).nodes.get_mut(&id(2)).unwrap().version = Some("v2.0.0".to_owned());
+    assert!(asked(1, &[&observation]).unwrap().contains("older than 2.3.0"));
+    unask(&mut observation, 4);
     assert!(
-        asked(1, &[&look])
+        asked(1, &[&observation])
             .unwrap_err()
             .contains("0404040404040404 does not report which of its writes failed")
     );
@@ -245,34 +257,46 @@ fn writes_that_cannot_be_checked_are_never_passed_over_in_silence() {
 #[test]
 fn a_fault_of_another_node_is_a_no_and_status_reports_it() {
     let changes: [(Change, &str); 16] = [
-        (|look| unask(look, 2), "was not queried directly"),
-        (|look| kill(look, 2), "is down"),
-        (|look| core(look).layout.staged_parameters = Some(core(look).layout.parameters.clone()), "staged"),
+        (|observation| unask(observation, 2), "was not queried directly"),
+        (|observation| kill(observation, 2), "is down"),
         (
-            |look| core(look).nodes.get_mut(&id(2)).unwrap().data_partition = None,
+            |observation| {
+                core(observation).layout.staged_parameters = Some(core(observation).layout.parameters.clone())
+            },
+            "staged",
+        ),
+        (
+            |observation| core(observation).nodes.get_mut(&id(2)).unwrap().data_partition = None,
             "does not report the free space",
         ),
         (
-            |look| {
-                core(look).nodes.get_mut(&id(2)).unwrap().metadata_partition.as_mut().unwrap().available = 0;
+            |observation| {
+                core(observation)
+                    .nodes
+                    .get_mut(&id(2))
+                    .unwrap()
+                    .metadata_partition
+                    .as_mut()
+                    .unwrap()
+                    .available = 0;
             },
             "no free space",
         ),
-        (|look| drop(look.garage.block_errors.remove(&id(2))), "does not report"),
+        (|observation| drop(observation.garage.block_errors.remove(&id(2))), "does not report"),
         (
-            |look| drop(look.garage.block_errors.insert(id(2), Err(Silence::Failed))),
+            |observation| drop(observation.garage.block_errors.insert(id(2), Err(Silence::Failed))),
             "damaged metadata database",
         ),
-        (|look| worker(look, 2, 2).consecutive_errors = 5, "damaged metadata database"),
+        (|observation| worker(observation, 2, 2).consecutive_errors = 5, "damaged metadata database"),
         (
-            |look| {
-                let views = look.garage.peer_views.as_mut().unwrap();
+            |observation| {
+                let views = observation.garage.peer_views.as_mut().unwrap();
                 views.get_mut(&id(2)).unwrap().as_mut().unwrap().up.remove(&id(3));
             },
             "does not see",
         ),
         (
-            |look| {
+            |observation| {
                 let block = BlockError {
                     hash: "a".to_owned(),
                     refcount: 1,
@@ -280,58 +304,58 @@ fn a_fault_of_another_node_is_a_no_and_status_reports_it() {
                     last_try_secs_ago: 0,
                     next_try_in_secs: 60,
                 };
-                look.garage.block_errors.insert(id(3), Ok([block].into_iter().collect()));
+                observation.garage.block_errors.insert(id(3), Ok([block].into_iter().collect()));
             },
             "is missing 1 block",
         ),
-        (|look| miss(look, 1, 3), "has missed writes"),
-        (|look| backlog(look, 3).sizes.objects = 5000, "one of its tables has 5000 rows"),
-        (|look| backlog(look, 3).refs_synced = 10_000, "may lack up to 5000 blocks"),
-        (|look| backlog(look, 3).refs_changed = 0, "has not yet checked 5000 blocks"),
-        (|look| backlog(look, 4).queued = 1, "which has left the layout"),
-        (|look| look.backlogs.retain(|node, _| *node != id(3)), "does not show its tables"),
+        (|observation| miss(observation, 1, 3), "has missed writes"),
+        (|observation| backlog(observation, 3).sizes.objects = 5000, "one of its tables has 5000 rows"),
+        (|observation| backlog(observation, 3).refs_synced = 10_000, "may lack up to 5000 blocks"),
+        (|observation| backlog(observation, 3).refs_changed = 0, "has not yet checked 5000 blocks"),
+        (|observation| backlog(observation, 4).queued = 1, "which has left the layout"),
+        (|observation| observation.backlogs.retain(|node, _| *node != id(3)), "does not show its tables"),
     ];
     for (change, why) in changes {
-        let look = changed(change);
-        let said = asked(1, &[&look]).unwrap_err();
-        assert!(said.contains(why), "{why}: {said}");
-        assert!(wrong(&look).contains(why), "{why}: {}", wrong(&look));
+        let observation = changed(change);
+        let message = asked(1, &[&observation]).unwrap_err();
+        assert!(message.contains(why), "{why}: {message}");
+        assert!(wrong(&observation).contains(why), "{why}: {}", wrong(&observation));
     }
 }
 
 #[test]
 fn a_cluster_without_a_known_spare_node_is_a_no() {
     let changes: [(Change, &str); 6] = [
-        (|look| look.factor = None, "replication factor"),
-        (|look| look.factor = Some(1), "only copy of its data"),
-        (|look| look.factor = Some(2), "writes fail while"),
-        (|look| drop(look.marks.remove(&id(2))), "metrics page"),
-        (|look| drop(look.garage.missed_writes.remove(&id(2))), "which of its writes failed"),
-        (|look| worker(look, 3, 0).state = WorkerState::Busy, "is still fetching"),
+        (|observation| observation.factor = None, "replication factor"),
+        (|observation| observation.factor = Some(1), "only copy of its data"),
+        (|observation| observation.factor = Some(2), "writes fail while"),
+        (|observation| drop(observation.marks.remove(&id(2))), "metrics page"),
+        (|observation| drop(observation.garage.missed_writes.remove(&id(2))), "which of its writes failed"),
+        (|observation| worker(observation, 3, 0).state = WorkerState::Busy, "is still fetching"),
     ];
     for (change, why) in changes {
-        let said = asked(1, &[&changed(change)]).unwrap_err();
-        assert!(said.contains(why), "{why}: {said}");
+        let message = asked(1, &[&changed(change)]).unwrap_err();
+        assert!(message.contains(why), "{why}: {message}");
     }
 }
 
 #[test]
 fn old_failed_writes_do_not_count_against_a_node_with_every_row_and_an_empty_queue() {
-    let mut look = changed(|look| miss(look, 2, 3));
-    backlog(&mut look, 3).queued = 0;
-    assert!(asked(1, &[&look, &look]).is_ok());
-    let mut later = look.clone();
+    let mut observation = changed(|observation| miss(observation, 2, 3));
+    backlog(&mut observation, 3).queued = 0;
+    assert!(asked(1, &[&observation, &observation]).is_ok());
+    let mut later = observation.clone();
     miss(&mut later, 2, 3);
-    assert!(asked(1, &[&look, &later]).unwrap_err().contains("writes do not reach"));
-    backlog(&mut look, 3).sizes.block_refs -= 1;
-    assert!(asked(1, &[&look]).unwrap_err().contains("has missed writes"));
+    assert!(asked(1, &[&observation, &later]).unwrap_err().contains("writes do not reach"));
+    backlog(&mut observation, 3).sizes.block_refs -= 1;
+    assert!(asked(1, &[&observation]).unwrap_err().contains("has missed writes"));
 }
 
 #[test]
 fn a_node_without_a_storage_role_may_stop_only_with_nothing_to_hand_over() {
-    let said = asked(4, &[&whole()]).unwrap();
-    assert!(said.contains("Do not wipe its disk") && !said.contains("stores nothing"), "{said}");
-    let mut gateway = changed(|look| unask(look, 4));
+    let message = asked(4, &[&whole()]).unwrap();
+    assert!(message.contains("Do not wipe its disk") && !message.contains("stores nothing"), "{message}");
+    let mut gateway = changed(|observation| unask(observation, 4));
     core(&mut gateway)
         .layout
         .roles
@@ -341,82 +365,91 @@ fn a_node_without_a_storage_role_may_stop_only_with_nothing_to_hand_over() {
     assert!(asked(4, &[&gateway]).unwrap_err().contains("7 blocks to hand over"));
 
     let changes: [(Change, &str); 7] = [
-        (|look| core(look).nodes.get_mut(&id(4)).unwrap().draining = true, "still serves data"),
+        (|observation| core(observation).nodes.get_mut(&id(4)).unwrap().draining = true, "still serves data"),
         (
-            |look| {
+            |observation| {
                 let older = HistoryVersion { version: LayoutVersion(1), status: HistoryStatus::Draining };
-                core(look).history.versions.push(older);
+                core(observation).history.versions.push(older);
             },
             "older layout version",
         ),
-        (|look| backlog(look, 4).sizes.block_refs = 9, "9 metadata rows"),
-        (|look| backlog(look, 4).queued = 9, "9 blocks"),
-        (|look| worker(look, 4, 1).state = WorkerState::Throttled, "finished handing over"),
-        (|look| unask(look, 4), "--nodes"),
-        (|look| kill(look, 4), "is down"),
+        (|observation| backlog(observation, 4).sizes.block_refs = 9, "9 metadata rows"),
+        (|observation| backlog(observation, 4).queued = 9, "9 blocks"),
+        (|observation| worker(observation, 4, 1).state = WorkerState::Throttled, "finished handing over"),
+        (|observation| unask(observation, 4), "--nodes"),
+        (|observation| kill(observation, 4), "is down"),
     ];
     for (change, why) in changes {
-        let said = asked(4, &[&changed(change)]).unwrap_err();
-        assert!(said.contains(why), "{why}: {said}");
+        let message = asked(4, &[&changed(change)]).unwrap_err();
+        assert!(message.contains(why), "{why}: {message}");
     }
 }
 
 /// Commands at these times, each of which reads what the one before it saved. Returns the answer of the last.
-fn waited(waits: &mut Waits, look: &Look, seconds: &[i64], verified_at: Option<Time>) -> Caught {
+fn waited(
+    waits: &mut Waits,
+    observation: &Observation,
+    seconds: &[i64],
+    verified_at: Option<Time>,
+) -> Caught {
     let mut caught = Caught::NotBefore(None);
     for second in seconds {
         *waits = serde_json::from_str(&serde_json::to_string(waits).unwrap()).unwrap();
-        caught = seen(look, *second, |seen| waits.advance(seen, Some(id(1)), verified_at));
+        caught = seen(observation, *second, |seen| waits.advance(seen, Some(id(1)), verified_at));
     }
     caught
 }
 
 #[test]
 fn the_wait_takes_as_long_as_the_operators_and_starts_again_after_any_new_disturbance() {
-    let look = changed(|look| miss(look, 2, 3));
+    let observation = changed(|observation| miss(observation, 2, 3));
     let mut waits = Waits::default();
-    assert_eq!(waited(&mut waits, &look, &[0], None), Caught::NotBefore(Some(at(1390))));
-    assert_eq!(waited(&mut waits, &look, &[720, 1389], None), Caught::NotBefore(Some(at(1390))));
-    assert_eq!(waited(&mut waits, &look, &[1390], None), Caught::Up);
+    assert_eq!(waited(&mut waits, &observation, &[0], None), Caught::NotBefore(Some(at(1390))));
+    assert_eq!(waited(&mut waits, &observation, &[720, 1389], None), Caught::NotBefore(Some(at(1390))));
+    assert_eq!(waited(&mut waits, &observation, &[1390], None), Caught::Up);
     let changes: [(Change, bool); 8] = [
-        (|look| miss(look, 2, 3), true),
-        (|look| miss(look, 1, 3), true),
-        (|look| miss(look, 4, 3), true),
-        (|look| drop(look.marks.insert(id(3), "2".to_owned())), true),
-        (|look| core(look).layout.roles.get_mut(&id(2)).unwrap().capacity = Some(1 << 30), true),
+        (|observation| miss(observation, 2, 3), true),
+        (|observation| miss(observation, 1, 3), true),
+        (|observation| miss(observation, 4, 3), true),
+        (|observation| drop(observation.marks.insert(id(3), "2".to_owned())), true),
+        (
+            |observation| core(observation).layout.roles.get_mut(&id(2)).unwrap().capacity = Some(1 << 30),
+            true,
+        ),
         // The faults of the node that is to stop do not count.
-        (|look| miss(look, 2, 1), false),
-        (|look| kill(look, 1), false),
-        (|look| drop(look.marks.insert(id(1), "2".to_owned())), false),
+        (|observation| miss(observation, 2, 1), false),
+        (|observation| kill(observation, 1), false),
+        (|observation| drop(observation.marks.insert(id(1), "2".to_owned())), false),
     ];
     for (n, (change, disturbs)) in changes.into_iter().enumerate() {
-        let (mut look, mut waits) = (look.clone(), waits.clone());
-        change(&mut look);
+        let (mut observation, mut waits) = (observation.clone(), waits.clone());
+        change(&mut observation);
         let expected = if disturbs { Caught::NotBefore(Some(at(3390))) } else { Caught::Up };
-        assert_eq!(waited(&mut waits, &look, &[2000], None), expected, "{n}");
-        assert_eq!(waited(&mut waits, &look, &[2720, 3390], None), Caught::Up, "{n}");
+        assert_eq!(waited(&mut waits, &observation, &[2000], None), expected, "{n}");
+        assert_eq!(waited(&mut waits, &observation, &[2720, 3390], None), Caught::Up, "{n}");
     }
 }
 
 #[test]
 fn a_valid_proof_ends_the_wait_unless_a_writer_that_it_does_not_cover_failed_since() {
-    let mut look = changed(|look| miss(look, 2, 3));
+    let mut observation = changed(|observation| miss(observation, 2, 3));
     let mut waits = Waits::default();
-    waited(&mut waits, &look, &[0], None);
+    waited(&mut waits, &observation, &[0], None);
     // This restart was before the proof, and is first seen after it.
-    look.marks.insert(id(3), "2".to_owned());
-    assert_eq!(waited(&mut waits, &look, &[100], Some(at(50))), Caught::Up);
-    miss(&mut look, 4, 3);
-    assert_ne!(waited(&mut waits, &look, &[110], Some(at(50))), Caught::Up);
-    assert_eq!(waited(&mut waits, &look, &[130], Some(at(120))), Caught::Up);
+    observation.marks.insert(id(3), "2".to_owned());
+    assert_eq!(waited(&mut waits, &observation, &[100], Some(at(50))), Caught::Up);
+    miss(&mut observation, 4, 3);
+    assert_ne!(waited(&mut waits, &observation, &[110], Some(at(50))), Caught::Up);
+    assert_eq!(waited(&mut waits, &observation, &[130], Some(at(120))), Caught::Up);
 }
 
 #[test]
 fn a_wait_that_cannot_be_saved_says_so_and_goes_on_in_memory() {
     let folder = tempfile::tempdir().unwrap();
     let state = folder.path().join("state.json");
-    let look = changed(|look| miss(look, 2, 3));
-    let advance = |watch: &mut Watch, second| seen(&look, second, |seen| watch.advance(seen, None, None));
+    let observation = changed(|observation| miss(observation, 2, 3));
+    let advance =
+        |watch: &mut Watch, second| seen(&observation, second, |seen| watch.advance(seen, None, None));
     let saved = [0, 720, 1390].map(|second| advance(&mut Watch::open(Ok(&state)), second));
     assert_eq!(saved[2], Caught::Up);
     std::fs::write(state.with_extension("catch-up"), "{").unwrap();

@@ -8,7 +8,7 @@ use holdfast_reconciler::observe::{Core, judge};
 use serde::{Deserialize, Serialize};
 
 use crate::evidence::Record;
-use crate::look::Look;
+use crate::observation::Observation;
 use crate::{Failure, code};
 
 /// No file system stores a block in fewer bytes than this, on average.
@@ -57,7 +57,7 @@ pub(super) fn is_named(id: NodeId, name: &str) -> bool {
 pub(super) fn classify(
     node: NodeId,
     named: Option<&str>,
-    look: &Look,
+    observation: &Observation,
     core: &Core,
     record: &Record,
 ) -> Result<Case, Failure> {
@@ -70,7 +70,7 @@ pub(super) fn classify(
             (Some(name), None) => refused(format!(
                 "--old-identity {name} has no role in the layout: `garage-holdfast status` lists the identities"
             )),
-            (None, None) => gone(node, look, core).map(Case::NewIdentity),
+            (None, None) => gone(node, observation, core).map(Case::NewIdentity),
         };
     };
     if !role.is_storage() {
@@ -91,7 +91,8 @@ pub(super) fn classify(
     let removed: Vec<NodeId> =
         tracked.filter(|id| !roles.contains_key(id) && !judge::is_up(core, *id)).collect();
     // A role that was added in the same version starts without data. Otherwise a node was removed, and this one took nothing over.
-    let is_new = look.backlogs.get(&node).is_some_and(|own| own.refs_synced >= own.sizes.block_refs / 2);
+    let is_new =
+        observation.backlogs.get(&node).is_some_and(|own| own.refs_synced >= own.sizes.block_refs / 2);
     match (&removed[..], named) {
         (&[old], Some(name)) if is_named(old, name) => return Ok(Case::Swapped(old)),
         (&[old], None) if is_new => return Ok(Case::Swapped(old)),
@@ -99,11 +100,12 @@ pub(super) fn classify(
     }
     let used = core.nodes.get(&node).and_then(|state| state.data_partition);
     let used = used.map(|disk| disk.total.saturating_sub(disk.available));
-    let blocks = look.backlogs.get(&node).map(|own| own.sizes.blocks);
+    let blocks = observation.backlogs.get(&node).map(|own| own.sizes.blocks);
     let databases = record.redundancy.iter().flat_map(|status| &status.databases);
     let recorded =
         databases.filter(|database| database.node_id == node).find_map(|database| database.data_used);
-    let has_restarted = record.runs.get(&node).is_some_and(|run| Some(&run.mark) != look.marks.get(&node));
+    let has_restarted =
+        record.runs.get(&node).is_some_and(|run| Some(&run.mark) != observation.marks.get(&node));
     let is_emptied = used.zip(blocks).is_some_and(|(used, blocks)| {
         let has_shrunk = recorded.is_some_and(|then| used < then.unsigned_abs() / 10);
         used < blocks.saturating_mul(SMALLEST_BLOCK) || has_restarted && has_shrunk && blocks > 0
@@ -118,10 +120,11 @@ pub(super) fn classify(
 }
 
 /// The one storage node that does not answer. Its peers may still count it as up, which the preconditions wait for.
-fn gone(node: NodeId, look: &Look, core: &Core) -> Result<NodeId, Failure> {
+fn gone(node: NodeId, observation: &Observation, core: &Core) -> Result<NodeId, Failure> {
     let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
-    let answers =
-        |id: &NodeId| look.met.contains_key(id) || look.garage.workers.get(id).is_some_and(Result::is_ok);
+    let answers = |id: &NodeId| {
+        observation.met.contains_key(id) || observation.garage.workers.get(id).is_some_and(Result::is_ok)
+    };
     let silent: Vec<NodeId> = storage.iter().copied().filter(|id| !answers(id)).collect();
     let down: Vec<NodeId> = silent.iter().copied().filter(|id| !judge::is_up(core, *id)).collect();
     let why = match if down.is_empty() { &silent[..] } else { &down[..] } {
@@ -141,7 +144,7 @@ fn gone(node: NodeId, look: &Look, core: &Core) -> Result<NodeId, Failure> {
 }
 
 /// R27: a disk that missed deletions would bring the deleted objects back.
-pub(super) const fn has_a_past(sizes: TableSizes) -> bool {
+pub(super) const fn has_metadata(sizes: TableSizes) -> bool {
     sizes.buckets > 0 || sizes.objects > 0 || sizes.block_refs > 0
 }
 
@@ -167,29 +170,35 @@ mod tests {
     use crate::run::Run;
 
     fn case(node: u8, named: Option<u8>, change: Change, record: &Record) -> Result<Case, String> {
-        let (look, named) = (changed(change), named.map(|byte| id(byte).short()));
-        let core = look.garage.core.as_ref().unwrap();
-        classify(id(node), named.as_deref(), &look, core, record).map_err(|failure| failure.what)
+        let (observation, named) = (changed(change), named.map(|byte| id(byte).short()));
+        let core = observation.garage.core.as_ref().unwrap();
+        classify(id(node), named.as_deref(), &observation, core, record).map_err(|failure| failure.what)
     }
 
     #[test]
     fn a_node_without_a_role_replaces_the_only_node_that_is_down() {
         let none = Record::new();
-        assert_eq!(case(4, None, |look| kill(look, 3), &none), Ok(Case::NewIdentity(id(3))));
+        assert_eq!(case(4, None, |observation| kill(observation, 3), &none), Ok(Case::NewIdentity(id(3))));
         assert!(case(4, None, |_| {}, &none).unwrap_err().contains("nothing to replace"));
-        let two: Change = |look| [2, 3].into_iter().for_each(|node| kill(look, node));
+        let two: Change = |observation| [2, 3].into_iter().for_each(|node| kill(observation, node));
         assert!(case(4, None, two, &none).unwrap_err().contains("do not wipe any"));
-        assert!(case(4, Some(9), |look| kill(look, 3), &none).unwrap_err().contains("has no role"));
-        assert!(case(1, Some(3), |look| kill(look, 3), &none).unwrap_err().contains("a role of its own"));
+        assert!(
+            case(4, Some(9), |observation| kill(observation, 3), &none).unwrap_err().contains("has no role")
+        );
+        assert!(
+            case(1, Some(3), |observation| kill(observation, 3), &none)
+                .unwrap_err()
+                .contains("a role of its own")
+        );
     }
 
     #[test]
     fn a_node_with_its_role_is_told_apart_by_its_disk_and_its_process() {
         let mut record = Record::new();
         assert_eq!(case(1, None, |_| {}, &record), Ok(Case::Running));
-        let emptied: Change = |look| {
+        let emptied: Change = |observation| {
             let disk = Partition { available: (1 << 41) - 4096, total: 1 << 41 };
-            core(look).nodes.get_mut(&id(1)).unwrap().data_partition = Some(disk);
+            core(observation).nodes.get_mut(&id(1)).unwrap().data_partition = Some(disk);
         };
         assert_eq!(case(1, None, emptied, &record), Ok(Case::Emptied));
         let since = Time::new(jiff::Timestamp::UNIX_EPOCH);
@@ -199,11 +208,11 @@ mod tests {
 
     #[test]
     fn a_swap_without_a_record_is_adopted_only_for_the_node_that_is_being_filled() {
-        let swapped: Change = |look| {
+        let swapped: Change = |observation| {
             let old = LayoutVersion(1);
             let tracker = Tracker { ack: old, sync: old, sync_ack: old };
-            core(look).history.trackers = Some([1, 2, 3, 9].map(|node| (id(node), tracker)).into());
-            backlog(look, 3).refs_synced = 10_000;
+            core(observation).history.trackers = Some([1, 2, 3, 9].map(|node| (id(node), tracker)).into());
+            backlog(observation, 3).refs_synced = 10_000;
         };
         assert_eq!(case(3, None, swapped, &Record::new()), Ok(Case::Swapped(id(9))));
         assert_eq!(case(1, None, swapped, &Record::new()), Ok(Case::Running));

@@ -25,16 +25,16 @@ use serde::{Deserialize, Serialize};
 use self::case::Case;
 use self::target::Target;
 use crate::cli::Replace;
-use crate::look::Look;
+use crate::observation::Observation;
 use crate::screen::Screen;
 use crate::session::{Session, remember};
 use crate::speed::{self, Speed};
 use crate::style::span;
-use crate::verify::{self, Wish};
+use crate::verify::{self, ProofOptions};
 use crate::{Failure, causes, code, fetched};
 
 /// An unmet precondition of the proof must last this long. The nodes need some seconds after a layout change.
-const SURE: Duration = Duration::from_secs(60);
+const FAILURE_GRACE: Duration = Duration::from_secs(60);
 
 /// A replacement that was confirmed and has not ended, as the state file holds it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,12 +106,12 @@ pub async fn run(
             ),
         }
     });
-    let (mut job, look) = tokio::select! {
+    let (mut job, observation) = tokio::select! {
         opened = Box::pin(Job::open(args, timings, variable, screen)) => opened?,
         failure = &mut ended => return Err(Failure { what: format!("{}; this run changed nothing", failure.what), ..failure }),
     };
     let mut result = tokio::select! {
-        result = Box::pin(job.work(&look)) => result,
+        result = Box::pin(job.work(&observation)) => result,
         failure = &mut ended => Err(failure),
     };
     if let Err(failure) = &mut result {
@@ -140,12 +140,12 @@ impl<'a> Job<'a> {
         timings: &Timings,
         variable: impl Fn(&str) -> Option<String>,
         screen: &'a mut Screen,
-    ) -> Result<(Self, Look), Failure> {
-        let (http, access, target, look) = target::find(args, &variable).await?;
-        let core = verify::reached(&access, &look)?;
+    ) -> Result<(Self, Observation), Failure> {
+        let (http, access, target, observation) = target::find(args, &variable).await?;
+        let core = verify::reached(&access, &observation)?;
         if core.layout.roles.is_empty() {
             let silent =
-                causes::silent(&access, &look).into_iter().map(|(at, why)| format!(" ({at}: {why})"));
+                causes::silent(&access, &observation).into_iter().map(|(at, why)| format!(" ({at}: {why})"));
             return Err(Failure::usage(format!(
                 "node {} at {} is not connected to a cluster: add one of the other nodes with --nodes{}",
                 target.node.short(),
@@ -161,24 +161,24 @@ impl<'a> Job<'a> {
         let settings = Settings { timings: timings.clone() };
         let mut session = Session::open(&args.flags, http, access, settings, core, variable)?;
         session.accepted_loss.clone_from(&args.accept_metadata_loss);
-        let factor = look.factor.map_or(0, |factor| factor as usize);
-        Ok((Self { args, session, screen, target, factor, connected: false }, look))
+        let factor = observation.factor.map_or(0, |factor| factor as usize);
+        Ok((Self { args, session, screen, target, factor, connected: false }, observation))
     }
 
-    async fn work(&mut self, look: &Look) -> Result<String, Failure> {
-        let core = verify::reached(&self.session.access, look)?;
+    async fn work(&mut self, observation: &Observation) -> Result<String, Failure> {
+        let core = verify::reached(&self.session.access, observation)?;
         let resumed = self.resumed(core)?;
         let classify = || {
             case::classify(
                 self.target.node,
                 self.args.old_identity.as_deref(),
-                look,
+                observation,
                 core,
                 &self.session.record,
             )
         };
         let case = resumed.as_ref().map_or_else(classify, |replacing| Ok(replacing.case))?;
-        self.check_access(look, core, case)?;
+        self.check_access(observation, core, case)?;
         let replacing = match resumed {
             Some(replacing) if self.args.dry_run => {
                 return Ok(format!("Dry run: {}.\n", replacing.unfinished()));
@@ -188,7 +188,7 @@ impl<'a> Job<'a> {
                 replacing
             }
             None => {
-                let (plan, swap) = self.plan(look, core, case).await?;
+                let (plan, swap) = self.plan(observation, core, case).await?;
                 if self.args.dry_run {
                     return Ok(format!("{plan}\nDry run: nothing was changed.\n"));
                 }
@@ -196,7 +196,7 @@ impl<'a> Job<'a> {
                 if !self.args.yes {
                     confirm().await?;
                 }
-                self.begin(look, case, swap)?
+                self.begin(observation, case, swap)?
             }
         };
         if let Some(intent) = replacing.swap {
@@ -236,17 +236,17 @@ impl<'a> Job<'a> {
     }
 
     /// Refuses before any change if a node that the swap or the proof needs cannot be queried.
-    fn check_access(&self, look: &Look, core: &Core, case: Case) -> Result<(), Failure> {
+    fn check_access(&self, observation: &Observation, core: &Core, case: Case) -> Result<(), Failure> {
         let access = &self.session.access;
         let old = match case {
             Case::NewIdentity(old) => Some(old),
             _ => None,
         };
         // A token of the whole cluster opens the new node's page once that node has its role.
-        let opens_later = old.is_some() && access.admin_origin.scoped && look.closed.len() == 1;
+        let opens_later = old.is_some() && access.admin_origin.scoped && observation.closed.len() == 1;
         let spared = Some(self.target.node).filter(|_| opens_later);
-        verify::refuse_closed(access, look, core, old.and(Some(self.target.node)), spared)?;
-        if let Some(why) = verify::unasked(access, look, core, old) {
+        verify::refuse_closed(access, observation, core, old.and(Some(self.target.node)), spared)?;
+        if let Some(why) = verify::unasked(access, observation, core, old) {
             return Err(Failure::with(code::UNASKED, why));
         }
         match self.factor {
@@ -261,7 +261,7 @@ impl<'a> Job<'a> {
     /// What the command will do, once its preconditions hold.
     async fn plan(
         &mut self,
-        look: &Look,
+        observation: &Observation,
         core: &Core,
         case: Case,
     ) -> Result<(String, Option<Intent>), Failure> {
@@ -275,11 +275,11 @@ impl<'a> Job<'a> {
             Case::Running | Case::Restarted | Case::Emptied => {
                 // The node itself may have started a moment ago, and its peers reconnect within 30 s.
                 let down = judge::storage_nodes(core)
-                    .find(|id| !judge::is_up(core, *id) && !look.met.contains_key(id));
+                    .find(|id| !judge::is_up(core, *id) && !observation.met.contains_key(id));
                 if let Some(id) = down {
-                    let way_on = causes::down(&self.session.access, look, core, id);
+                    let next_step = causes::down(&self.session.access, observation, core, id);
                     return refused(format!(
-                        "do not stop or wipe node {}: storage node {} is down: {way_on}",
+                        "do not stop or wipe node {}: storage node {} is down: {next_step}",
                         node.short(),
                         id.short()
                     ));
@@ -288,7 +288,7 @@ impl<'a> Job<'a> {
             }
         };
         match sizes {
-            Some(sizes) if !case::has_a_past(sizes) => {}
+            Some(sizes) if !case::has_metadata(sizes) => {}
             Some(_) => {
                 return refused(format!(
                     "node {} at {address} has no role, but has metadata from an earlier one, which could bring deleted objects \
@@ -330,7 +330,12 @@ impl<'a> Job<'a> {
     }
 
     /// Saves the plan. From here on, the same command resumes without asking.
-    fn begin(&mut self, look: &Look, case: Case, swap: Option<Intent>) -> Result<Replacing, Failure> {
+    fn begin(
+        &mut self,
+        observation: &Observation,
+        case: Case,
+        swap: Option<Intent>,
+    ) -> Result<Replacing, Failure> {
         let replacing = Replacing {
             address: self.target.address.to_string(),
             node: self.target.node,
@@ -340,9 +345,9 @@ impl<'a> Job<'a> {
         };
         self.session.update(|record| {
             record.replacing = Some(replacing.clone());
-            remember(record, look, Time::new(Timestamp::now()));
+            remember(record, observation, Time::new(Timestamp::now()));
             record.fetched.clear();
-            fetched::count(&mut record.fetched, look);
+            fetched::count(&mut record.fetched, observation);
         })?;
         Ok(replacing)
     }
@@ -351,10 +356,10 @@ impl<'a> Job<'a> {
     async fn refill(&mut self, case: Case, proving: bool) -> Result<String, Failure> {
         let node =
             self.session.record.replacing.as_ref().map_or(self.target.node, |replacing| replacing.node);
-        let goes_on = proving && verify::is_resumable(&self.session.record);
-        self.screen.say(Some(verify::introduction(&self.session, goes_on, false)));
+        let resumes = proving && verify::is_resumable(&self.session.record);
+        self.screen.say(Some(verify::introduction(&self.session, resumes, false)));
         let (mut speed, mut blocks, mut rpc) = (Speed::new(node), 0, self.target.rpc);
-        let after_each = async |session: &mut Session, seen: &Look, screen: &mut Screen| {
+        let after_each = async |session: &mut Session, seen: &Observation, screen: &mut Screen| {
             session.update(|record| {
                 record.replacing.iter_mut().for_each(|replacing| replacing.proving = true);
             })?;
@@ -365,8 +370,14 @@ impl<'a> Job<'a> {
                 .is_some_and(|proof| !proof.phase.is_active() || proof.completed_node_ids.contains(&node));
             speed.step(session, seen, case.is_empty() && !is_scanned, screen).await
         };
-        let wish = Wish { goes_on, begun: Instant::now(), timeout: None, keep_waiting: false, sure: SURE };
-        let proven = verify::prove(&mut self.session, wish, self.screen, after_each).await;
+        let options = ProofOptions {
+            resumes,
+            begun: Instant::now(),
+            timeout: None,
+            keep_waiting: false,
+            failure_grace: FAILURE_GRACE,
+        };
+        let proven = verify::prove(&mut self.session, options, self.screen, after_each).await;
         // While metadata may be lost, stopping a node for a new disk is the wrong way on.
         let is_loss =
             |outcome: &verify::Outcome| outcome.reason == FullyReplicatedReason::MetadataMayBeLost.as_str();

@@ -13,19 +13,19 @@ use holdfast_reconciler::observe::{Role, judge};
 use jiff::Timestamp;
 
 use super::{Job, Replacing, Target, text};
-use crate::look::{Look, look};
+use crate::observation::{Observation, observe_once};
 use crate::session::remember;
 use crate::{Failure, code, discovery, fetched};
 
 /// Between two observations.
-const EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long an unmet precondition may last before the command gives up.
 #[derive(Debug, Default)]
-struct Patience(Vec<(Reason, Instant)>);
+struct PreconditionTimer(Vec<(Reason, Instant)>);
 
-impl Patience {
-    fn is_over(&mut self, reason: Reason, seen: &Look, old: NodeId) -> bool {
+impl PreconditionTimer {
+    fn is_over(&mut self, reason: Reason, seen: &Observation, old: NodeId) -> bool {
         let is_silent = |id: &NodeId| !seen.garage.workers.get(id).is_some_and(Result::is_ok);
         // A late answer on a busy machine is no refusal.
         let is_incomplete = seen.garage.core.as_ref().map_or(true, |core| {
@@ -49,14 +49,14 @@ impl Patience {
 }
 
 impl Job<'_> {
-    async fn observe(&mut self, known: Option<LayoutVersion>) -> Look {
+    async fn observe(&mut self, known: Option<LayoutVersion>) -> Observation {
         let session = &mut self.session;
-        let seen = look(&session.http, &session.access, known, false).await;
+        let seen = observe_once(&session.http, &session.access, known, false).await;
         discovery::learn(&session.http, &mut session.access, &seen, discovery::has_storage_role).await;
         seen
     }
 
-    fn swap<'a>(&'a self, seen: &'a Look) -> Swap<'a> {
+    fn swap<'a>(&'a self, seen: &'a Observation) -> Swap<'a> {
         let Target { address, node, rpc, .. } = &self.target;
         let at_address = || seen.met.values().find(|met| met.given == *address);
         let process = seen
@@ -75,8 +75,11 @@ impl Job<'_> {
 
     /// Waits until `old` may be replaced, and connects the new process on the way. A dry run stops where it would connect, and
     /// has no intent then.
-    pub(super) async fn prepare(&mut self, old: NodeId) -> Result<(Option<Intent>, Role, Look), Failure> {
-        let mut patience = Patience::default();
+    pub(super) async fn prepare(
+        &mut self,
+        old: NodeId,
+    ) -> Result<(Option<Intent>, Role, Observation), Failure> {
+        let mut timer = PreconditionTimer::default();
         loop {
             let seen = self.observe(None).await;
             let role = seen.garage.core.as_ref().ok().and_then(|core| core.layout.roles.get(&old).cloned());
@@ -95,17 +98,17 @@ impl Job<'_> {
             if waits.0 == Reason::WaitingForPeers {
                 self.connect(&seen).await;
             }
-            if patience.is_over(waits.0, &seen, old) {
+            if timer.is_over(waits.0, &seen, old) {
                 return Err(self.refusal(&waits, &seen, old, "the layout was not changed: "));
             }
             self.screen.show(format!("waiting: {}\n", waits.1));
-            tokio::time::sleep(EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Introduces the new process to each storage node and the other way round. Either is enough, and the next observation shows
     /// whether one worked.
-    async fn connect(&mut self, seen: &Look) {
+    async fn connect(&mut self, seen: &Observation) {
         let (Ok(core), Some(new)) = (&seen.garage.core, seen.met.get(&self.target.node)) else { return };
         let http = seen.http(&self.session.http);
         let living = || judge::storage_nodes(core).filter(|id| judge::is_up(core, *id));
@@ -129,7 +132,7 @@ impl Job<'_> {
 
     /// Follows the saved intent until the layout has settled. Each step is saved before its actions are performed.
     pub(super) async fn settle(&mut self, mut intent: Intent) -> Result<(), Failure> {
-        let mut patience = Patience::default();
+        let mut timer = PreconditionTimer::default();
         loop {
             let (old, versions) = (intent.replacement.old_node_id, &intent.replacement);
             let seen = self.observe(versions.layout_version.or(versions.base_layout_version)).await;
@@ -165,25 +168,26 @@ impl Job<'_> {
                 break;
             }
             // Only this command settles the layout, so it waits for nodes that are down.
-            let goes_on = match waits.0 {
+            let resumes = match waits.0 {
                 Reason::Settling | Reason::SettlingBlocked => true,
                 reason => reason == Reason::Applying && !is_refused,
             };
-            if goes_on {
-                patience = Patience::default();
-            } else if patience.is_over(waits.0, &seen, old) {
+            if resumes {
+                timer = PreconditionTimer::default();
+            } else if timer.is_over(waits.0, &seen, old) {
                 if step.stage == Stage::NotBegun {
                     self.session.update(|record| record.replacing = None)?;
                 }
                 return Err(self.refusal(&waits, &seen, old, ""));
             }
             self.screen.show(format!("{}\n", waits.1));
-            tokio::time::sleep(EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    fn refusal(&self, (reason, why): &Waits, seen: &Look, old: NodeId, prefix: &str) -> Failure {
-        let way_on = text::way_on(*reason, self.factor, seen.garage.core.as_ref().ok(), old, &self.target);
-        Failure::with(code::ACT, format!("{prefix}{why}. {way_on}"))
+    fn refusal(&self, (reason, why): &Waits, seen: &Observation, old: NodeId, prefix: &str) -> Failure {
+        let next_step =
+            text::next_step(*reason, self.factor, seen.garage.core.as_ref().ok(), old, &self.target);
+        Failure::with(code::ACT, format!("{prefix}{why}. {next_step}"))
     }
 }

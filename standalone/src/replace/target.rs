@@ -11,7 +11,7 @@ use super::text;
 use crate::access::{Access, Address, Token};
 use crate::cli::Replace;
 use crate::discovery::survey;
-use crate::look::{Look, Met, Nobody, meet};
+use crate::observation::{Observation, ProbeError, ReachedNode, probe};
 use crate::scopes::Needs;
 use crate::{Failure, causes, code};
 
@@ -34,7 +34,7 @@ pub(super) struct Target {
 pub(super) async fn find(
     args: &Replace,
     variable: impl Fn(&str) -> Option<String>,
-) -> Result<(Http, Access, Target, Look), Failure> {
+) -> Result<(Http, Access, Target, Observation), Failure> {
     let mut access = Access::read(&args.flags, variable, false)?;
     let address = Address::parse(args.address.trim(), access.port)?;
     let others: Vec<Address> = access.addresses.iter().filter(|other| **other != address).cloned().collect();
@@ -53,34 +53,37 @@ pub(super) async fn find(
     if !around.addresses.is_empty() {
         cluster = Some(survey(&http, &mut around, Needs::Plan).await?);
     }
-    let core = cluster.as_ref().and_then(|look| look.garage.core.as_ref().ok());
+    let core = cluster.as_ref().and_then(|observation| observation.garage.core.as_ref().ok());
     let is_any_down = core.is_some_and(|core| judge::storage_nodes(core).any(|id| !judge::is_up(core, id)));
     let met = match answer {
         Ok(met) => met,
         // A process that accepts connections is no reason to replace a disk.
-        Err(Nobody::Silent(error @ (Error::Timeout | Error::Cut))) if !is_any_down => {
+        Err(ProbeError::Silent(error @ (Error::Timeout | Error::Cut))) if !is_any_down => {
             return Err(Failure::error(format!(
                 "{address}: {error}; check that this is the Admin API's port and that the node is not overloaded. If Garage hangs \
                  on a failing disk, stop it and run the same command again"
             )));
         }
         Err(
-            why @ (Nobody::NoSuchName
-            | Nobody::Silent(
+            why @ (ProbeError::NoSuchName
+            | ProbeError::Silent(
                 Error::Refused | Error::Timeout | Error::Cut | Error::Status { code: 502..=504, .. },
             )),
         ) => {
-            let factor = cluster.as_ref().and_then(|look| look.factor);
+            let factor = cluster.as_ref().and_then(|observation| observation.factor);
             let mut why = why.to_string();
-            if let Some(look) = cluster.as_ref().filter(|look| look.met.is_empty()) {
+            if let Some(observation) = cluster.as_ref().filter(|observation| observation.met.is_empty()) {
                 why.extend(
-                    causes::silent(&around, look).into_iter().map(|(at, why)| format!("; {at}: {why}")),
+                    causes::silent(&around, observation)
+                        .into_iter()
+                        .map(|(at, why)| format!("; {at}: {why}")),
                 );
             }
-            return Err(Failure::with(code::ACT, text::nobody(&address, &why, core, factor)));
+            return Err(Failure::with(code::ACT, text::no_process(&address, &why, core, factor)));
         }
         Err(why) => {
-            let is_accepted = cluster.as_ref().is_some_and(|look| causes::is_accepted(&around, look));
+            let is_accepted =
+                cluster.as_ref().is_some_and(|observation| causes::is_accepted(&around, observation));
             return Err(Failure::error(format!(
                 "{address}: {}",
                 refused(&access, why, is_accepted, own_token)
@@ -100,7 +103,8 @@ pub(super) async fn find(
     (access.found, access.page_tokens) = (around.found, around.page_tokens);
     access.admin_origin = around.admin_origin;
     // A dry run sends no request to an endpoint that writes.
-    let look = survey(&http, &mut access, if args.dry_run { Needs::Plan } else { Needs::Replace }).await?;
+    let observation =
+        survey(&http, &mut access, if args.dry_run { Needs::Plan } else { Needs::Replace }).await?;
     let failed = |error: Error| Failure::error(format!("{address}: {error}; run the same command again"));
     let own = client.layout().await.map_err(failed)?;
     if core.is_some_and(|core| is_foreign(&own, &core.layout)) {
@@ -111,32 +115,36 @@ pub(super) async fn find(
         return Err(Failure::with(code::ACT, why));
     }
     let state = client.status().await.map_err(failed)?.1.remove(&node);
-    let sizes = match look.backlogs.get(&node) {
+    let sizes = match observation.backlogs.get(&node) {
         Some(backlog) => Some(backlog.sizes),
         None => client.table_sizes(node).await.ok(),
     };
     let (rpc, hostname) = state.map(|state| (state.addr, state.hostname)).unwrap_or_default();
-    Ok((http, access, Target { address, node, rpc, hostname, sizes }, look))
+    Ok((http, access, Target { address, node, rpc, hostname, sizes }, observation))
 }
 
 /// The one process at the address, or why there is none.
-async fn process(http: &Http, access: &Access, address: &Address) -> Result<Result<Met, Nobody>, Failure> {
-    let mut answer = Err(Nobody::NoSuchName);
+async fn process(
+    http: &Http,
+    access: &Access,
+    address: &Address,
+) -> Result<Result<ReachedNode, ProbeError>, Failure> {
+    let mut answer = Err(ProbeError::NoSuchName);
     // A late answer on a busy machine must not lead to the steps for a dead disk.
     for _ in 0..3 {
         let places = address.resolve().await;
-        for next in join_all(places.into_iter().map(|place| meet(http, access, address, place))).await {
+        for next in join_all(places.into_iter().map(|place| probe(http, access, address, place))).await {
             match (&answer, next) {
-                (Ok(Met { info, .. }), Ok((other, _))) if info.node_id != other.info.node_id => {
+                (Ok(ReachedNode { info, .. }), Ok((other, _))) if info.node_id != other.info.node_id => {
                     return Err(Failure::usage(format!(
                         "{address} leads to several nodes: use the address of one"
                     )));
                 }
-                (Ok(_), _) | (Err(Nobody::TokenRefused), Err(_)) => {}
+                (Ok(_), _) | (Err(ProbeError::TokenRefused), Err(_)) => {}
                 (Err(_), next) => answer = next.map(|(met, _)| met),
             }
         }
-        if !matches!(answer, Err(Nobody::Silent(Error::Timeout))) {
+        if !matches!(answer, Err(ProbeError::Silent(Error::Timeout))) {
             break;
         }
     }
@@ -144,16 +152,21 @@ async fn process(http: &Http, access: &Access, address: &Address) -> Result<Resu
 }
 
 /// Why a process that answers cannot be used.
-fn refused(access: &Access, why: Nobody, others_accept: bool, own: Option<Result<Token, String>>) -> String {
+fn refused(
+    access: &Access,
+    why: ProbeError,
+    others_accept: bool,
+    own: Option<Result<Token, String>>,
+) -> String {
     match (why, own) {
-        (Nobody::TokenRefused, Some(Err(why))) => {
+        (ProbeError::TokenRefused, Some(Err(why))) => {
             format!("the admin token was refused, and its own cannot be read: {why}")
         }
-        (Nobody::TokenRefused, Some(Ok(token))) => format!(
+        (ProbeError::TokenRefused, Some(Ok(token))) => format!(
             "it refused both the admin token from {} and the one from {}: pass the admin_token that this Garage runs with",
             access.admin_origin.from, token.origin.from
         ),
-        (Nobody::TokenRefused, None) if others_accept => format!(
+        (ProbeError::TokenRefused, None) if others_accept => format!(
             "the admin token from {} was refused there, but not by other nodes. A node without a role accepts only the admin_token \
              of its own configuration: set one, and pass it with --node-token-file",
             access.admin_origin.from

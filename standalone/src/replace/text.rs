@@ -27,7 +27,7 @@ fn bring_back(address: &Address) -> String {
 }
 
 /// No process answers at the address. `core` is what the other nodes report, if any answered.
-pub(super) fn nobody(address: &Address, why: &str, core: Option<&Core>, factor: Option<u32>) -> String {
+pub(super) fn no_process(address: &Address, why: &str, core: Option<&Core>, factor: Option<u32>) -> String {
     let head = format!("nobody answers at {address} ({why})");
     let Some(core) = core.filter(|core| !core.layout.roles.is_empty()) else {
         return format!(
@@ -148,7 +148,7 @@ pub(super) fn next(address: &Address, node: NodeId, case: Case, rpc: Option<std:
 }
 
 /// The next step after a refusal, where the operator's message gives none that applies here.
-pub(super) fn way_on(
+pub(super) fn next_step(
     reason: Reason,
     factor: usize,
     core: Option<&Core>,
@@ -156,7 +156,7 @@ pub(super) fn way_on(
     target: &Target,
 ) -> String {
     let (new, at) = (target.node, target.rpc.map_or_else(|| "HOST:PORT".to_owned(), |rpc| rpc.to_string()));
-    let by_hand = core.and_then(|core| {
+    let manual_steps = core.and_then(|core| {
         let role = core.layout.roles.get(&old)?;
         let tags: String = role.tags.iter().flat_map(|tag| [" --tag=".to_owned(), quote(tag)]).collect();
         let (zone, version) = (quote(&role.zone), core.layout.version.next());
@@ -169,7 +169,7 @@ pub(super) fn way_on(
         );
         Some((commands, version))
     });
-    match (reason, by_hand) {
+    match (reason, manual_steps) {
         (Reason::WaitingForQuorum, Some((commands, version))) if factor == 2 => format!(
             "With replication_factor 2, only you can decide to continue with the one remaining copy. Stop all clients, run these \
              commands on the healthy node, and then this command again:\n{commands}\n  garage layout \

@@ -137,15 +137,15 @@ mod tests {
     #[test]
     fn labels_are_escaped_no_series_repeats_and_unknown_values_are_left_out() {
         let at = |second| Time::new(jiff::Timestamp::from_second(second).unwrap());
-        let look = changed(|look| {
-            core(look).layout.roles.get_mut(&id(1)).unwrap().zone = "rack \"1\"\\\n".to_owned();
-            kill(look, 3);
+        let observation = changed(|observation| {
+            core(observation).layout.roles.get_mut(&id(1)).unwrap().zone = "rack \"1\"\\\n".to_owned();
+            kill(observation, 3);
         });
         let failed = Check { name: "connected", ok: false, what: String::new() };
         let mut overview = Overview {
             layout_version: 2,
             replication_factor: Some(3),
-            nodes: nodes(&look, look.garage.core.as_ref().unwrap(), &BTreeMap::new()),
+            nodes: nodes(&observation, observation.garage.core.as_ref().unwrap(), &BTreeMap::new()),
             checks: vec![failed.clone(), failed],
             proof: Proof { stands: false, what: String::new(), verified_at: None },
         };

@@ -17,7 +17,7 @@ use crate::access::{Access, noted};
 use crate::cli::Verify;
 use crate::discovery::{revisit, survey};
 use crate::evidence::Record;
-use crate::look::{Look, Nobody};
+use crate::observation::{Observation, ProbeError};
 use crate::scopes::Needs;
 use crate::screen::Screen;
 use crate::session::{Session, doubt, remember, site};
@@ -32,8 +32,8 @@ pub(super) async fn open(
     variable: &impl Fn(&str) -> Option<String>,
     screen: &mut Screen,
 ) -> Result<Session, Failure> {
-    let look = survey(http, access, Needs::Repair).await?;
-    let core = reached(access, &look)?;
+    let observation = survey(http, access, Needs::Repair).await?;
+    let core = reached(access, &observation)?;
     let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
     if let Some(why) = nothing_to_prove(&storage) {
         return Err(Failure::with(code::NOTHING, why.to_owned()));
@@ -47,40 +47,41 @@ pub(super) async fn open(
     revisit(http, access, core, &session.record.asked).await;
 
     let refused = |code, why: &str| Failure::with(code, format!("{why}; no repair was started"));
-    refuse_closed(access, &look, core, None, None).map_err(|failure| refused(failure.code, &failure.what))?;
+    refuse_closed(access, &observation, core, None, None)
+        .map_err(|failure| refused(failure.code, &failure.what))?;
     let swapping = session.record.replacing.as_ref().filter(|replacing| replacing.changes_layout());
     if let Some(replacing) = swapping.filter(|_| judge::settled(core).is_err()) {
         return Err(refused(code::ACT, &replacing.unfinished()));
     }
     let is_new = !continues(args, &session.record);
-    if let Some(why) = absent(&look, core, access).filter(|_| is_new) {
+    if let Some(why) = absent(&observation, core, access).filter(|_| is_new) {
         return Err(refused(code::ACT, &why));
     }
-    match unasked(access, &look, core, None) {
+    match unasked(access, &observation, core, None) {
         Some(why) if is_new && access.discover => {
             let why = format!("{why}. To repair only the listed nodes, without a proof, add --no-discovery");
             return Err(refused(code::UNASKED, &why));
         }
         why => screen.say(why.map(|why| format!("warning: redundancy cannot be verified, because {why}"))),
     }
-    if let Some(why) = unready(&look, access, settings).filter(|_| is_new) {
+    if let Some(why) = unready(&observation, access, settings).filter(|_| is_new) {
         return Err(refused(code::ACT, &why));
     }
     // A node that is known for some seconds counts as up, also when this run ends before that. And a file that cannot be written
     // is reported now, not ten seconds later.
-    remember(&mut session.record, &look, Time::new(Timestamp::now()));
+    remember(&mut session.record, &observation, Time::new(Timestamp::now()));
     session.store.write(&session.record)?;
     Ok(session)
 }
 
 /// [`answered`], with the cause and the fix for each address.
-pub(crate) fn reached<'a>(access: &Access, look: &'a Look) -> Result<&'a Core, Failure> {
-    if !look.met.is_empty() {
-        return answered(look);
+pub(crate) fn reached<'a>(access: &Access, observation: &'a Observation) -> Result<&'a Core, Failure> {
+    if !observation.met.is_empty() {
+        return answered(observation);
     }
     let why: Vec<String> =
-        causes::silent(access, look).into_iter().map(|(at, why)| format!("{at}: {why}")).collect();
-    let is_unreachable = look.nobody.iter().any(|(_, why)| matches!(why, Nobody::Silent(_)));
+        causes::silent(access, observation).into_iter().map(|(at, why)| format!("{at}: {why}")).collect();
+    let is_unreachable = observation.nobody.iter().any(|(_, why)| matches!(why, ProbeError::Silent(_)));
     let note = access.note.as_deref().filter(|_| is_unreachable);
     Err(Failure::error(noted(format!("no node answers ({})", why.join(". ")), note)))
 }
@@ -88,14 +89,15 @@ pub(crate) fn reached<'a>(access: &Access, look: &'a Look) -> Result<&'a Core, F
 /// Refuses if a storage node, or the node `also`, does not show its metrics page. `spared` need not.
 pub(crate) fn refuse_closed(
     access: &Access,
-    look: &Look,
+    observation: &Observation,
     core: &Core,
     also: Option<NodeId>,
     spared: Option<NodeId>,
 ) -> Result<(), Failure> {
-    let mut closed =
-        judge::storage_nodes(core).chain(also).filter(|id| look.closed.contains(id) && Some(*id) != spared);
-    let Some((id, met)) = closed.find_map(|id| look.met.get_key_value(&id)) else { return Ok(()) };
+    let mut closed = judge::storage_nodes(core)
+        .chain(also)
+        .filter(|id| observation.closed.contains(id) && Some(*id) != spared);
+    let Some((id, met)) = closed.find_map(|id| observation.met.get_key_value(&id)) else { return Ok(()) };
     Err(Failure::with(
         code::ACT,
         format!("node {} at {} {}", id.short(), met.given, causes::closed_page(access)),
@@ -103,23 +105,28 @@ pub(crate) fn refuse_closed(
 }
 
 /// The storage nodes other than `except` that are up and were not queried, with the causes.
-pub(crate) fn unasked(access: &Access, look: &Look, core: &Core, except: Option<NodeId>) -> Option<String> {
+pub(crate) fn unasked(
+    access: &Access,
+    observation: &Observation,
+    core: &Core,
+    except: Option<NodeId>,
+) -> Option<String> {
     let is_unasked =
-        |id: &NodeId| Some(*id) != except && judge::is_up(core, *id) && !look.met.contains_key(id);
+        |id: &NodeId| Some(*id) != except && judge::is_up(core, *id) && !observation.met.contains_key(id);
     let mut all: Vec<String> = judge::storage_nodes(core)
         .filter(is_unasked)
         .map(|id| {
             format!(
                 "storage node {} cannot be queried directly: {}",
                 id.short(),
-                causes::unasked(access, look, id)
+                causes::unasked(access, observation, id)
             )
         })
         .collect();
     if all.is_empty() {
         return None;
     }
-    all.extend(causes::silent(access, look).into_iter().map(|(at, why)| format!("{at}: {why}")));
+    all.extend(causes::silent(access, observation).into_iter().map(|(at, why)| format!("{at}: {why}")));
     Some(all.join(". "))
 }
 
@@ -141,12 +148,17 @@ pub(crate) fn refuse_operated(core: &Core, ignore: bool, instead: &str) -> Resul
 ///
 /// # Errors
 /// Who did not answer, and why.
-pub fn answered(look: &Look) -> Result<&Core, Failure> {
-    if look.met.is_empty() {
-        let why: Vec<String> = look.nobody.iter().map(|(address, why)| format!("{address}: {why}")).collect();
+pub fn answered(observation: &Observation) -> Result<&Core, Failure> {
+    if observation.met.is_empty() {
+        let why: Vec<String> =
+            observation.nobody.iter().map(|(address, why)| format!("{address}: {why}")).collect();
         return Err(Failure::error(format!("no node answers ({})", why.join("; "))));
     }
-    look.garage.core.as_ref().map_err(|why| Failure::error(format!("Garage did not answer: {}", why.what)))
+    observation
+        .garage
+        .core
+        .as_ref()
+        .map_err(|why| Failure::error(format!("Garage did not answer: {}", why.what)))
 }
 
 fn nothing_to_prove(storage: &[NodeId]) -> Option<&'static str> {
@@ -176,11 +188,13 @@ fn operator_of(tags: &[String]) -> Option<(&str, &str)> {
 }
 
 /// A listed address without a node, or a storage node that is down.
-fn absent(look: &Look, core: &Core, access: &Access) -> Option<String> {
+fn absent(observation: &Observation, core: &Core, access: &Access) -> Option<String> {
     let down = judge::storage_nodes(core).find(|id| !judge::is_up(core, *id));
-    if let Some((at, why)) = causes::silent(access, look).first() {
-        let is_silent =
-            look.nobody.first().is_some_and(|(_, why)| matches!(why, Nobody::NoSuchName | Nobody::Silent(_)));
+    if let Some((at, why)) = causes::silent(access, observation).first() {
+        let is_silent = observation
+            .nobody
+            .first()
+            .is_some_and(|(_, why)| matches!(why, ProbeError::NoSuchName | ProbeError::Silent(_)));
         return Some(match (is_silent, down) {
             (false, _) => format!("{at}: {why}"),
             (true, None) => format!(
@@ -189,22 +203,24 @@ fn absent(look: &Look, core: &Core, access: &Access) -> Option<String> {
             (true, Some(id)) => format!(
                 "no node answers at {at} ({why}), and storage node {} is down: {}",
                 id.short(),
-                causes::down(access, look, core, id)
+                causes::down(access, observation, core, id)
             ),
         });
     }
-    down.map(|id| format!("storage node {} is down: {}", id.short(), causes::down(access, look, core, id)))
+    down.map(|id| {
+        format!("storage node {} is down: {}", id.short(), causes::down(access, observation, core, id))
+    })
 }
 
 /// Why a new proof could not begin, in one sentence.
-fn unready(look: &Look, access: &Access, settings: &Settings) -> Option<String> {
+fn unready(observation: &Observation, access: &Access, settings: &Settings) -> Option<String> {
     // What the proof itself would say: nobody is young to it, and it has nothing that it could launch.
     let mut record = Record { request: Some("try".to_owned()), ..Record::new() };
     let now = Time::new(Timestamp::now());
-    remember(&mut record, look, now.plus_seconds(-settings.timings.settled_start - 60));
-    let doubt = doubt(&mut Clock::default(), Instant::now(), now.timestamp(), look.clock);
-    let garage = with_disks(&look.garage);
-    let step = proof::step(&site(&record, look, access, doubt), &garage, None, now, settings);
+    remember(&mut record, observation, now.plus_seconds(-settings.timings.settled_start - 60));
+    let doubt = doubt(&mut Clock::default(), Instant::now(), now.timestamp(), observation.clock);
+    let garage = with_disks(&observation.garage);
+    let step = proof::step(&site(&record, observation, access, doubt), &garage, None, now, settings);
     step.condition
         .filter(|c| matches!(c.reason, Reason::PreconditionsNotMet | Reason::NotObserved))
         .map(|c| c.message)

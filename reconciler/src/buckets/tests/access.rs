@@ -120,7 +120,7 @@ fn a_bucket_keeps_what_a_renamed_entry_of_either_object_stands_for() {
 }
 
 #[test]
-fn a_missing_bucket_object_revokes_nothing_while_the_grant_for_it_stands() {
+fn a_missing_bucket_object_revokes_nothing_while_its_grant_exists() {
     let granted =
         || World::tenants().granting("garage", "a", json!([{"kind": "GarageBucket", "name": "data"}]));
     for entry in [reader("garage/data"), json!({"globalAlias": "data", "read": true})] {
@@ -417,10 +417,10 @@ fn a_key_with_thousands_of_buckets_has_a_short_status_and_the_time_that_garage_n
     assert_eq!(pace::size(&key), COUNT);
     // Garage took 17 seconds to delete a key with 315 buckets, and 3.3 seconds to read it.
     assert!(
-        pace::patience(true, 315, 0) > Duration::from_secs(17 * 3)
-            && pace::patience(false, 315, 0) > Duration::from_secs(10)
+        pace::extra_timeout(true, 315, 0) > Duration::from_secs(17 * 3)
+            && pace::extra_timeout(false, 315, 0) > Duration::from_secs(10)
     );
-    assert!(pace::patience(true, 1, 0) < pace::SLOW && pace::patience(true, 1, 1) > pace::SLOW);
+    assert!(pace::extra_timeout(true, 1, 0) < pace::SLOW && pace::extra_timeout(true, 1, 1) > pace::SLOW);
 }
 
 #[test]

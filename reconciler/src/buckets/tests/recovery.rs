@@ -200,7 +200,7 @@ fn a_restored_key_keeps_what_a_bucket_that_is_not_back_yet_may_declare() {
 }
 
 #[test]
-fn a_loss_is_told_from_a_deletion() {
+fn a_loss_is_distinguished_from_a_deletion() {
     assert!(State::Evidenced.is_lost(Some(false)));
     assert!(!State::Evidenced.is_lost(Some(true)) && !State::Evidenced.is_lost(None));
     assert!(!State::Unevidenced.is_lost(Some(false)));

@@ -358,7 +358,7 @@ pub(super) async fn conceal(run: &mut KeyRun<'_>) -> Result<(), Failure> {
                     .buckets
                     .iter()
                     .filter(|(_, bucket)| GarageBucket::cluster(bucket) == key.cluster());
-                buckets.for_each(|(name, _)| shared.wake(Kind::Bucket, name));
+                buckets.for_each(|(name, _)| shared.enqueue(Kind::Bucket, name));
             });
             shared.remove_record::<GarageKey>(&key.cluster(), id).await?;
         }

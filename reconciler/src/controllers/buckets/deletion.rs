@@ -62,7 +62,7 @@ pub(super) async fn finish(session: &mut Session<'_>, key: &GarageKey) -> Result
         });
         if owner.is_some_and(|uid| uid != key.metadata.uid) {
             session.memory.forget(id);
-            session.wake_owner::<GarageKey>(Kind::Key, id);
+            session.enqueue_owner::<GarageKey>(Kind::Key, id);
             return Err(Failure::waiting(format!("another GarageKey has just taken over key {id}")));
         }
         delete(session, &connection, id, &buckets).await?;
@@ -103,7 +103,7 @@ pub(super) async fn delete(
         return Err(refused.failure);
     }
     for bucket in buckets {
-        session.wake_owner::<GarageBucket>(Kind::Bucket, &bucket.id);
+        session.enqueue_owner::<GarageBucket>(Kind::Bucket, &bucket.id);
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use kube::{Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{Kind, Shared, wake};
+use super::{Kind, Shared, triggers};
 use crate::buckets::directory::Directory;
 
 /// What a reconcile reads of an object, apart from its status.
@@ -31,7 +31,7 @@ pub(super) trait Cataloged:
     fn put(directory: &mut Directory, name: &Name, object: Option<Arc<Self>>) -> Option<Arc<Self>>;
     /// What other objects read of its status.
     fn published(&self) -> [Option<&str>; 3];
-    fn wake_related(&self, shared: &Shared, directory: &Directory);
+    fn enqueue_related(&self, shared: &Shared, directory: &Directory);
 }
 
 impl Cataloged for GarageBucket {
@@ -54,8 +54,8 @@ impl Cataloged for GarageBucket {
         ]
     }
 
-    fn wake_related(&self, shared: &Shared, directory: &Directory) {
-        wake::around_bucket(shared, directory, self);
+    fn enqueue_related(&self, shared: &Shared, directory: &Directory) {
+        triggers::around_bucket(shared, directory, self);
     }
 }
 
@@ -74,8 +74,8 @@ impl Cataloged for GarageKey {
         [self.id(), None, None]
     }
 
-    fn wake_related(&self, shared: &Shared, directory: &Directory) {
-        wake::around_key(shared, directory, self);
+    fn enqueue_related(&self, shared: &Shared, directory: &Directory) {
+        triggers::around_key(shared, directory, self);
     }
 }
 
@@ -94,7 +94,7 @@ impl Cataloged for GarageReferenceGrant {
         [None; 3]
     }
 
-    fn wake_related(&self, shared: &Shared, _: &Directory) {
+    fn enqueue_related(&self, shared: &Shared, _: &Directory) {
         shared.access.notify_one();
     }
 }
@@ -131,12 +131,12 @@ pub(super) fn file<K: Cataloged>(shared: &Shared, stored: DynamicObject, source:
         let is_changed = old.as_ref().is_none_or(|old| face(&**old) != face(&object));
         if is_changed {
             shared.queues[K::QUEUE as usize].set(&name, true);
-            shared.wake(K::QUEUE, &name);
+            shared.enqueue(K::QUEUE, &name);
         }
         let is_news = is_changed || old.as_ref().is_some_and(|old| old.published() != object.published());
         if is_news && shared.queues[K::QUEUE as usize].is_open() {
             let old = old.as_deref().filter(|old| old.meta().generation != object.meta().generation);
-            old.into_iter().chain([&object]).for_each(|version| version.wake_related(shared, &directory));
+            old.into_iter().chain([&object]).for_each(|version| version.enqueue_related(shared, &directory));
         }
     }
     Some(object)

@@ -38,12 +38,12 @@ async fn report(shared: &Shared, name: &Name) -> Result<Option<Duration>, Failur
                 .buckets
                 .iter()
                 .filter(|(_, one)| one.cluster() == *name)
-                .for_each(|(one, _)| shared.wake(Kind::Bucket, one));
+                .for_each(|(one, _)| shared.enqueue(Kind::Bucket, one));
             catalog
                 .keys
                 .iter()
                 .filter(|(_, one)| one.cluster() == *name)
-                .for_each(|(one, _)| shared.wake(Kind::Key, one));
+                .for_each(|(one, _)| shared.enqueue(Kind::Key, one));
         });
     }
     if !is_handle {

@@ -174,7 +174,7 @@ impl Managed for GarageKey {
                 run.deleting("The key no longer works. It was deleted while the operator was down, so it is kept for 3 minutes for an object that takes over");
                 return Ok(Some(left));
             }
-            if pace::patience(true, run.session.size, 0) > pace::SLOW {
+            if pace::extra_timeout(true, run.session.size, 0) > pace::SLOW {
                 run.deleting(
                     "The key no longer works. Garage needs minutes to delete a key with many buckets",
                 );

@@ -60,7 +60,7 @@ fn spread<K: Indexed + Cataloged>(session: &mut Session<'_>, code: &str) {
             let id = object.garage_id().unwrap_or_default();
             if listing.is_none_or(|listing| !listing.contains_key(id)) {
                 memory.vanished.insert((subject, id.to_owned()), code.to_owned());
-                shared.wake(K::QUEUE, &Name::of(object));
+                shared.enqueue(K::QUEUE, &Name::of(object));
             }
         }
     });
@@ -97,8 +97,8 @@ pub(super) async fn check_missing<K: Managed>(
     id: &str,
 ) -> Result<(), Failure> {
     let (object, lost) = (run.object.clone(), (Subject::of::<K>(), id.to_owned()));
-    let told = run.session.memory.vanished.get(&lost).cloned();
-    let state = match (State::of(object.conditions()), &told) {
+    let reported = run.session.memory.vanished.get(&lost).cloned();
+    let state = match (State::of(object.conditions()), &reported) {
         (State::WrittenOff, _) => return Ok(()),
         (State::Evidenced | State::Unevidenced, Some(code)) => State::Vanished(code),
         (state, _) => state,

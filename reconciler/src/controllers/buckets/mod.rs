@@ -26,7 +26,7 @@ mod revocation;
 mod rotation;
 mod secret;
 mod session;
-mod wake;
+mod triggers;
 mod watch;
 
 use std::collections::HashMap;
@@ -139,8 +139,8 @@ impl Shared {
         self.directory.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn wake(&self, kind: Kind, name: &Name) {
-        self.queues[kind as usize].wake(name);
+    fn enqueue(&self, kind: Kind, name: &Name) {
+        self.queues[kind as usize].enqueue(name);
         if let Some(waiting) = lock(&self.waiting).get(&(kind, name.clone())) {
             waiting.notify_one();
         }
@@ -187,7 +187,7 @@ pub async fn run(context: Context, settings: Settings, metrics: Metrics) -> Stri
         );
         tasks.spawn(results.for_each(|_| async {}).map(move |()| kind.name()));
     }
-    tasks.spawn(wake::follow_access(shared.clone()));
+    tasks.spawn(triggers::follow_access(shared.clone()));
     tasks.spawn(async move {
         loop {
             shared.decide(|directory| shared.metrics.count(directory));

@@ -52,7 +52,7 @@ impl Queue {
         lock(&self.names).apply_watcher_event(&event);
     }
 
-    pub(super) fn wake(&self, name: &Name) {
+    pub(super) fn enqueue(&self, name: &Name) {
         // The receiver is gone only while the process stops.
         let _ = self
             .sender

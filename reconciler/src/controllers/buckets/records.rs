@@ -36,7 +36,7 @@ fn file<K: Recorded + Cataloged>(shared: &Shared, name: &Name, stored: Option<&S
     let old = directory.set_record(name, record.clone());
     if K::QUEUE == Kind::Key && (old.is_some() || record.is_some()) {
         shared.queues[Kind::Record as usize].set(name, record.is_some());
-        shared.wake(Kind::Record, name);
+        shared.enqueue(Kind::Record, name);
     }
     let Some(Record { object, .. }) = record.as_ref().or(old.as_ref()).filter(|_| shared.queues[0].is_open())
     else {
@@ -44,9 +44,9 @@ fn file<K: Recorded + Cataloged>(shared: &Shared, name: &Name, stored: Option<&S
     };
     match object.garage_id().and_then(|id| directory.owner::<K>(&object.cluster_name(), id)) {
         // Its object writes the record again if it needs one.
-        Some(owner) if record.is_none() => shared.wake(K::QUEUE, &Name::of(owner)),
+        Some(owner) if record.is_none() => shared.enqueue(K::QUEUE, &Name::of(owner)),
         Some(_) => {}
-        None => object.wake_related(shared, &directory),
+        None => object.enqueue_related(shared, &directory),
     }
 }
 

@@ -190,9 +190,9 @@ impl<'a> Session<'a> {
         (call, id): (&'static str, &str),
         request: impl FnOnce(Duration) -> F,
     ) -> Result<T, Error> {
-        let patience = self.patience(call, id);
-        let request = Box::pin(request(patience));
-        let result = if patience > pace::SLOW { self.aside(request).await } else { request.await };
+        let extra_timeout = self.extra_timeout(call, id);
+        let request = Box::pin(request(extra_timeout));
+        let result = if extra_timeout > pace::SLOW { self.aside(request).await } else { request.await };
         match result {
             Ok(_) => drop(self.memory.timeouts.remove(&(call, id.to_owned()))),
             Err(Error::Timeout) => *self.memory.timeouts.entry((call, id.to_owned())).or_default() += 1,
@@ -201,9 +201,9 @@ impl<'a> Session<'a> {
         result
     }
 
-    fn patience(&self, call: &'static str, id: &str) -> Duration {
+    fn extra_timeout(&self, call: &'static str, id: &str) -> Duration {
         let timeouts = self.memory.timeouts.get(&(call, id.to_owned())).copied().unwrap_or_default();
-        pace::patience(call == "DeleteKey", self.size, timeouts)
+        pace::extra_timeout(call == "DeleteKey", self.size, timeouts)
     }
 
     /// Learns which access key IDs are confidential.
@@ -401,12 +401,12 @@ impl<'a> Session<'a> {
             return Ok(Some(info.clone()));
         }
         let (shared, real) = (self.shared, &self.unmask(connection, id).await?);
-        let request = |patience| {
+        let request = |extra_timeout| {
             ask(
                 shared,
                 connection,
                 "GetKeyInfo",
-                move |client| async move { client.key(real, patience).await },
+                move |client| async move { client.key(real, extra_timeout).await },
                 Option::is_some,
             )
         };
@@ -460,7 +460,7 @@ impl<'a> Session<'a> {
 
     /// The member that gets a change. Garage makes one change at a time on each member, so a long deletion goes to another.
     async fn writer<'c>(&self, connection: &'c Connection, call: &Call) -> Result<&'c Client, Failure> {
-        if matches!(call, Call::DeleteKey { key } if self.patience(call.name(), key) > pace::SLOW) {
+        if matches!(call, Call::DeleteKey { key } if self.extra_timeout(call.name(), key) > pace::SLOW) {
             for client in connection.clients.iter().skip(1) {
                 self.shared.metrics.called("GetClusterHealth");
                 if client.health().await.is_ok_and(|health| trust::has_layout(&health)) {
@@ -481,7 +481,7 @@ impl<'a> Session<'a> {
         }
         self.shared.may_write()?;
         self.shared.metrics.called(call.name());
-        let request = |patience| client.change(&sent, patience);
+        let request = |extra_timeout| client.change(&sent, extra_timeout);
         let result = match call {
             Call::UpdateKey { key, .. } | Call::ExpireKey { key, .. } | Call::DeleteKey { key } => {
                 self.wait((call.name(), key), request).await
@@ -506,17 +506,17 @@ impl<'a> Session<'a> {
         tracing::debug!(cluster = %self.cluster, change = %call, "changed");
         self.memory.remember(call, &mut reply);
         if let Some((bucket, key)) = call.pair() {
-            self.wake_owner::<GarageBucket>(Kind::Bucket, bucket);
-            self.wake_owner::<GarageKey>(Kind::Key, key);
+            self.enqueue_owner::<GarageBucket>(Kind::Bucket, bucket);
+            self.enqueue_owner::<GarageKey>(Kind::Key, key);
         }
         Ok(reply)
     }
 
     /// Has the other object of a pair show a change in its status.
-    pub(super) fn wake_owner<K: crate::buckets::directory::Indexed>(&self, kind: Kind, id: &str) {
+    pub(super) fn enqueue_owner<K: crate::buckets::directory::Indexed>(&self, kind: Kind, id: &str) {
         let owner = self.shared.decide(|directory| directory.owner::<K>(&self.cluster, id).map(Name::of));
         if let Some(owner) = owner.filter(|_| kind != self.by) {
-            self.shared.wake(kind, &owner);
+            self.shared.enqueue(kind, &owner);
         }
     }
 

@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::filing::{Cataloged, Source, file};
-use super::{Kind, Shared, kubernetes, lock, records, wake};
+use super::{Kind, Shared, kubernetes, lock, records, triggers};
 
 fn take<K: Cataloged>(shared: &Shared, name: &Name, stored: Option<DynamicObject>) {
     if let Some(stored) = stored {
@@ -37,7 +37,7 @@ fn take<K: Cataloged>(shared: &Shared, name: &Name, stored: Option<DynamicObject
     let mut directory = shared.edit();
     if let Some(old) = K::put(&mut directory, name, None) {
         directory.set_readable(old.uid().unwrap_or_default(), true);
-        old.wake_related(shared, &directory);
+        old.enqueue_related(shared, &directory);
     }
 }
 
@@ -55,7 +55,7 @@ fn take_namespace(shared: &Shared, name: &Name, stored: Option<PartialObjectMeta
             .filter(|(_, grant)| grant.spec.from.iter().any(|from| from.namespace_selector.is_some()));
         for (name, _) in selecting {
             shared.access.notify_one();
-            shared.wake(Kind::Grant, name);
+            shared.enqueue(Kind::Grant, name);
         }
     }
 }
@@ -91,7 +91,7 @@ pub(super) async fn start(shared: &Arc<Shared>, tasks: &mut JoinSet<&'static str
             };
             // A Secret that is seen for the first time was just written by its key's reconcile.
             if let Some(key) = known {
-                shared.wake(Kind::Key, &key);
+                shared.enqueue(Kind::Key, &key);
             }
         };
         watches.add("generated Secrets", secrets, Some(names::SECRET_OWNER), take_secret);
@@ -103,7 +103,7 @@ pub(super) async fn start(shared: &Arc<Shared>, tasks: &mut JoinSet<&'static str
             move |shared: &Shared, name: &Name, stored: Option<PartialObjectMeta<GarageCluster>>| {
                 let annotations = stored.as_ref().map(|cluster| cluster.annotations().clone());
                 if shared.edit().set_confirmations(name, annotations.unwrap_or_default()) {
-                    wake::unconfirmed(shared, name);
+                    triggers::unconfirmed(shared, name);
                 }
                 let generation = stored.map(|cluster| (cluster.metadata.uid, cluster.metadata.generation));
                 let old = match generation.clone() {
@@ -112,7 +112,7 @@ pub(super) async fn start(shared: &Arc<Shared>, tasks: &mut JoinSet<&'static str
                 };
                 if old != generation {
                     shared.queues[Kind::Handle as usize].set(name, generation.is_some());
-                    shared.wake(Kind::Handle, name);
+                    shared.enqueue(Kind::Handle, name);
                 }
             };
         watches.add("GarageClusters", clusters, None, take_cluster);

@@ -22,7 +22,9 @@ fn other_namespaces(object: &impl Referrer) -> impl Iterator<Item = String> {
 fn grants_of(shared: &Shared, directory: &Directory, user: &impl Referrer) {
     for namespace in other_namespaces(user) {
         let grants = directory.grants.range(Name::new(&namespace, "")..).map(|(name, _)| name);
-        grants.take_while(|name| name.namespace == namespace).for_each(|name| shared.wake(Kind::Grant, name));
+        grants
+            .take_while(|name| name.namespace == namespace)
+            .for_each(|name| shared.enqueue(Kind::Grant, name));
     }
 }
 
@@ -39,11 +41,13 @@ pub(super) fn around_bucket(shared: &Shared, directory: &Directory, bucket: &Gar
         of_keys.push(Link::Uses(named.clone()));
         let others =
             directory.linked::<GarageBucket>(&link).filter(|other| is_in_transit(*other)).map(Name::of);
-        others.filter(|other| *other != name).for_each(|other| shared.wake(Kind::Bucket, &other));
+        others.filter(|other| *other != name).for_each(|other| shared.enqueue(Kind::Bucket, &other));
     }
     for link in &of_keys {
-        directory.linked::<GarageKey>(link).for_each(|key| shared.wake(Kind::Key, &Name::of(key)));
-        directory.linked_records::<GarageKey>(link).for_each(|(record, _)| shared.wake(Kind::Record, record));
+        directory.linked::<GarageKey>(link).for_each(|key| shared.enqueue(Kind::Key, &Name::of(key)));
+        directory
+            .linked_records::<GarageKey>(link)
+            .for_each(|(record, _)| shared.enqueue(Kind::Record, record));
     }
     grants_of(shared, directory, bucket);
 }
@@ -53,7 +57,7 @@ pub(super) fn around_key(shared: &Shared, directory: &Directory, key: &GarageKey
     for link in key.ids().map(|id| Link::Uses(id.to_owned())).chain([Link::Refers(name.clone())]) {
         directory
             .linked::<GarageBucket>(&link)
-            .for_each(|bucket| shared.wake(Kind::Bucket, &Name::of(bucket)));
+            .for_each(|bucket| shared.enqueue(Kind::Bucket, &Name::of(bucket)));
     }
     for link in key.links() {
         let link = match link {
@@ -64,10 +68,10 @@ pub(super) fn around_key(shared: &Shared, directory: &Directory, key: &GarageKey
             _ => continue,
         };
         let others = directory.linked::<GarageKey>(&link).filter(|other| is_in_transit(*other)).map(Name::of);
-        others.filter(|other| *other != name).for_each(|other| shared.wake(Kind::Key, &other));
+        others.filter(|other| *other != name).for_each(|other| shared.enqueue(Kind::Key, &other));
         directory
             .linked_records::<GarageKey>(&link)
-            .for_each(|(record, _)| shared.wake(Kind::Record, record));
+            .for_each(|(record, _)| shared.enqueue(Kind::Record, record));
     }
     grants_of(shared, directory, key);
 }
@@ -78,7 +82,7 @@ pub(super) fn unconfirmed(shared: &Shared, cluster: &Name) {
         for (name, object) in K::of(directory).0 {
             let is_waiting = object.garage_id().is_none() || State::of(object.conditions()).is_missing();
             if is_waiting && object.cluster_name() == *cluster {
-                shared.wake(kind, name);
+                shared.enqueue(kind, name);
             }
         }
     }
@@ -96,11 +100,11 @@ pub(super) async fn follow_access(shared: Arc<Shared>) -> &'static str {
     loop {
         shared.access.notified().await;
         shared.decide(|directory| {
-            directory.records::<GarageKey>().keys().for_each(|name| shared.wake(Kind::Record, name));
+            directory.records::<GarageKey>().keys().for_each(|name| shared.enqueue(Kind::Record, name));
             let buckets = directory.buckets.iter().filter(|(_, bucket)| is_affected(&***bucket));
-            buckets.for_each(|(name, _)| shared.wake(Kind::Bucket, name));
+            buckets.for_each(|(name, _)| shared.enqueue(Kind::Bucket, name));
             let keys = directory.keys.iter().filter(|(_, key)| is_affected(&***key));
-            keys.for_each(|(name, _)| shared.wake(Kind::Key, name));
+            keys.for_each(|(name, _)| shared.enqueue(Kind::Key, name));
         });
         tokio::time::sleep(GATHER).await;
     }

@@ -18,7 +18,7 @@ use crate::scopes::is_denied;
 
 /// A node that answered at an address of its own.
 #[derive(Debug, Clone)]
-pub struct Met {
+pub struct ReachedNode {
     /// The address as it was given.
     pub given: Address,
     /// Where that led.
@@ -29,7 +29,7 @@ pub struct Met {
 
 /// Why an address has no node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Nobody {
+pub enum ProbeError {
     /// The name leads nowhere.
     NoSuchName,
     /// It does not answer.
@@ -44,7 +44,7 @@ pub enum Nobody {
     Other(NodeId),
 }
 
-impl From<Error> for Nobody {
+impl From<Error> for ProbeError {
     fn from(error: Error) -> Self {
         match error {
             _ if is_denied(error) => Self::TokenRefused,
@@ -54,7 +54,7 @@ impl From<Error> for Nobody {
     }
 }
 
-impl std::fmt::Display for Nobody {
+impl std::fmt::Display for ProbeError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::NoSuchName => f.write_str("no such name"),
@@ -71,11 +71,11 @@ impl std::fmt::Display for Nobody {
 
 /// What one look saw.
 #[derive(Debug, Clone)]
-pub struct Look {
+pub struct Observation {
     /// Who answered for itself.
-    pub met: BTreeMap<NodeId, Met>,
+    pub met: BTreeMap<NodeId, ReachedNode>,
     /// Addresses without a node.
-    pub nobody: Vec<(Address, Nobody)>,
+    pub nobody: Vec<(Address, ProbeError)>,
     /// What Garage says, through one of them that is believed.
     pub garage: GarageView,
     /// Marks of the processes whose metrics page could be read.
@@ -94,7 +94,7 @@ pub struct Look {
     pub(crate) reopened: BTreeMap<NodeId, Secret>,
 }
 
-impl Look {
+impl Observation {
     /// `http`, set up to reach the nodes of this observation that are behind a proxy.
     pub(crate) fn http(&self, http: &Http) -> Http {
         routed(http, &self.met)
@@ -107,7 +107,12 @@ impl Look {
 
 /// Looks once. `known` is the highest layout version on record; `listed`: what is decided now rests on each node's own list of
 /// blocks in error (O20).
-pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, listed: bool) -> Look {
+pub async fn observe_once(
+    http: &Http,
+    access: &Access,
+    known: Option<LayoutVersion>,
+    listed: bool,
+) -> Observation {
     let begun = (Instant::now(), Time::new(Timestamp::now()));
     let given = access.addresses.iter().map(|address| (address, None));
     let found = access.found.iter().map(|(id, address)| (address, Some(*id)));
@@ -118,14 +123,14 @@ pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, li
         places.iter().flat_map(|(address, id, found)| found.iter().map(move |place| (*address, *id, *place)));
     let answers =
         join_all(asked.map(|(address, id, place)| async move {
-            (address, id, meet(http, access, address, place).await)
+            (address, id, probe(http, access, address, place).await)
         }))
         .await;
     let mut met = BTreeMap::new();
-    let mut nobody: Vec<(Address, Nobody)> = places
+    let mut nobody: Vec<(Address, ProbeError)> = places
         .iter()
         .filter(|(_, id, found)| id.is_none() && found.is_empty())
-        .map(|(address, ..)| ((*address).clone(), Nobody::NoSuchName))
+        .map(|(address, ..)| ((*address).clone(), ProbeError::NoSuchName))
         .collect();
     let mut clocks = Vec::new();
     for (given, expected, answer) in answers {
@@ -141,7 +146,7 @@ pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, li
         }
     }
     // A name that led to a node at one of its places is somebody.
-    nobody.retain(|(address, _)| !met.values().any(|one: &Met| one.given == *address));
+    nobody.retain(|(address, _)| !met.values().any(|one: &ReachedNode| one.given == *address));
     nobody.dedup_by(|a, b| a.0 == b.0);
     clocks.sort_unstable();
     let clock = clocks.get(clocks.len() / 2).copied();
@@ -187,29 +192,29 @@ pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, li
             (None, None) => {}
         }
     }
-    Look { met, nobody, garage, marks, backlogs, factor, clock, begun, closed, reopened }
+    Observation { met, nobody, garage, marks, backlogs, factor, clock, begun, closed, reopened }
 }
 
 /// A look on which a command's answer rests: once more where somebody answered and the rest came too late, as from machines
 /// under load.
-pub async fn whole_look(http: &Http, access: &Access, listed: bool) -> Look {
-    let mut seen = look(http, access, None, listed).await;
+pub async fn observe_with_retries(http: &Http, access: &Access, listed: bool) -> Observation {
+    let mut seen = observe_once(http, access, None, listed).await;
     for _ in 0..2 {
         if seen.met.is_empty() || seen.garage.core.is_ok() {
             break;
         }
-        seen = look(http, access, None, listed).await;
+        seen = observe_once(http, access, None, listed).await;
     }
     seen
 }
 
 /// Asks who answers at one place of an address, and for its clock.
-pub(crate) async fn meet(
+pub(crate) async fn probe(
     http: &Http,
     access: &Access,
     given: &Address,
     place: SocketAddr,
-) -> Result<(Met, Option<Timestamp>), Nobody> {
+) -> Result<(ReachedNode, Option<Timestamp>), ProbeError> {
     let url = given.url().cloned();
     let client = |token: &Secret| match &url {
         Some(url) => Client::at(http, url.clone(), token.clone()),
@@ -225,12 +230,12 @@ pub(crate) async fn meet(
             (info, admin) = (client(token).own_info().await, token);
         }
     }
-    let info = match info.map_err(Nobody::from) {
-        Err(Nobody::TokenRefused)
+    let info = match info.map_err(ProbeError::from) {
+        Err(ProbeError::TokenRefused)
             if access.admin_origin.scoped
                 && (first.health().await.is_ok() || first.status().await.is_ok()) =>
         {
-            Err(Nobody::LacksScope)
+            Err(ProbeError::LacksScope)
         }
         info => info,
     }?;
@@ -242,11 +247,15 @@ pub(crate) async fn meet(
         admin: admin.clone(),
         metrics: Some(metrics.clone()),
     };
-    Ok((Met { given: given.clone(), endpoint, info }, clock.ok().flatten()))
+    Ok((ReachedNode { given: given.clone(), endpoint, info }, clock.ok().flatten()))
 }
 
 /// The metrics page of a process, with a mark on it, and the token that opened it.
-async fn page<'a>(http: &Http, access: &'a Access, met: &'a Met) -> Result<(String, &'a Secret), Error> {
+async fn page<'a>(
+    http: &Http,
+    access: &'a Access,
+    met: &'a ReachedNode,
+) -> Result<(String, &'a Secret), Error> {
     let client = http.client(&met.endpoint);
     let own = access.own_tokens[1].as_ref().filter(|_| access.spare.iter().any(|(at, _)| *at == met.given));
     let mut tried = Vec::new();
@@ -271,6 +280,6 @@ async fn page<'a>(http: &Http, access: &'a Access, met: &'a Met) -> Result<(Stri
     Err(refusal)
 }
 
-fn routed(http: &Http, met: &BTreeMap<NodeId, Met>) -> Http {
+fn routed(http: &Http, met: &BTreeMap<NodeId, ReachedNode>) -> Http {
     http.with_urls(met.iter().filter_map(|(id, met)| Some((*id, met.given.url()?.clone()))).collect())
 }
