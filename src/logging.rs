@@ -24,7 +24,7 @@ pub fn start(filter: &str, format: LogFormat, traces: Option<&Traces>) -> Result
         filter = filter.add_directive(off.map_err(|e| format!("the span filter is invalid: {e}"))?);
     }
     let registry = tracing_subscriber::registry();
-    // Without traces one filter for all; with them each its own.
+    // Without tracing there is one global filter. With it, each layer has its own.
     match (traces, format) {
         (None, LogFormat::Json) => registry.with(filter).with(json()).try_init(),
         (None, LogFormat::Text) => registry.with(filter).with(text()).try_init(),
@@ -38,7 +38,7 @@ pub fn start(filter: &str, format: LogFormat, traces: Option<&Traces>) -> Result
     .map_err(|e| format!("logging could not be started: {e}"))
 }
 
-/// A word that is no level is a target to the filter: a misspelled level would parse, and nothing be logged.
+/// The filter treats an unknown word as a target, so a misspelled level would parse and disable logging.
 fn check(filter: &str) -> Result<(), String> {
     let mut words = filter.split(',').map(str::trim).filter(|word| !word.is_empty());
     let wrong = words.find(|word| !word.contains(['=', '[']) && word.parse::<LevelFilter>().is_err());

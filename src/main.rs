@@ -32,7 +32,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Says what went wrong on standard error and fails: what, where, what to do.
+/// Prints the error to standard error and fails.
 fn fail(what: impl std::fmt::Display) -> ExitCode {
     eprintln!("garage-holdfast: {what}");
     ExitCode::FAILURE

@@ -18,13 +18,13 @@ use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-/// Connections at once, of the file descriptors that the webhooks and the reconciler need too.
+/// The limit of concurrent connections. The webhooks and the reconciler need file descriptors too.
 const CONNECTIONS: usize = 1024;
-/// Of them from one address: the kubelet's probes must pass whoever holds on to the others.
+/// The limit per address, so that one client cannot block the kubelet's probes.
 const CONNECTIONS_PER_ADDRESS: usize = 16;
 /// `Content-Type` of the OpenMetrics text.
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-/// For a connection, which has one request. A scrape takes milliseconds.
+/// The time limit of a connection, which serves one request. A scrape takes milliseconds.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What the endpoints read.
@@ -54,11 +54,11 @@ pub async fn serve(
     Ok(())
 }
 
-/// Answers one request a connection, for ever.
+/// Serves one request per connection, forever.
 async fn accept(listener: TcpListener, app: Router, places: &Arc<Places>, time_limit: Duration) {
     loop {
         let Ok((stream, peer)) = listener.accept().await else {
-            // One connection's trouble, or no more file descriptors: that passes.
+            // A failed connection or a lack of file descriptors is transient.
             tokio::time::sleep(Duration::from_millis(20)).await;
             continue;
         };
@@ -68,7 +68,7 @@ async fn accept(listener: TcpListener, app: Router, places: &Arc<Places>, time_l
             let mut http = auto::Builder::new(TokioExecutor::new()).http1_only();
             http.http1().keep_alive(false);
             let connection = http.serve_connection(TokioIo::new(stream), service);
-            // How it ends is its client's business.
+            // Connection errors concern only the client.
             let _ = tokio::time::timeout(time_limit, connection).await;
             drop(place);
         });
@@ -82,7 +82,7 @@ async fn readyz(State(observable): State<Arc<Observable>>) -> impl IntoResponse 
     }
 }
 
-/// The newer format for who asks for it. Everybody else gets the one that every collector reads.
+/// Serves OpenMetrics on request, and otherwise the Prometheus text format.
 async fn metrics(State(observable): State<Arc<Observable>>, headers: HeaderMap) -> impl IntoResponse {
     let mut text = String::new();
     let (format, written) = if takes_openmetrics(&headers) {
@@ -176,7 +176,7 @@ mod tests {
         let serving = tokio::spawn(async move {
             accept(listener, app, &Places::new(5, 2), Duration::from_secs(3)).await;
         });
-        // More than there are places, from fewer addresses than could take them all.
+        // More connections than the limit, from too few addresses to exhaust it.
         let mut silent = Vec::new();
         for last in [2, 3] {
             for _ in 0..5 {

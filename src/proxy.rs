@@ -53,7 +53,7 @@ fn tunnel<C>(proxy: &Intercept, connector: C) -> Tunnel<C> {
     }
 }
 
-/// What kube makes of a configuration, on another connection.
+/// Builds kube's client for a configuration with a custom connector.
 fn through<C>(config: &Config, connector: C) -> kube::Result<Client>
 where
     C: Service<Uri> + Clone + Send + Sync + 'static,
@@ -87,7 +87,7 @@ fn chosen(config: &Config, environment: impl Fn(&str) -> Option<String>) -> Opti
     if !of_environment {
         return matcher.build().intercept(&config.cluster_url);
     }
-    // As Go has it: what is on this machine is never behind a proxy of the environment.
+    // As in Go, a proxy from the environment is never used for localhost.
     let host = config.cluster_url.host()?.trim_matches(['[', ']']);
     let is_here = host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback());
     let matcher = matcher.no(named(["NO_PROXY", "no_proxy"]).unwrap_or_default()).build();
@@ -127,7 +127,7 @@ mod tests {
         for here in ["https://127.0.0.1:6443", "https://localhost:6443", "https://[::1]:6443"] {
             assert_eq!(taken(here, "", proxy, ""), None, "{here}");
         }
-        // The kubeconfig's own is asked for by name, whatever the environment says.
+        // The kubeconfig's proxy is explicit, so it overrides the environment.
         assert_eq!(taken(far, "socks5://here:1080", proxy, "*").as_deref(), Some("socks5://here:1080/"));
         assert_eq!(taken("https://127.0.0.1:1", proxy, "", "*").as_deref(), Some("http://proxy:3128/"));
     }

@@ -65,12 +65,11 @@ pub fn main(args: Box<ServeArgs>) -> ExitCode {
     code
 }
 
-/// An answer of the API server that stands still for so long will not go on. Longer than its longest silence in a watch,
-/// which ends it after 290 s.
+/// An API response that is idle for this long is considered dead. It exceeds the 290 s after which the server ends a watch.
 const READ_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The Kubernetes client: bounded connects, no hidden retries. Most callers have a deadline of their own; the lists and the
-/// beginnings of watches have only `SILENCE`.
+/// The Kubernetes client, with a connect timeout and no hidden retries. Most callers set their own deadline; lists and the
+/// start of a watch have only `READ_TIMEOUT`.
 async fn client() -> Result<Client, String> {
     let config = kube::Config::infer().await.map_err(|error| {
         format!(
@@ -100,7 +99,7 @@ async fn serve(args: ServeArgs) -> Result<(), String> {
     let shutdown = CancellationToken::new();
     let mut registry = Registry::with_prefix("garage_holdfast");
     let mut parts: JoinSet<Result<(), String>> = JoinSet::new();
-    // Those without an end of their own: stopped first, so that nothing is written while the rest drains.
+    // Tasks that never end are stopped first, so that nothing is written while the rest drains.
     let mut endless: Vec<AbortHandle> = Vec::new();
     let mut watches: JoinSet<&'static str> = JoinSet::new();
 
@@ -238,11 +237,11 @@ fn cached_nodes(indexes: &[caches::Index<GarageNode>], namespace: &str, cluster:
     CachedNodes::Listed(nodes)
 }
 
-/// How many file descriptors this process may have, once it was allowed as many as it may be. Containers often begin
-/// with 1,024, fewer than the webhooks' connections alone.
+/// Raises the file descriptor limit and returns it. Containers often start with 1,024, fewer than the webhooks' connections
+/// need.
 fn descriptors() -> u64 {
     use nix::sys::resource::{Resource, getrlimit, setrlimit};
-    /// More than all of this process needs, and no table of millions for the kernel.
+    /// More than this process needs, without making the kernel keep a table of millions.
     const ENOUGH: u64 = 16 << 10;
     let Ok((soft, hard)) = getrlimit(Resource::RLIMIT_NOFILE) else { return 1024 };
     let wanted = hard.min(ENOUGH);
@@ -255,8 +254,8 @@ fn descriptors() -> u64 {
     soft
 }
 
-/// How many of them the webhooks' connections may take: whoever floods them must not keep the reconciler from the API
-/// server and from Garage.
+/// The webhooks' share of the file descriptors. A flood of connections must not cut the reconciler off from the API server and
+/// Garage.
 fn connections(descriptors: u64) -> usize {
     usize::try_from(descriptors / 2).unwrap_or(usize::MAX)
 }
@@ -310,7 +309,7 @@ fn started() -> u32 {
     now.subsec_nanos()
 }
 
-/// Figures of the process itself, read when they are scraped.
+/// Process metrics, read at each scrape.
 #[derive(Debug)]
 struct Process {
     expiry: Expiry,
@@ -404,7 +403,7 @@ mod tests {
             };
             names.extend(ends.iter().map(|end| format!("{name}{end}")));
         }
-        // A family without a series writes no line; the registry's own words have its name.
+        // A family without a series is not encoded, but the registry's debug output names it.
         let registry = format!("{registry:?}");
         for (at, key) in registry.match_indices("name: \"") {
             let name = registry[at + key.len()..].split('"').next().unwrap();

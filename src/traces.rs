@@ -31,10 +31,10 @@ pub const SPANS: [&str; 2] = [holdfast_webhook::SPANS, holdfast_reconciler::SPAN
 
 /// How long the collector may take for one batch. Until then the next ones wait in the queue.
 const DEADLINE: Duration = Duration::from_secs(5);
-/// How long the end of the process waits for the last batch: with [`crate::serve`]'s own below the grace period.
+/// How long shutdown waits for the last batch. Together with the timeout of [`crate::serve`], it is below the grace period.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Whose spans these are.
+/// The Pod that the spans are attributed to.
 pub struct Pod<'a> {
     pub name: &'a str,
     pub namespace: &'a str,
@@ -51,7 +51,7 @@ impl Traces {
     /// started, where it is empty. Calls are made on `runtime`.
     ///
     /// # Errors
-    /// It is no such URL: what, and what to write.
+    /// If the URL is invalid. The message shows the expected form.
     pub fn start(endpoint: &str, pod: &Pod<'_>, runtime: &Handle) -> Result<Option<Self>, String> {
         let endpoint = endpoint.trim();
         if endpoint.is_empty() {
@@ -77,7 +77,7 @@ impl Traces {
             .with_http()
             .with_endpoint(&endpoint)
             .with_http_client(collector)
-            // A batch that was not taken is lost: what waits for it would be lost instead.
+            // A failed batch is dropped. Retrying it would drop the queued ones instead.
             .with_retry_policy(RetryPolicy::disabled())
             .build()
             .map_err(|error| invalid(&error.to_string()))?;
@@ -115,7 +115,7 @@ impl Traces {
             .with_filter(ours)
     }
 
-    /// Hands over what is left, for a moment. The runtime must still run.
+    /// Flushes the remaining spans, with a short timeout. The runtime must still be running.
     pub fn finish(&self) {
         if self.provider.shutdown_with_timeout(FLUSH_TIMEOUT).is_err() {
             tracing::info!(endpoint = self.endpoint, "the last spans were not exported");
@@ -182,7 +182,7 @@ impl HttpClient for Collector {
 }
 
 impl Collector {
-    /// Once for each outage.
+    /// Logs once per outage.
     fn log_outage(&self, fault: Option<String>) {
         let failing = fault.is_some();
         if self.failing.swap(failing, Ordering::Relaxed) == failing {
@@ -216,7 +216,7 @@ fn fault(answer: &Result<Response<Bytes>, HttpError>) -> Option<String> {
     (!spoken).then(|| "its response is not OTLP over HTTP with protobuf".to_owned())
 }
 
-/// An error with what lies under it.
+/// An error with its sources.
 fn causes(error: &(dyn std::error::Error + 'static)) -> String {
     let mut text = error.to_string();
     let mut under = error.source();

@@ -9,8 +9,8 @@ use time::OffsetDateTime;
 
 use crate::Error;
 
-/// Certificates begin a year before they are made: by a clock that was hours ahead (a machine that has just booted) they
-/// would be refused until that time has come, and nothing else asks when they began.
+/// Certificates are backdated by a year. Otherwise one issued by a clock that is hours ahead, as after a boot, would be
+/// rejected until that time. Nothing else depends on the start of their validity.
 const BACKDATED_SECONDS: i64 = 365 * 86_400;
 
 /// A CA: certificate and key.
@@ -36,7 +36,7 @@ pub struct Leaf {
     pub cert_pem: String,
     /// Key, PEM (PKCS #8). Never logged.
     pub key_pem: String,
-    /// Certificate of the CA that issued it: another one there means that it must be replaced.
+    /// The issuing CA's certificate. The leaf must be replaced when the issuing CA changes.
     pub issuer_pem: String,
     /// End of its validity.
     pub not_after: Timestamp,
@@ -51,11 +51,11 @@ fn add(t: Timestamp, seconds: i64) -> Timestamp {
 }
 
 impl Authority {
-    /// Makes a new one, valid for `lifetime_seconds` from `now`.
+    /// Generates a CA that is valid for `lifetime_seconds` from `now`.
     pub fn generate(now: Timestamp, lifetime_seconds: i64) -> Result<Self, Error> {
         let key = KeyPair::generate()?;
         let mut params = CertificateParams::default();
-        // A name of its own, so that a chain never fits the wrong one of two CAs in a bundle.
+        // A unique name, so that a chain never matches the wrong CA in a bundle.
         let mut name = DistinguishedName::new();
         name.push(DnType::CommonName, format!("garage-holdfast webhook CA {:016x}", rand::random::<u64>()));
         params.distinguished_name = name;
@@ -68,7 +68,7 @@ impl Authority {
         Ok(Self { cert_pem, key_pem: key.serialize_pem(), not_after })
     }
 
-    /// Reads one back. `place` names the Secret keys for the error text.
+    /// Parses a stored CA. `place` names the Secret keys for the error message.
     pub fn parse(cert_pem: &str, key_pem: &str, place: &str) -> Result<Self, Error> {
         let malformed = |what: &str| Error::Malformed { place: place.to_owned(), what: what.to_owned() };
         let not_after = not_after(cert_pem)
@@ -85,7 +85,7 @@ impl Authority {
         &self.key_pem
     }
 
-    /// End of a leaf that is issued at `now`.
+    /// The expiry of a leaf that is issued at `now`.
     pub(crate) fn leaf_end(&self, now: Timestamp, lifetime_seconds: i64) -> Timestamp {
         add(now, lifetime_seconds).min(self.not_after)
     }

@@ -30,32 +30,32 @@ use serde_json::{Value, json};
 use crate::Error;
 use crate::deadline::{CALL_DEADLINE, deadline};
 
-/// For the CRD: it is half a megabyte, which a busy API server needs longer for. A call that is given up and made anew for ever would
-/// keep a rotation from going on and a new replica from being ready.
+/// The CRD is half a megabyte, which takes a busy API server longer. A call that always timed out would block rotations and the
+/// readiness of new replicas.
 const CRD_DEADLINE: Duration = Duration::from_secs(15);
 
 /// Field manager of these two fields.
 pub const FIELD_MANAGER: &str = "garage-holdfast-certs";
 
-/// Where bundles go. A place that is not ours (no CRDs installed by us) is `None`.
+/// The objects that receive the bundle. One that this installation does not manage is `None`.
 #[derive(Debug, Clone, Default)]
 pub struct Places {
     /// Name of the ValidatingWebhookConfiguration.
     pub webhook_configuration: Option<String>,
     /// Name of the CRD.
     pub crd: Option<String>,
-    /// Namespace and name of the Service that this webhook serves: a CRD that converts by another one is not ours.
+    /// Namespace and name of the webhook's Service. A CRD that converts through another Service is not changed.
     pub service: (String, String),
 }
 
-/// What a place must carry.
+/// The bundle that an object must have.
 #[derive(Debug, Clone, Copy)]
 pub enum Wanted<'a> {
     /// This bundle and no other.
     Exactly(&'a str),
-    /// Any bundle that has this one certificate (PEM) in it; `bundle` is written where it has not.
+    /// Any bundle that contains this certificate (PEM). Otherwise `bundle` is written.
     Trusting {
-        /// The certificate of the CA that issued what this replica serves with.
+        /// The CA that issued this replica's serving certificate.
         certificate: &'a str,
         /// The whole bundle.
         bundle: &'a str,
@@ -80,12 +80,12 @@ impl Wanted<'_> {
     }
 }
 
-/// What was found at the places, before anything was written.
+/// The state of the objects before any write.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Found {
-    /// A place carried something else, and was written.
+    /// An object had a different bundle, and was patched.
     pub differed: bool,
-    /// A place is not there.
+    /// An object does not exist.
     pub absent: bool,
 }
 
@@ -126,7 +126,7 @@ pub fn crd_patch(
     }))
 }
 
-/// Whether the API server was told to trust anybody as this webhook.
+/// Whether a CA bundle is configured for this webhook.
 pub async fn has_bundle(client: &Client, places: &Places) -> Result<bool, Error> {
     let Some(name) = &places.webhook_configuration else { return Ok(false) };
     let api: Api<ValidatingWebhookConfiguration> = Api::all(client.clone());
@@ -136,7 +136,7 @@ pub async fn has_bundle(client: &Client, places: &Places) -> Result<bool, Error>
     Ok(webhooks.any(|webhook| webhook.client_config.ca_bundle.is_some_and(|bundle| !bundle.0.is_empty())))
 }
 
-/// A CRD with its name and its conversion alone: its schemas are nearly all of it, and are not parsed.
+/// Parses only the name and conversion of a CRD, and skips the schemas that make up most of it.
 async fn conversion_of(client: &Client, name: &str) -> kube::Result<Option<CustomResourceDefinition>> {
     #[derive(Deserialize)]
     struct Definition {
@@ -159,14 +159,14 @@ async fn conversion_of(client: &Client, name: &str) -> kube::Result<Option<Custo
     }
 }
 
-/// Brings both places to what is wanted, and tells what was there.
+/// Injects the wanted bundle into both objects, and returns their previous state.
 pub async fn ensure(client: &Client, places: &Places, wanted: Wanted<'_>) -> Result<Found, Error> {
     let mut found = Found::default();
     if let Some(name) = &places.webhook_configuration {
         let api: Api<ValidatingWebhookConfiguration> = Api::all(client.clone());
         let what = "reading the ValidatingWebhookConfiguration";
         match deadline(what, CALL_DEADLINE, api.get_opt(name)).await? {
-            // Its owner has not made it yet, or took it away: nothing to inject.
+            // The object does not exist yet or was deleted, so there is nothing to inject.
             None => found.absent = true,
             Some(current) => {
                 if let Some(patch) = webhook_patch(&current, wanted) {
@@ -297,7 +297,7 @@ mod tests {
         };
         assert!(crd_patch(&crd(hook("webhooks", "b")), ours, Wanted::Exactly("b")).is_none());
         assert!(crd_patch(&crd(hook("webhooks", "stale")), ours, Wanted::Exactly("b")).is_some());
-        // Another operator's own.
+        // It belongs to another operator.
         assert!(crd_patch(&crd(hook("garage-operator", "stale")), ours, Wanted::Exactly("b")).is_none());
     }
 }

@@ -19,7 +19,7 @@ pub mod serving;
 pub mod state;
 mod watch;
 
-/// What can go wrong here. No text holds key material or raw Secret content.
+/// The errors of this crate. No message contains key material or raw Secret content.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A key or certificate could not be made.
@@ -38,7 +38,7 @@ pub enum Error {
     File {
         /// Its path.
         path: String,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// The API server refused or was not reached.
@@ -54,7 +54,7 @@ pub enum Error {
     Deadline(&'static str),
 }
 
-/// What the API server said, in words: kube's own text repeats the whole answer.
+/// A short message for an API error. kube's own repeats the whole response.
 fn refusal(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) if status.code == 403 => {

@@ -25,16 +25,16 @@ use crate::serving::{Slot, certified_key, read_files};
 use crate::state::{ROTATE_ANNOTATION, State};
 use crate::watch::{Bundles, Changes};
 
-/// How often everything is looked at.
+/// The interval between reconciliations.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// How often while there is no certificate yet, or nobody trusts it.
+/// The interval while there is no certificate, or it is not trusted yet.
 const FIRST_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a starting replica waits for a place that is not there: Helm makes the
-/// ValidatingWebhookConfiguration last of all. Then it serves without; the leader injects when it comes.
-/// Also how long one that did not read the CA Secret lately waits where it is gone: several turns of one that did.
+/// How long a starting replica waits for a missing object; Helm creates the ValidatingWebhookConfiguration last. It then serves
+/// anyway, and the leader injects the bundle later. A replica without a recent copy of a deleted CA Secret also waits this
+/// long, which gives a replica with one several attempts to restore it.
 const ABSENT_FOR: Duration = Duration::from_secs(30);
 
-/// End of the served certificate in seconds since the epoch; 0 until there is one.
+/// The serving certificate's expiry in seconds since the epoch; 0 until there is one.
 #[derive(Debug, Clone, Default)]
 pub struct Expiry(Arc<AtomicI64>);
 
@@ -48,9 +48,8 @@ impl Expiry {
     }
 }
 
-/// Whether the API server was seen to trust this replica's certificate since it started: the last thing that
-/// readiness asks for. It is asked once; a replica that serves never becomes unready by a change of the
-/// bundle, which is for the leader to repair, and not for the replicas to leave the Service because of it.
+/// Whether the API server has trusted this replica's certificate since the start, which is the last condition for readiness. It
+/// never resets: the leader repairs a changed bundle, and replicas must not leave the Service because of one.
 #[derive(Debug, Clone, Default)]
 pub struct Trust(Arc<AtomicBool>);
 
@@ -62,7 +61,7 @@ impl Trust {
         (!self.is_given()).then_some(MISSING)
     }
 
-    /// For certificates whose bundle somebody else injects.
+    /// For certificates whose bundle is injected externally.
     pub fn of_others() -> Self {
         Self(Arc::new(AtomicBool::new(true)))
     }
@@ -76,13 +75,13 @@ impl Trust {
     }
 }
 
-/// Whether the API server trusts this replica, by what was found (before anything was written: what is
-/// written counts when it is read back) and how long the replica has been waiting.
+/// Whether the API server trusts this replica, given the bundles that were read and how long it has waited. A written bundle
+/// counts only once it is read back.
 fn is_trusted(found: Found, waited: Duration) -> bool {
     !found.differed && (!found.absent || waited >= ABSENT_FOR)
 }
 
-/// What a replica keeps between two looks. Losing it costs a leaf and some waiting.
+/// A replica's state between reconciliations. Losing it costs only a new leaf and some waiting.
 #[derive(Default)]
 struct ReplicaState {
     leaf: Option<Leaf>,
@@ -103,21 +102,21 @@ pub(crate) struct CachedState {
 }
 
 impl CachedState {
-    /// Whether no CA can issue now that is not in it: between its publication and its first leaf the bundles spread.
+    /// Whether it must contain the CA that issues now. A newer CA cannot issue before its bundle has propagated.
     pub(crate) fn is_fresh(&self, policy: &Policy, now: Timestamp) -> bool {
         now.as_second() - self.read.as_second() < policy.propagation
     }
 }
 
-/// A bundle that both places were found to carry.
+/// A bundle that was read back from both objects.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct ConfirmedBundle {
     pub(crate) bundle: String,
-    /// Since when, without a look in between that found something else.
+    /// Since when every read has found it.
     pub(crate) since: Timestamp,
 }
 
-/// What a look at `now` adds. A place that is not there holds no rotation up.
+/// Updates the confirmation with a read at `now`. A missing object does not block a rotation.
 pub(crate) fn confirm_bundle(
     before: Option<ConfirmedBundle>,
     bundle: &str,
@@ -131,13 +130,13 @@ pub(crate) fn confirm_bundle(
     Some(same.unwrap_or_else(|| ConfirmedBundle { bundle: bundle.to_owned(), since: now }))
 }
 
-/// Whether a leaf is of the CA that issues now, and has time left.
+/// Whether a leaf is from the current CA and not due for renewal.
 pub(crate) fn is_leaf_current(leaf: &Leaf, state: &State, policy: &Policy, now: Timestamp) -> bool {
     leaf.issuer_pem == state.current.cert_pem
         && leaf.not_after.as_second() - now.as_second() > policy.leaf_renew_before
 }
 
-/// An authority of our own.
+/// A CA that the operator manages.
 pub struct SelfSigned {
     /// Kubernetes.
     pub client: Client,
@@ -153,15 +152,15 @@ pub struct SelfSigned {
     pub policy: Policy,
     /// Where the certificate goes.
     pub slot: Slot,
-    /// Its end, for the metric.
+    /// Its expiry, for the metric.
     pub expiry: Expiry,
     /// Whether the API server trusts it.
     pub trust: Trust,
 }
 
 impl SelfSigned {
-    /// Runs for ever. `leads` says whether this replica may rotate and inject now. A failure is logged
-    /// and tried again: the certificate that is there goes on serving.
+    /// Runs forever. `leads` says whether this replica may rotate and inject now. Failures are logged and retried, and the
+    /// current certificate stays in use.
     pub async fn run(self, leads: impl Fn() -> bool + Send) {
         let mut kept = ReplicaState::default();
         let changes = kept.changes.clone();
@@ -232,7 +231,7 @@ impl SelfSigned {
             return Ok(());
         }
         let state = state.after(step, requested.as_deref(), &self.policy, now)?;
-        // With the resource version that was read: a rival's step is never overwritten.
+        // The resource version prevents overwriting another replica's step.
         let secret = Secret { data: Some(state.to_data()), ..secret };
         let what = "writing the CA Secret";
         deadline(what, CALL_DEADLINE, api.replace(&self.secret, &PostParams::default(), &secret)).await?;
@@ -242,8 +241,7 @@ impl SelfSigned {
         self.serve(&mut kept.leaf, &state, now)
     }
 
-    /// Whether to leave it to another replica to put the Secret back. Where a CA is trusted already, one that has read the
-    /// Secret later knows better.
+    /// Whether to let another replica recreate the Secret. If a CA is already trusted, a replica may have a more recent copy.
     async fn defers_recreation(&self, kept: &mut ReplicaState, elapsed: Duration) -> Result<bool, Error> {
         let gone = *kept.gone.get_or_insert(elapsed);
         let wait = match &kept.known {
@@ -271,10 +269,10 @@ impl SelfSigned {
         Ok(())
     }
 
-    /// Whichever replica comes first makes it; the others read what it made.
+    /// The first replica creates the Secret, and the others read it.
     ///
-    /// One that was deleted comes back as it was `known`, with the request for a rotation: a new CA at once would issue
-    /// what nobody trusts yet.
+    /// A deleted Secret is restored from `known`, with a rotation request. A new CA would issue certificates that are not
+    /// trusted yet.
     async fn create(
         &self,
         api: &Api<Secret>,
@@ -306,14 +304,14 @@ impl SelfSigned {
     }
 }
 
-/// Certificates from files that somebody else renews (cert-manager): read again every few seconds,
-/// replaced when they changed, kept when the new ones do not fit.
+/// Certificate files that are renewed externally, as by cert-manager. They are read every few seconds, and invalid ones are
+/// ignored.
 pub struct Files {
     /// Folder with `tls.crt` and `tls.key`.
     pub dir: PathBuf,
     /// Where the certificate goes.
     pub slot: Slot,
-    /// Its end, for the metric.
+    /// Its expiry, for the metric.
     pub expiry: Expiry,
 }
 
@@ -327,7 +325,7 @@ impl Files {
         }
     }
 
-    /// Serves what the files hold now; what cannot be used leaves the last one in its place.
+    /// Loads the files. If they are unusable, the previous certificate stays in use.
     async fn reload(&self, served: &mut Option<String>) {
         match read_files(&self.dir).await {
             Ok((certified, not_after, text)) if served.as_ref() != Some(&text) => {

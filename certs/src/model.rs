@@ -20,7 +20,7 @@ use crate::manage::{CachedState, ConfirmedBundle, carried, fits};
 use crate::phase::{Policy, RotationStep, decide};
 use crate::state::State;
 
-/// The order of the real times: a turn is shorter than the propagation, that is shorter than a leaf's life.
+/// Keeps the order of the real durations: reconciliation < propagation < leaf lifetime.
 const POLICY: Policy = Policy {
     ca_lifetime: 1_000,
     ca_renew_before: 10,
@@ -28,7 +28,7 @@ const POLICY: Policy = Policy {
     leaf_renew_before: 1,
     propagation: 2,
 };
-/// A turn that is not over by then was given up: each of its calls has a deadline.
+/// The longest reconciliation; each of its calls has a deadline.
 const TURN: i64 = 1;
 const END: i64 = 11;
 
@@ -43,10 +43,10 @@ static AUTHORITIES: LazyLock<Vec<Authority>> =
 /// Bundles as texts, by the numbers in them.
 static BUNDLES: LazyLock<Mutex<std::collections::HashMap<Vec<Ca>, String>>> = LazyLock::new(Mutex::default);
 
-/// More states are not taken for looked at.
+/// A run that reaches this many states counts as incomplete.
 const MOST: usize = 20_000_000;
 
-/// Whether it is tried from this state how things end when nothing fails any more. That takes long, so it is one in 16.
+/// Whether to check that this state converges without further faults. That is slow, so one state in 16 is checked.
 fn is_sample(world: &World) -> bool {
     let mut hasher = DefaultHasher::new();
     world.hash(&mut hasher);
@@ -78,11 +78,11 @@ enum Bug {
     None,
     /// The new CA issues as soon as it is published.
     DoesNotPublishFirst,
-    /// The spreading counts from the publication, although the bundle was injected much later.
+    /// The propagation delay starts at publication, although the bundle was injected much later.
     CountsFromThePublication,
-    /// The old CA goes when the new one issues.
+    /// The old CA is removed as soon as the new one issues.
     RetiresAtOnce,
-    /// A leader does not look whether the bundles are there.
+    /// The leader does not read the bundles back.
     DoesNotReadBack,
     /// Where the Secret is gone, a new CA issues at once.
     ForgetsTheCa,
@@ -115,7 +115,7 @@ impl Secret {
         (self.requested > 0).then(|| self.requested.to_string())
     }
 
-    /// What the product makes of it; a CA that it generated gets the number `fresh`.
+    /// Applies the operator's code. A CA that it generates gets the number `fresh`.
     fn after(&self, step: RotationStep, fresh: Ca, now: Timestamp) -> Self {
         let state = self.state().after(step, self.request().as_deref(), &POLICY, now).unwrap();
         Self {
@@ -129,7 +129,7 @@ impl Secret {
     }
 }
 
-/// One of the two places, and what the API server believes that it holds.
+/// One of the two objects with a bundle, and the API server's cached copy.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Place {
     bundle: Vec<Ca>,
@@ -147,7 +147,7 @@ impl Place {
     }
 }
 
-/// A turn under way: what it read, and which call comes next.
+/// A reconciliation in progress: what it read, and its next call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Turn {
     began: i64,
@@ -169,7 +169,7 @@ enum Call {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Replica {
-    /// Issuer and end of what it serves.
+    /// The issuer and expiry of its serving certificate.
     leaf: Option<(Ca, i64)>,
     /// It gets requests.
     ready: bool,
@@ -181,9 +181,9 @@ struct Replica {
 }
 
 impl Replica {
-    /// The turn ends with a call that failed.
+    /// Ends the reconciliation after a failed call.
     fn give_up(&mut self) {
-        // What the places were seen to carry counts no more while they are looked at.
+        // The earlier confirmation is dropped while the bundles are read again.
         if self.turn.take().is_some_and(|turn| matches!(turn.call, Call::Ensure(_))) {
             self.carried = None;
         }
@@ -212,19 +212,19 @@ enum Action {
     /// The Secret is deleted.
     Deleted,
     Begins(usize),
-    /// The next call of a turn succeeds.
+    /// The next call of a reconciliation succeeds.
     Calls(usize),
-    /// It fails, before or after it took effect; the turn is over.
+    /// The call fails before or after it takes effect, which ends the reconciliation.
     FailsBefore(usize),
     FailsAfter(usize),
-    /// The process is killed and starts anew.
+    /// The process is killed and restarts.
     Killed(usize),
     LeaderMoves,
-    /// A replica is so slow that it misses its turn.
+    /// A slow replica skips a reconciliation.
     Misses(usize),
     /// The API server's cache catches up.
     CatchesUp(usize),
-    /// Another hand puts the bundle of before the rotation back (a GitOps tool), while it was not needed yet.
+    /// Another writer, such as a GitOps tool, restores the old bundle before the new one is needed.
     PutsBack(usize),
 }
 
@@ -257,7 +257,7 @@ impl Rotation {
         }
     }
 
-    /// Who did not read the Secret lately waits for longer than the turns of one who read it later.
+    /// A replica with a stale copy of the Secret waits for one with a more recent copy.
     fn may_create(world: &World, who: usize) -> bool {
         let read = |replica: &Replica| replica.known.as_ref().map(|(_, read)| *read);
         let known = world.replicas[who].known.as_ref();
@@ -266,7 +266,7 @@ impl Rotation {
             || world.replicas.iter().all(|other| read(other) <= read(&world.replicas[who]))
     }
 
-    /// The order of calls is that of `SelfSigned::turn`.
+    /// The order of calls is that of `SelfSigned::reconcile`.
     fn call(&self, world: &mut World, who: usize) -> Option<()> {
         let mut turn = world.replicas[who].turn.take()?;
         let now = at(turn.began);
@@ -341,7 +341,7 @@ impl Rotation {
                     world.replicas[who].known = Some((world.secret.clone(), turn.began));
                     Some(Call::Inject(0))
                 } else {
-                    // A conflict: the turn fails.
+                    // A conflict fails the reconciliation.
                     None
                 }
             }
@@ -377,11 +377,11 @@ impl Rotation {
         decide(&secret.state().facts(secret.request().as_deref(), since), &POLICY, at(turn.began))
     }
 
-    /// No fault any more: the rotation ends, and both serve with the new CA, which alone is trusted.
+    /// Without further faults, the rotation ends, both replicas use the new CA, and only that CA is trusted.
     fn settles(&self, world: &World) -> bool {
         let mut world = world.clone();
         world.secret.requested = world.secret.requested.max(1);
-        // One that was deleted in the midst of a rotation has another one after it.
+        // Deleting the Secret during a rotation causes a second rotation.
         for _ in 0..40 {
             for who in 0..2 {
                 world = self.next_state(&world, Action::Begins(who)).unwrap_or(world);
@@ -537,7 +537,7 @@ impl Model for Rotation {
                 place.cached.clone_from(&place.bundle);
             }
             Action::PutsBack(place) => {
-                // Nothing can help against a hand that takes the CA away which issues, or is about to.
+                // Nothing protects against a writer that removes the CA that issues or is about to.
                 let decided = world.replicas.iter().any(|r| r.turn.as_ref().is_some_and(|t| t.leads));
                 let used = world.replicas.iter().any(|r| r.leaf.is_some_and(|(ca, _)| ca != 0));
                 if world.secret.next.is_none() || decided || used || world.places[place].bundle == [0] {
@@ -548,7 +548,7 @@ impl Model for Rotation {
             }
         }
         if world.faults == 0 && !world.gone {
-            // It will not be deleted any more, so that nobody's memory matters.
+            // The Secret will not be deleted again, so cached copies are irrelevant.
             world.replicas.iter_mut().for_each(|replica| replica.known = None);
         }
         Some(world)
@@ -559,7 +559,7 @@ impl Model for Rotation {
             Property::always(VERIFIES, |_, world: &World| {
                 world.replicas.iter().filter(|replica| replica.ready).all(|replica| {
                     let Some((issuer, end)) = replica.leaf else { return false };
-                    // One that could not look for a whole leaf's life serves an expired one.
+                    // A replica that could not reconcile for a leaf's whole lifetime serves an expired one.
                     world.now >= end || world.places.iter().all(|place| place.cached.contains(&issuer))
                 })
             }),

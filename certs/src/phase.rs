@@ -13,8 +13,8 @@ pub struct Policy {
     pub leaf_lifetime: i64,
     /// A new leaf is issued when less than this is left.
     pub leaf_renew_before: i64,
-    /// From the moment both bundles were read back with both CAs to the switch: API servers read
-    /// their configuration through caches. Also longer than a turn of a replica, whatever call of it is slow.
+    /// The delay from reading back both bundles with both CAs until the switch, because API servers cache their configuration.
+    /// It also exceeds the slowest reconciliation of a replica.
     pub propagation: i64,
 }
 
@@ -38,7 +38,7 @@ impl Policy {
         Self { leaf_lifetime: seconds, leaf_renew_before: seconds / 3, ..self }
     }
 
-    /// The same with hardly a wait for the caches of API servers: for test beds, which have one.
+    /// Shortens the propagation delay, for test environments with one API server.
     #[must_use]
     pub fn with_short_waits(self) -> Self {
         Self { propagation: self.propagation.min(10), ..self }
@@ -48,7 +48,7 @@ impl Policy {
 /// The stored facts that a rotation depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Facts {
-    /// End of the CA that issues.
+    /// The expiry of the issuing CA.
     pub current_not_after: Timestamp,
     /// Since when a next CA is published beside it, if one is.
     pub next_published_at: Option<Timestamp>,
@@ -56,12 +56,11 @@ pub struct Facts {
     pub switched_at: Option<Timestamp>,
     /// An administrator asked for a rotation that was not begun yet.
     pub requested: bool,
-    /// Since when every look has found both places carrying exactly the present bundle; `None` when the last one
-    /// did not.
+    /// Since when every read has found exactly the current bundle in both objects; `None` if the last read did not.
     pub carried_since: Option<Timestamp>,
 }
 
-/// What to do.
+/// The next step of a CA rotation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RotationStep {
     /// Nothing now.
@@ -82,8 +81,8 @@ pub fn decide(facts: &Facts, policy: &Policy, now: Timestamp) -> RotationStep {
     let since = |t: Timestamp| now.as_second() - t.as_second();
     let left = -since(facts.current_not_after);
     if facts.next_published_at.is_some() {
-        // From the read-back and not from the publication: the bundle may have been injected much later, or put back
-        // by another hand meanwhile. An expired CA protects nobody: no reason to wait for the caches then.
+        // The delay starts at the read-back, because the bundle may have been injected long after publication, or reverted by
+        // another writer. An expired CA is unusable, so there is then no reason to wait for caches.
         let spread = |t| since(t) >= policy.propagation || left <= 0;
         return if facts.carried_since.is_some_and(spread) {
             RotationStep::Switch

@@ -116,7 +116,7 @@ impl State {
         bundle
     }
 
-    /// The facts that [`crate::phase::decide`] judges.
+    /// The input of [`crate::phase::decide`].
     pub fn facts(&self, requested: Option<&str>, carried_since: Option<Timestamp>) -> Facts {
         Facts {
             current_not_after: self.current.not_after,

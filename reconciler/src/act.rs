@@ -30,8 +30,8 @@ pub use crate::garage::{RepairKind, same_role};
 /// The field manager of every write, and the reporter of every event.
 pub const FIELD_MANAGER: &str = "garage-holdfast";
 
-/// How long one action may take: a read and a write of a starved Garage fit in. Less than what is always left of a
-/// renewed lease (15 s, renewed every 2 s within 4 s), or the leader would never act.
+/// The time limit of one action, enough for a read and a write on an overloaded Garage. It must be below the minimum remaining
+/// time of a renewed lease (15 s, renewed every 2 s within 4 s), or the leader would never act.
 pub const DEADLINE: Duration = Duration::from_secs(9);
 
 /// One thing to do.
@@ -41,7 +41,7 @@ pub enum Action {
     Create(Object),
     /// Replaces an object; its `metadata.resourceVersion` makes it a compare-and-swap.
     Update(Object),
-    /// A JSON patch whose `test` operations say what it rests on.
+    /// A JSON patch whose `test` operations are its preconditions.
     Patch {
         /// Which object.
         target: Target,
@@ -61,15 +61,15 @@ pub enum Action {
         /// The changed fields of `status`; `null` removes one.
         status: Value,
     },
-    /// Makes this product another owner of annotations that stand, so that no other manager's apply takes them away.
+    /// Makes the operator a co-owner of existing annotations, so that another field manager's apply does not remove them.
     KeepAnnotations {
         /// Which object.
         target: Target,
-        /// Its UID: one that is gone is not made anew.
+        /// Its UID, so that a deleted object is not recreated.
         uid: String,
-        /// The resource version that was read: what was removed meanwhile does not come back.
+        /// The resource version that was read, so that an annotation removed since then is not restored.
         resource_version: String,
-        /// All that are to be kept, with the values that stand.
+        /// All annotations to keep, with their current values.
         annotations: BTreeMap<String, String>,
     },
     /// Deletes exactly the object with this UID.
@@ -87,19 +87,18 @@ pub enum Action {
     ConnectNodes {
         /// Where: an Admin API address of a running Pod.
         at: SocketAddr,
-        /// Whom it is told of.
+        /// The peers to connect to.
         peers: Vec<Peer>,
     },
     /// `UpdateClusterLayout`: stages role changes beside what is staged already.
     UpdateLayout {
-        /// The node to which the update and the apply both go; `None`: the endpoint that
-        /// this pass believed.
+        /// The node that receives both the update and the apply. `None` is the endpoint that this reconciliation trusted.
         at: Option<NodeId>,
-        /// The version on which the decision rests. Another one there: nothing is staged.
+        /// The layout version that the decision is based on. Nothing is staged if the node has another.
         base: LayoutVersion,
         /// What to stage.
         changes: Vec<StagedChange>,
-        /// All that may be staged once it is done; anything else there before: nothing is staged.
+        /// All changes that may be staged afterwards. Nothing is staged if the node has any other.
         staged: Vec<StagedChange>,
     },
     /// `ApplyClusterLayout`: re-reads staging on the same node first and applies only exactly
@@ -121,16 +120,16 @@ pub enum Action {
     },
     /// Launch a repair on one node.
     LaunchRepair {
-        /// Where.
+        /// The target node.
         node: NodeId,
-        /// Which.
+        /// The kind of repair.
         kind: RepairKind,
     },
     /// `SetWorkerVariable` on one node.
     SetWorkerVariable {
-        /// Where.
+        /// The target node.
         node: NodeId,
-        /// Which, e.g. `resync-tranquility`.
+        /// Its name, such as `resync-tranquility`.
         variable: String,
         /// Its value.
         value: String,
@@ -138,7 +137,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// Its kind and object, for the log: never what it carries, which may be a Secret.
+    /// Its kind and target, for the log. Never its payload, which may be a Secret.
     pub fn name(&self) -> String {
         match self {
             Self::Create(object) => format!("create {}", object.target()),
@@ -194,14 +193,14 @@ pub struct Event {
     pub note: String,
 }
 
-/// What became of an action.
+/// The result of an action.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Outcome {
     /// It was done, or was done already.
     Executed(Answer),
     /// It certainly was not done; nothing changed.
     NotExecuted(Refusal),
-    /// It may have been done, or may still be: the next pass looks. A fixed phrase.
+    /// It may have been executed, or may still be; the next reconciliation finds out. The message is a fixed phrase.
     Unknown(String),
 }
 
@@ -233,15 +232,15 @@ pub enum Refusal {
     /// The object changed since it was read, or a `test` of the patch failed.
     #[error("{0} changed since it was read")]
     Conflict(String),
-    /// The API server or an admission webhook said no; its message.
+    /// The API server or an admission webhook rejected the request.
     #[error("{target} was refused: {message}")]
     Denied {
         /// Which object.
         target: String,
-        /// The server's words.
+        /// The server's message.
         message: String,
     },
-    /// The API server took no request at that moment, or not with this login: it says nothing of the content.
+    /// The API server was busy or did not accept the credentials. The request itself may be valid.
     #[error("{0} could not be written: the API server asked to retry later")]
     Later(String),
     /// The object does not exist.
@@ -250,10 +249,10 @@ pub enum Refusal {
     /// Garage cannot be reached there.
     #[error("the Admin API at {0} cannot be reached")]
     Unreachable(String),
-    /// Garage said no. A fixed phrase.
+    /// Garage rejected the call. The message is a fixed phrase.
     #[error("Garage refused: {0}")]
     Garage(String),
-    /// What is staged or current in the layout is not what the decision rests on.
+    /// The current or staged layout differs from the one that the decision is based on.
     #[error("the layout is not in the state that this change requires: {0}")]
     Layout(String),
 }
@@ -297,15 +296,15 @@ pub async fn perform<G: GarageCalls>(action: &Action, clients: &Clients<G>) -> O
     outcome
 }
 
-/// Whether what is staged is exactly what is expected, in any order. A removal of an ID without a
-/// role changes nothing, yet it is not ours, and nothing is applied over it.
+/// Whether exactly the expected changes are staged, in any order. Another writer's removal of an ID without a role changes
+/// nothing, but still prevents an apply.
 pub fn is_exactly_staged(layout: &Layout, expected: &[StagedChange]) -> bool {
     layout.staged_parameters.is_none()
         && layout.staged.len() == expected.len()
         && expected.iter().all(|change| layout.staged.iter().any(|have| same_change(have, change)))
 }
 
-/// Whether the roles of `layout` are what `changes` were to make of them.
+/// Whether the roles of `layout` reflect `changes`.
 pub fn roles_hold(layout: &Layout, changes: &[StagedChange]) -> bool {
     changes.iter().all(|change| match (&change.role, layout.roles.get(&change.id)) {
         (None, None) => true,

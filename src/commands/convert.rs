@@ -81,7 +81,7 @@ pub fn run(args: &Args) -> ExitCode {
     }
 }
 
-/// The text of a file; `-` is standard input. The error says where it is no text.
+/// Reads a file; `-` is standard input. The error gives the position of invalid text.
 pub fn read_file(file: &Path) -> std::io::Result<String> {
     let mut bytes = Vec::new();
     if file == Path::new("-") {
@@ -92,8 +92,8 @@ pub fn read_file(file: &Path) -> std::io::Result<String> {
     decode(bytes).map_err(|what| std::io::Error::new(std::io::ErrorKind::InvalidData, what))
 }
 
-/// UTF-8, or UTF-16 as PowerShell writes it, with or without a mark at the beginning. Without one the first character, which
-/// is ASCII in every manifest, shows the order of the bytes.
+/// Decodes UTF-8, or UTF-16 as PowerShell writes it. Without a byte order mark, the first character shows the byte order,
+/// because it is ASCII in every manifest.
 fn decode(bytes: Vec<u8>) -> Result<String, String> {
     let unit: fn([u8; 2]) -> u16 = match bytes.as_slice() {
         [0xff, 0xfe, ..] | [1..=0xff, 0, ..] => u16::from_le_bytes,
@@ -108,7 +108,7 @@ fn decode(bytes: Vec<u8>) -> Result<String, String> {
     }
 }
 
-/// What Windows puts before a text to show how it is written.
+/// The byte order mark.
 const MARK: char = '\u{feff}';
 
 fn utf8(bytes: Vec<u8>) -> Result<String, String> {

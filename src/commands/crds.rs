@@ -32,7 +32,7 @@ pub fn main(args: &CrdsArgs) -> ExitCode {
 fn print(text: &str) -> ExitCode {
     match std::io::stdout().write_all(text.as_bytes()) {
         Ok(()) => ExitCode::SUCCESS,
-        // A closed pipe is its reader's business.
+        // A closed pipe is not an error.
         Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(error) => fail(format!("the CRDs could not be printed: {error}")),
     }

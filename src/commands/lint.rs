@@ -40,7 +40,7 @@ pub struct Args {
     pub context: Option<String>,
 }
 
-/// Judges with or without a cluster at hand, as the arguments say.
+/// Validates with or without a live cluster, depending on the arguments.
 pub fn main(args: &Args) -> ExitCode {
     match &args.context {
         None => run(args, &Offline),
@@ -54,7 +54,7 @@ pub fn main(args: &Args) -> ExitCode {
     }
 }
 
-/// Judges and prints. 0: nothing found, 1: something would be refused, 2: a file cannot be read.
+/// Validates and prints. 0: no findings, 1: something would be rejected, 2: a file cannot be read.
 fn run(args: &Args, live: &dyn Live) -> ExitCode {
     let mut report = Report::default();
     for path in &args.paths {
@@ -94,7 +94,7 @@ fn files(path: &Path) -> std::io::Result<Vec<PathBuf>> {
         for entry in std::fs::read_dir(directory)? {
             let entry = entry?;
             let path = entry.path();
-            // A link to a directory could lead in a circle.
+            // A symbolic link to a directory could form a cycle.
             if entry.file_type()?.is_dir() {
                 directories.push(path);
             } else if path.extension().is_some_and(|e| e == "yaml" || e == "yml" || e == "json") {

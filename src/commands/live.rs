@@ -20,7 +20,7 @@ const DEADLINE: Duration = Duration::from_secs(10);
 pub struct Cluster {
     runtime: tokio::runtime::Runtime,
     client: Client,
-    /// The context's, where an object that names none is applied.
+    /// The context's namespace, for objects that specify none.
     namespace: String,
 }
 
@@ -38,7 +38,7 @@ impl Cluster {
                 .map_err(|error| format!("context {context:?} of the kubeconfig cannot be used: {error}"))?;
             config.default_retry = false;
             config.connect_timeout = Some(DEADLINE);
-            // One that is written and empty counts as none, as for kubectl.
+            // An empty value counts as unset, as in kubectl.
             let namespace = match config.default_namespace.as_str() {
                 "" => "default".to_owned(),
                 named => named.to_owned(),

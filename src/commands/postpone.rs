@@ -25,7 +25,7 @@ pub struct Args {
     local_days: bool,
 }
 
-/// Puts Garage's lifecycle worker off until the tables of a member that was away are compared.
+/// Postpones Garage's lifecycle worker until the tables of a member that was down are synced.
 pub fn main(args: &Args) -> ExitCode {
     postpone(args, Path::new(TERMINATION_LOG))
 }
@@ -66,10 +66,10 @@ fn run(file: &Path, local_days: bool, now: Timestamp) -> io::Result<String> {
     }
 }
 
-/// Another content in one step, with the same owner and mode.
+/// Replaces the file atomically, and keeps its owner and mode.
 fn replace(file: &Path, before: &Metadata, content: &[u8]) -> io::Result<()> {
     let next = file.with_extension("next");
-    // Of a start that was interrupted.
+    // An interrupted start may have left this file.
     let _ = fs::remove_file(&next);
     let written = write(&next, before, content).and_then(|()| fs::rename(&next, file));
     if written.is_err() {

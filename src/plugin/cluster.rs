@@ -29,7 +29,7 @@ use crate::{Failure, code, print, proxy};
 
 /// Deadline of one call.
 const DEADLINE: Duration = Duration::from_secs(15);
-/// How often a site is judged that changes all the time.
+/// The number of attempts when a site keeps changing.
 const ATTEMPTS: u32 = 5;
 /// Nodes that are read at once.
 const CONCURRENCY: usize = 8;
@@ -43,7 +43,7 @@ pub struct Site {
     pub cluster: GarageCluster,
     /// GarageNodes; perhaps of other clusters too.
     pub nodes: Vec<GarageNode>,
-    /// What must be said before its status, the most important first.
+    /// Notices to show before its status, the most important first.
     pub notices: Vec<Notice>,
     /// The volumes, or why they cannot be listed. Only `status` reads them.
     pub volumes: Result<Inventory, String>,
@@ -77,7 +77,7 @@ impl Site {
     }
 }
 
-/// A Kubernetes cluster, and the namespace that is meant.
+/// A Kubernetes cluster and the selected namespace.
 pub struct Cluster {
     client: Client,
     namespace: String,
@@ -99,7 +99,7 @@ impl Cluster {
             None if target.context.is_some() => Config::from_kubeconfig(&options)
                 .await
                 .map_err(|error| Failure::error(format!("the kubeconfig cannot be used: {}", all(&error))))?,
-            // This is no Pod for most: what was tried first, its variables and files, is not what is missing.
+            // Most users are not in a Pod, so the error about in-cluster configuration would mislead them.
             None => Config::infer().await.map_err(|error| {
                 let why = std::error::Error::source(&error).map_or_else(|| all(&error), all);
                 Failure::error(format!(
@@ -109,7 +109,7 @@ impl Cluster {
         };
         config.connect_timeout = Some(Duration::from_secs(10));
         config.default_retry = false;
-        // One that is written and empty counts as none, as for kubectl.
+        // An empty value counts as unset, as in kubectl.
         let namespace = [target.namespace.clone(), Some(config.default_namespace.clone())]
             .into_iter()
             .flatten()
@@ -173,13 +173,13 @@ impl Cluster {
         Ok(Site::new(cluster, nodes.items))
     }
 
-    /// With a client of a test's own.
+    /// With a test's client.
     #[cfg(test)]
     pub fn with(client: Client, namespace: &str) -> Self {
         Self { client, namespace: namespace.to_owned() }
     }
 
-    /// The namespace that is meant.
+    /// The selected namespace.
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
@@ -214,7 +214,7 @@ impl Cluster {
         Ok(Machines { pods, nodes: nodes.into_iter().flatten().collect() })
     }
 
-    /// `namespace/name` of a site in the namespace that is meant.
+    /// `namespace/name` of a site in the selected namespace.
     pub fn full_name(&self, name: &str) -> String {
         format!("{}/{name}", self.namespace)
     }
@@ -231,11 +231,10 @@ impl Cluster {
         }
     }
 
-    /// Writes the annotation that `plan` finds right for a site, and says so. With `ask` a person is asked first.
+    /// Writes the annotation that `plan` returns for a site, and prints the result. With `ask`, the user confirms first.
     ///
-    /// The reconciler writes the status of a site at any time, and a person takes a while to answer: a site that changed since it was
-    /// judged is judged anew, and the plan is carried out as it was told or not at all. A replacement that somebody else completed
-    /// meanwhile would name the new disk.
+    /// The site may change while the user answers. It is then validated again, and the plan is applied only if it is still the
+    /// one that was shown. Otherwise, after another user completed the replacement, the request would name the new disk.
     pub async fn perform(
         &self,
         name: &str,
@@ -264,7 +263,7 @@ impl Cluster {
         print_result(&site, &planned, dry_run)
     }
 
-    /// Whether the plan was written. It was not where the site changed since it was judged, which fails on the `last` attempt.
+    /// Returns false if the site changed since it was validated. On the `last` attempt, that is an error.
     async fn write(&self, site: &Site, plan: &Plan, dry_run: bool, last: bool) -> Result<bool, Failure> {
         let name = site.cluster.metadata.name.as_deref().unwrap_or_default();
         let params = PatchParams {
@@ -323,7 +322,7 @@ impl Cluster {
     }
 }
 
-/// Says what a plan changed.
+/// Prints what a plan changed.
 fn print_result(site: &Site, plan: &Plan, dry_run: bool) -> Result<(), Failure> {
     let changes =
         [(plan.key, &plan.value)].into_iter().chain(plan.also.iter().map(|(key, value)| (*key, value)));
@@ -350,7 +349,7 @@ fn explain(resource: &str, name: &str, namespace: &str, error: &kube::Error) -> 
     };
     let message = one_line(&status.message);
     match status.code {
-        // The answer for an object that is not there names it; without the CRDs there is no such answer.
+        // The response for a missing object names it. The response for a missing CRD does not.
         404 if message.contains("could not find the requested resource")
             || name.is_empty()
             || !message.contains(name) =>

@@ -11,7 +11,7 @@ use crate::cli::Cli;
 /// What kubectl runs to complete `kubectl holdfast`: this program under another name.
 pub const COMPLETER: &str = "kubectl_complete-holdfast";
 
-/// What may stand for the last of these words, a line each, as kubectl reads it.
+/// Completions for the last word, one per line, as kubectl expects them.
 pub fn proposals(words: &[String]) -> String {
     let mut command = Cli::command();
     command.build();
@@ -25,7 +25,7 @@ pub fn proposals(words: &[String]) -> String {
         let about = about.map(ToString::to_string).unwrap_or_default();
         format!("{name}\t{}", about.lines().next().unwrap_or_default())
     };
-    // A flag that wants one of some words has them next.
+    // After a flag with enumerated values, propose those.
     let flag = before.last().and_then(|flag| {
         command.get_arguments().find(|argument| {
             let long = argument.get_long().map(|long| format!("--{long}"));
@@ -49,7 +49,7 @@ pub fn proposals(words: &[String]) -> String {
             .collect(),
     };
     lines.retain(|line| line.starts_with(last));
-    // No file is ever meant.
+    // Disable file name completion.
     lines.push(":4\n".to_owned());
     lines.join("\n")
 }

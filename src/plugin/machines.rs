@@ -16,7 +16,7 @@ use kube::ResourceExt as _;
 use crate::cluster::Site;
 use crate::notice::{Notice, Reason};
 
-/// The conditions on whose True somebody stops a machine or wipes a disk.
+/// The conditions that, when True, permit stopping a machine or wiping a disk.
 pub const PERMISSIONS: [ConditionType; 3] =
     [ConditionType::DisruptionAllowed, ConditionType::NodeLocalOutOfService, ConditionType::FullyReplicated];
 

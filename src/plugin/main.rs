@@ -36,14 +36,14 @@ use std::process::ExitCode;
 use clap::Parser as _;
 use holdfast_terminal::{code, nodes, screen, style};
 
-/// How a command ends when it does not end well.
+/// The error of a command.
 #[derive(Debug)]
 pub struct Failure {
     /// One line: what, where, what to do.
     what: String,
     /// The exit code.
     code: u8,
-    /// The API server did not answer, or not now: it may come back.
+    /// The API server is unavailable, so a retry may succeed.
     unavailable: bool,
 }
 
@@ -180,7 +180,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
     }
 }
 
-/// Prints; a reader that closed the pipe had enough.
+/// Prints to standard output. A closed pipe is not an error.
 pub fn print(text: &str) -> Result<(), Failure> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {

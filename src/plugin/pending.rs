@@ -7,13 +7,13 @@ use holdfast_crds::status::{NodeLocalService, ServicePhase};
 use holdfast_crds::v1beta2::GarageCluster;
 use serde::Serialize;
 
-/// What is asked for and not taken up yet.
+/// A request that the operator has not processed yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Pending {
-    /// What.
+    /// The kind of request.
     pub request: Asked,
-    /// The member's name, or the annotation's value where it is no request.
+    /// The member's name, or the annotation's value if it is malformed.
     pub member: String,
 }
 
@@ -29,7 +29,7 @@ pub enum Asked {
 }
 
 impl Asked {
-    /// As the line about it begins.
+    /// The label in the output.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Hold => "hold",
@@ -57,14 +57,14 @@ pub fn is_hold_requested(cluster: &GarageCluster) -> bool {
     })
 }
 
-/// Whether a hold or a replacement stands that does nothing more: it came with the cluster's manifest, or is completed.
+/// Whether a hold or replacement request is set but has no effect: it came with the cluster's manifest, or is completed.
 pub fn is_spent(cluster: &GarageCluster, key: &str) -> bool {
     let spent = cluster.status.as_ref().and_then(|status| status.spent_requests.as_ref());
     let request = RequestKind::of_key(key).zip(cluster.annotation(key));
     spent.zip(request).is_some_and(|(spent, (kind, value))| (kind.spec().is_spent)(spent, value))
 }
 
-/// What the annotations ask for and status does not answer.
+/// The requests that the status does not reflect yet.
 pub fn pending(cluster: &GarageCluster) -> Vec<Pending> {
     let service = cluster.service();
     let mut out = Vec::new();
@@ -85,7 +85,7 @@ pub fn pending(cluster: &GarageCluster) -> Vec<Pending> {
     out
 }
 
-/// Whether status is about this hold: a record of it that is not on its way out, or, for what is no request at all, a
+/// Whether the status reflects this hold: with a record that is not being released or, for a malformed request, with a
 /// condition that refuses it.
 fn hold_is_answered(cluster: &GarageCluster, asked: &str) -> bool {
     let Some(status) = cluster.status.as_ref() else { return false };
@@ -100,7 +100,7 @@ fn hold_is_answered(cluster: &GarageCluster, asked: &str) -> bool {
     is_hold_requested(cluster) && !over
 }
 
-/// Whether a record is the one of this replacement. While it waits it names no identity yet.
+/// Whether a record belongs to this replacement. A waiting record has no identity yet.
 fn answers(service: &NodeLocalService, asked: &ReplaceRequest) -> bool {
     !service.is_hold()
         && service.member() == asked.pair.to_string()
@@ -133,7 +133,7 @@ mod tests {
         for phase in ["Waiting", "Deactivating", "Terminating", "OutOfService"] {
             assert_eq!(asked(&hold, &of("kn-1", phase)), [], "{phase}");
         }
-        // The one before is not over, or is.
+        // The previous one is in progress or finished.
         for phase in ["Restoring", "InService"] {
             assert_eq!(asked(&hold, &of("kn-1", phase)), pending, "{phase}");
             assert_eq!(asked(&hold, &of("kn-2", phase)), pending, "{phase}");

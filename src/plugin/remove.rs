@@ -164,7 +164,7 @@ fn withdraw(site: &Site, node: &GarageNode) -> Result<Plan, Failure> {
     })
 }
 
-/// The result of an earlier removal never answers a request that stands now.
+/// The result of an earlier removal never answers the current request.
 pub fn verdict(site: &Site) -> Verdict {
     let cluster = &site.cluster;
     let reported = condition(cluster, ConditionType::MemberRemoved);

@@ -41,13 +41,13 @@ pub struct Report {
     pub garage_version: Option<String>,
     /// The request annotations that are set.
     pub requests: BTreeMap<&'static str, String>,
-    /// Where the proof stands.
+    /// The state of the proof.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub proof: Option<Proof>,
     /// Requests, and ends of requests, that the controller has not taken up yet.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub pending: Vec<Pending>,
-    /// A hold or a refill, as in status; without `safeSince` where no request stands for it any more.
+    /// The hold or refill from the status. `safeSince` is omitted once the hold is no longer requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<NodeLocalService>,
     /// The current or last removal of a member, as in status.
@@ -111,7 +111,7 @@ pub struct Condition {
     pub message: String,
     /// Since when.
     pub since: Time,
-    /// How much a person has to do; absent for a reason of another operator.
+    /// Whether an administrator must act; absent for another operator's reason.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub urgency: Option<&'static str>,
     /// What to do next; absent when nothing.
@@ -136,7 +136,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
     let pending = pending(cluster);
     let mut service = status.node_local_service;
     if !is_hold_requested(cluster) {
-        // Whoever reads it here must not take an older answer for one to what is asked now.
+        // The answer to an older request must not be mistaken for the answer to the current one.
         if let Some(service) = &mut service {
             service.safe_since = None;
         }
@@ -212,7 +212,7 @@ impl Report {
 const STALE: &str = "Do not stop a machine or touch a disk based on this: the status may be outdated.";
 const DOWN: &str = "First bring back or replace the machine that is down.";
 
-/// Whether Garage did not answer in the last pass: then every figure is of a pass before.
+/// Whether Garage did not answer in the last reconciliation. All counters are then older.
 fn is_silent(conditions: &[k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition]) -> bool {
     conditions.iter().any(|c| {
         c.type_ == ConditionType::FullyReplicated.as_str()
@@ -234,7 +234,7 @@ fn proof(cluster: &GarageCluster, redundancy: &Redundancy) -> Option<Proof> {
     })
 }
 
-/// What follows from a hold's True that answers an older request.
+/// The next step when a hold's condition is True for an older request.
 const OUTDATED: &str = "Do not touch the disk: the request was changed or removed, and the operator has not processed the change yet.";
 
 fn condition(
@@ -309,7 +309,7 @@ pub(crate) mod tests {
         .unwrap()
     }
 
-    /// A proof in its blocks round: the first node is done, the second runs, the third is put off.
+    /// A proof in its blocks round: the first node is done, the second is running, and the third is deferred.
     pub fn proving() -> Value {
         json!({
             "phase": "Running", "layoutVersion": 4, "buildInfo": {"version": "v2.5.0"},
@@ -386,7 +386,7 @@ pub(crate) mod tests {
 
     const HOLD: &str = "garage.rajsingh.info/node-local-out-of-service";
 
-    /// A record of a service of a member of the pool `fast`.
+    /// A maintenance record for a member of the pool `fast`.
     pub fn service(node: &str, operation: &str, phase: &str) -> Value {
         json!({"pool": "fast", "kubernetesNode": node, "operation": operation, "phase": phase})
     }

@@ -33,7 +33,7 @@ pub struct Plan {
     pub then: String,
     /// What is allowed but deserves notice.
     pub warnings: Vec<String>,
-    /// What it costs, where a person is asked first.
+    /// The consequences, if the user must confirm them first.
     pub cost: &'static str,
 }
 
@@ -57,7 +57,7 @@ pub fn hold(site: &Site, member: &str) -> Result<Plan, Failure> {
     Ok(plan)
 }
 
-/// Takes a member out of service that is broken itself, so that nothing can be proven: by its exact identity.
+/// Takes a broken member out of service, for which no proof is possible. The request names its exact identity.
 pub fn hold_unverified(site: &Site, member: &str) -> Result<Plan, Failure> {
     let node = find(site, member)?;
     let pair = pair_of(node);
@@ -212,8 +212,7 @@ fn shows_new_identity(site: &Site) -> bool {
         .any(|it| reasons.contains(&it.reason.as_str()))
 }
 
-/// Requests a proof by a token that was never used. One that runs would begin from nothing, after hours perhaps: that has
-/// to be asked for.
+/// Requests a proof with a new token. Restarting a running proof may discard hours of work, so it must be requested explicitly.
 pub fn verify(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Failure> {
     let verification =
         site.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref()?.verification.as_ref());
@@ -265,7 +264,7 @@ fn is_yes(answer: &str) -> bool {
     matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
 }
 
-/// The patch of a plan. The resource version makes it fail if somebody changed the object since it was judged.
+/// The patch of a plan. The resource version makes it fail if the object changed since it was validated.
 pub fn patch(site: &Site, plan: &Plan) -> Value {
     let mut annotations = json!({plan.key: plan.value});
     for (key, value) in &plan.also {
@@ -335,10 +334,10 @@ fn pair_of(node: &GarageNode) -> String {
     node.member().map(|p| p.to_string()).unwrap_or_default()
 }
 
-/// Judges the change by the rules of admission: what the webhook would refuse is not even sent.
+/// Validates the change with the admission rules, so that a request that the webhook would reject is not sent.
 pub fn plan(site: &Site, change: Change, means: String, then: String) -> Result<Plan, Failure> {
     let Change { key, value, also } = change;
-    // To write it again would change nothing, and nobody would be told.
+    // Writing it again would silently have no effect.
     if value.is_some() && value.as_deref() == site.cluster.annotation(key) && is_spent(&site.cluster, key) {
         let value = value.unwrap_or_default();
         return Err(Failure::with(
@@ -354,7 +353,7 @@ pub fn plan(site: &Site, change: Change, means: String, then: String) -> Result<
     let unreadable = |error: String| Failure::error(format!("{} cannot be validated: {error}", site.name()));
     let old = serde_json::to_value(&site.cluster).map_err(|e| unreadable(e.to_string()))?;
     let mut new = old.clone();
-    // Who wrote the value before says nothing of this one.
+    // The manager of the previous value is irrelevant to the new one.
     new["metadata"]["managedFields"] = Value::Null;
     let annotations = &mut new["metadata"]["annotations"];
     if !annotations.is_object() {
@@ -405,7 +404,7 @@ fn conflict_advice(site: &Site, asked: &str) -> String {
     })
 }
 
-/// What is under way, after a refusal.
+/// Describes the operation in progress, for a refusal.
 fn in_progress(service: Option<&NodeLocalService>) -> String {
     service.map_or_else(String::new, |s| {
         format!(" (status: {:?} of {} is in phase {:?})", s.operation, s.member(), s.phase)
@@ -468,7 +467,7 @@ mod tests {
         let held = site(&annotations, &json!({}));
         let both = json!({key::OUT_OF_SERVICE: null, key::ACKNOWLEDGE_UNVERIFIED: null});
         assert_eq!(patch(&held, &release(&held).unwrap())["metadata"]["annotations"], both);
-        // One that plain kubectl left behind is in the way of the next hold, which is to be proven.
+        // An acknowledgement left by plain kubectl would block the next verified hold.
         let left = site(&json!({key::ACKNOWLEDGE_UNVERIFIED: id(2)}), &json!({}));
         let next = patch(&left, &hold(&left, "kn-2").unwrap());
         assert_eq!(
@@ -486,7 +485,7 @@ mod tests {
         assert!(hold(&held, "kn-2").unwrap_err().what.starts_with("refused by V6"));
     }
 
-    /// The next disk can be serviced by the plugin alone: admission refuses a hold beside the last one's request.
+    /// Admission rejects a hold while the last replacement request is set, so the plugin must remove it.
     #[test]
     fn a_hold_removes_the_request_of_a_completed_replacement_and_no_other() {
         let after = |phase: &str, old: u8| {

@@ -17,7 +17,7 @@ use crate::notice::Notice;
 use crate::report::{Condition, Report, report};
 use crate::style::{Cell, Style, columns, span};
 
-/// The text of `status`. One site is shown whole, several in a line each.
+/// The text of `status`: the details of a single site, or one line for each of several.
 pub fn show(
     sites: &[Site],
     output: Option<Output>,
@@ -42,7 +42,7 @@ pub fn show(
     }
 }
 
-/// One line a site.
+/// One line per site.
 pub fn summary(reports: &[Report], style: Style) -> String {
     let mut rows = vec![
         ["NAMESPACE", "NAME", "PHASE", "REPLICATED", "REASON", "VERIFIED", "SERVICE"]
@@ -73,7 +73,7 @@ fn notices(r: &Report, style: Style) -> String {
     r.notices.iter().map(line).collect()
 }
 
-/// A site's hold or refill in two words; what is asked for and not looked at yet stands before what was.
+/// A site's hold or refill in two words. A pending request takes precedence over the recorded state.
 fn service_cell(r: &Report) -> Cell {
     if let Some(p) = r.pending.first() {
         return Cell(format!("{} requested {}", p.request.word(), p.member), Some(Urgency::Waiting));
@@ -191,7 +191,7 @@ fn kept_volumes(r: &Report, style: Style) -> String {
     format!("\n{}", columns(&rows, "", style))
 }
 
-/// Each condition with its message and the next step, what needs a person first.
+/// Each condition with its message and next step. Those that need an administrator come first.
 fn condition_table(conditions: &[&Condition], style: Style, now: Timestamp) -> String {
     let mut sorted = conditions.to_vec();
     sorted.sort_by_key(|c| std::cmp::Reverse(c.weight));

@@ -11,21 +11,21 @@ use crate::cli::Goal;
 use crate::cluster::Site;
 use crate::pending::proof_is_pending;
 
-/// What a look says.
+/// The result of one poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     /// It is reached.
     Reached(String),
     /// Not yet.
     Waiting(String),
-    /// A person must act.
+    /// An administrator must act.
     Act(String),
-    /// Nobody asked for it.
+    /// It was not requested.
     Nothing(String),
 }
 
 impl Verdict {
-    /// Its words.
+    /// Its message.
     pub fn message(&self) -> &str {
         match self {
             Self::Reached(m) | Self::Waiting(m) | Self::Act(m) | Self::Nothing(m) => m,
@@ -33,7 +33,7 @@ impl Verdict {
     }
 }
 
-/// Judges one look.
+/// Evaluates the site against the goal.
 pub fn evaluate(site: &Site, goal: Goal) -> Verdict {
     let cluster = &site.cluster;
     for bad in [ConditionType::AnotherController, ConditionType::StatusPruned] {
@@ -61,7 +61,7 @@ pub fn words(c: &Condition) -> String {
     if c.message.is_empty() { c.reason.clone() } else { format!("{}: {}", c.reason, c.message) }
 }
 
-/// A condition that is not True: a person's turn, or not yet.
+/// The verdict for a condition that is not True: manual action, or more waiting.
 pub fn not_yet(site: &Site, c: Option<&Condition>) -> Verdict {
     let Some(c) = c else {
         return Verdict::Waiting("the operator has not reconciled this site yet".to_owned());
@@ -105,7 +105,7 @@ fn redundancy(site: &Site) -> Verdict {
         );
     }
     let c = condition(cluster, ConditionType::FullyReplicated);
-    // What is said before any request is taken up.
+    // These are reported before any request is processed.
     if let Some(c) = c.filter(|c| c.reason == "SiteRoleUnset" || c.reason == "NotObserved") {
         return not_yet(site, Some(c));
     }
@@ -248,7 +248,7 @@ mod tests {
             |rest| evaluate(&with(&asked, "FullyReplicated", "True", "Verified", rest), Goal::Redundancy);
         assert!(matches!(evaluated(old), Verdict::Waiting(_)));
         assert!(matches!(evaluated(seen), Verdict::Reached(_)));
-        // Nothing is recorded of a request there, ever.
+        // No request is ever recorded in that case.
         let unset = with(&asked, "FullyReplicated", "Unknown", "SiteRoleUnset", json!({}));
         assert!(matches!(evaluate(&unset, Goal::Redundancy), Verdict::Act(_)));
     }

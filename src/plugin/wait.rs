@@ -14,21 +14,21 @@ use crate::style::{Style, span};
 use crate::verdict::{Verdict, evaluate};
 use crate::{Failure, code, print};
 
-/// Between two looks.
+/// The interval between polls.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// A bad end must stand this long: what is in status may still be about the request before.
+/// A failure must persist this long, because the status may still refer to the previous request.
 const FAILURE_GRACE: Duration = Duration::from_secs(8);
-/// So long an API server that does not answer is borne where no `--timeout` says how long.
+/// How long an API server outage is tolerated without `--timeout`.
 const MAX_OUTAGE: Duration = Duration::from_secs(120);
 
-/// What ends a wait well or badly, and when.
+/// The goal and limits of a wait.
 #[derive(Debug, Clone, Copy)]
 pub struct WaitOptions {
     /// What is waited for.
     pub goal: Goal,
-    /// Longest wait; absent: no end.
+    /// The longest wait; `None` is unlimited.
     pub timeout: Option<Duration>,
-    /// A person's turn is no end.
+    /// Keep waiting when manual action is needed.
     pub keep_waiting: bool,
 }
 
@@ -66,7 +66,7 @@ pub async fn run(
     }
 }
 
-/// One look: shows it, and answers the end, if it is one.
+/// Polls once and shows the state. Returns the result if the wait is over.
 fn poll(
     watch: &mut Watch,
     screen: &mut Screen,
@@ -87,7 +87,7 @@ fn poll(
             {
                 watch.refill.observe(status, &report(&site.cluster, &site.nodes).nodes);
             }
-            // What may be the end is said once, by the end itself.
+            // A message that may be final is printed only once, as the result.
             if !watch.may_end(&verdict) || screen.live {
                 let (style, live) = (screen.style, screen.live);
                 let picture = picture(&site, watch.options.goal, &verdict, style, live, Timestamp::now());
@@ -106,17 +106,17 @@ fn poll(
     }
 }
 
-/// What a wait remembers of its looks. Times are since its begin.
+/// The state of a wait between polls. Times are relative to its start.
 #[derive(Debug)]
 struct Watch {
     options: WaitOptions,
     /// When the API server last answered.
     answered: Option<Duration>,
-    /// A bad end, and since when it stands.
+    /// A failure, and when it was first seen.
     bad: Option<(Verdict, Duration)>,
-    /// It was said that the API server is away.
+    /// Whether the current API server outage was reported.
     unavailable: bool,
-    /// What the last look said.
+    /// The message of the last poll.
     last: String,
     refill: Refill,
 }
@@ -133,7 +133,7 @@ impl Watch {
         }
     }
 
-    /// Whether a verdict ends the wait, now or when it stands for long enough.
+    /// Whether a verdict ends the wait, now or if it persists.
     const fn may_end(&self, verdict: &Verdict) -> bool {
         match verdict {
             Verdict::Reached(_) | Verdict::Nothing(_) => true,
@@ -142,7 +142,7 @@ impl Watch {
         }
     }
 
-    /// A look that was answered; the end, if it is one.
+    /// Records a successful poll. Returns the result if the wait is over.
     fn answered(&mut self, name: &str, verdict: Verdict, now: Duration) -> Option<Result<String, Failure>> {
         self.answered = Some(now);
         verdict.message().clone_into(&mut self.last);
@@ -164,10 +164,10 @@ impl Watch {
         end
     }
 
-    /// A look that failed; the end, if it is one.
+    /// Records a failed poll. Returns the result if the wait is over.
     ///
-    /// An object or a definition that is not there does not come by waiting; an API server does, and who gave a time
-    /// has said how long that may take. The first look ends at once: it shows a wrong address.
+    /// A missing object or CRD ends the wait. An unavailable API server is retried, until `--timeout` if that is set. A failure
+    /// of the first poll ends the wait at once, because it suggests a wrong address.
     fn failed(&mut self, failure: Failure, now: Duration) -> Option<Result<String, Failure>> {
         let since = self.answered.map(|at| now.saturating_sub(at));
         let until_the_timeout = failure.unavailable && self.options.timeout.is_some();
@@ -178,7 +178,7 @@ impl Watch {
         None
     }
 
-    /// That the API server went away, where that was not said yet.
+    /// The message about an API server outage, unless it was already reported.
     fn outage_notice(&mut self, failure: &Failure) -> Option<String> {
         if std::mem::replace(&mut self.unavailable, true) {
             return None;
@@ -190,12 +190,12 @@ impl Watch {
         Some(format!("the API server is unavailable ({}); retrying {until}", failure.what))
     }
 
-    /// That the API server is back, where it was said that it is away.
+    /// The message that a reported outage has ended.
     fn recovery_notice(&mut self) -> Option<String> {
         std::mem::take(&mut self.unavailable).then(|| "the API server is back".to_owned())
     }
 
-    /// The end by `--timeout`.
+    /// The failure when `--timeout` expires.
     fn out_of_time(&self, name: &str, now: Duration) -> Option<Result<String, Failure>> {
         self.options.timeout.filter(|timeout| now >= *timeout)?;
         let waited = span(i64::try_from(now.as_secs()).unwrap_or(i64::MAX));
@@ -203,7 +203,7 @@ impl Watch {
         Some(Err(Failure::with(code::TIMEOUT, what)))
     }
 
-    /// Until the next look.
+    /// The delay until the next poll.
     fn pause(&self, now: Duration) -> Duration {
         self.options.timeout.map_or(POLL_INTERVAL, |timeout| timeout.saturating_sub(now).min(POLL_INTERVAL))
     }
@@ -303,7 +303,7 @@ mod tests {
         assert_eq!(reached.unwrap().unwrap(), "site: m\n");
     }
 
-    /// Its line is on standard output, or behind `error:`; a log that has both would say it twice.
+    /// The result is printed on standard output or after `error:`, so a combined log would show it twice.
     #[test]
     fn a_line_that_may_be_the_last_is_left_to_the_end() {
         let (ends, waits) = (watch(None, false), watch(None, true));

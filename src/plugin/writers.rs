@@ -4,7 +4,7 @@ use holdfast_crds::names::{FIELD_MANAGER, HAND_FIELD_MANAGER, is_taken_over_by_f
 use holdfast_crds::v1beta2::GarageCluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 
-/// Who applies an annotation from a manifest, and will set it again after its removal by hand.
+/// The field manager that applies an annotation from a manifest, and would restore it after a manual removal.
 pub fn applied_by<'c>(cluster: &'c GarageCluster, key: &str) -> Option<&'c str> {
     let field = format!("f:{key}");
     let has = |entry: &ManagedFieldsEntry| {

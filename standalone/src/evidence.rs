@@ -18,25 +18,25 @@ use crate::{Failure, code};
 
 pub use crate::compat::Said;
 
-/// The shape of the file. Another one is not read.
+/// The version of the file format. Other versions are rejected.
 const FORMAT: u32 = 1;
 
 /// What the file holds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Record {
-    /// Its shape.
+    /// The version of the file format.
     pub format: u32,
     /// The proof that was asked for last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
-    /// The nodes that are asked at an address of their own, by that address as it was given.
+    /// The nodes that are queried directly, with their addresses as given.
     #[serde(default)]
     pub asked: BTreeMap<NodeId, String>,
-    /// The run of each, as it was seen last.
+    /// The last observed run of each node.
     #[serde(default)]
     pub runs: BTreeMap<NodeId, Run>,
-    /// What was said last.
+    /// The last reported condition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub said: Option<StoredCondition>,
     /// The proof, as a GarageCluster has it in `status.redundancy`.
@@ -53,7 +53,7 @@ pub struct Record {
     pub(crate) speeds: BTreeMap<NodeId, Refill>,
 }
 
-/// The condition `FullyReplicated`, as it was said last.
+/// The last reported `FullyReplicated` condition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StoredCondition {
@@ -63,12 +63,12 @@ pub struct StoredCondition {
     pub reason: String,
     /// Its message.
     pub message: String,
-    /// Since when its status is that.
+    /// When its status last changed.
     pub since: Time,
 }
 
 impl StoredCondition {
-    /// What is said now; its time is kept while its status stays the same.
+    /// The new condition. It keeps the transition time if the status is unchanged.
     pub fn next(before: Option<&Self>, condition: &Condition, now: Time) -> Self {
         let status = condition.status.as_str().to_owned();
         let since = before.filter(|stored| stored.status == status).map_or(now, |stored| stored.since);
@@ -80,7 +80,7 @@ impl StoredCondition {
         }
     }
 
-    /// For the next look.
+    /// The input for the next reconciliation.
     pub fn previous(&self) -> PreviousCondition {
         PreviousCondition {
             status: self.status.clone(),
@@ -97,8 +97,8 @@ impl Record {
         Self { format: FORMAT, ..Self::default() }
     }
 
-    /// Whether it is about a cluster with these storage nodes: one of them was asked or proven then. A cluster whose nodes were
-    /// all replaced meanwhile is another one, of which nothing is proven.
+    /// Whether the record belongs to a cluster with these storage nodes: at least one was queried or proven. If all nodes were
+    /// replaced, it counts as a different, unproven cluster.
     pub fn is_about(&self, storage: impl IntoIterator<Item = NodeId>) -> bool {
         let of_proof = self.redundancy.iter().flat_map(|r| r.nodes.iter().map(|node| node.node_id));
         let known: Vec<NodeId> = self.asked.keys().copied().chain(of_proof).collect();
@@ -108,7 +108,7 @@ impl Record {
     /// Reads a file; `None` where there is none.
     ///
     /// # Errors
-    /// That it cannot be read, or is no such file.
+    /// If the file is unreadable or is not a state file.
     pub fn read(path: &Path) -> Result<Option<Self>, Failure> {
         let text = match fs::read(path) {
             Ok(text) => text,
@@ -125,10 +125,10 @@ impl Record {
     }
 }
 
-/// Where the file of a cluster is if nobody names one: by its storage nodes, so that each cluster has its own.
+/// The default path of the state file. It derives from the storage nodes, so that each cluster has its own.
 ///
 /// # Errors
-/// That no folder for it is known.
+/// If no state directory is known.
 pub fn place(storage: &[NodeId], variable: impl Fn(&str) -> Option<String>) -> Result<PathBuf, Failure> {
     let set = |name: &str| variable(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     // What systemd makes for a unit with StateDirectory=.
@@ -154,7 +154,7 @@ fn earlier(folder: &Path, storage: &[NodeId]) -> Option<PathBuf> {
     files.max_by_key(|path| fs::metadata(path).and_then(|file| file.modified()).ok())
 }
 
-/// The file of a cluster, while nobody else writes it.
+/// A cluster's state file, with an exclusive lock.
 #[derive(Debug)]
 pub struct Store {
     path: PathBuf,
@@ -163,10 +163,10 @@ pub struct Store {
 }
 
 impl Store {
-    /// Takes the file for this process, and reads it.
+    /// Locks and reads the file.
     ///
     /// # Errors
-    /// That another process has it, or that it cannot be read or made.
+    /// If another process holds the lock, or the file cannot be read or created.
     pub fn open(path: &Path) -> Result<(Self, Option<Record>), Failure> {
         let failed = |error: &dyn std::fmt::Display| {
             Failure::error(format!(
@@ -177,7 +177,7 @@ impl Store {
         if let Some(folder) = path.parent() {
             fs::create_dir_all(folder).map_err(|error| failed(&error))?;
         }
-        // Beside it: the file itself is replaced with every write.
+        // The lock is a separate file, because each write replaces the state file.
         let beside = path.with_extension("lock");
         let lock = File::options().create(true).truncate(false).read(true).write(true).open(&beside);
         let mut lock = lock.map_err(|error| failed(&error))?;
@@ -208,10 +208,10 @@ impl Store {
         &self.path
     }
 
-    /// Replaces the file in one step, and returns when it is on the disk.
+    /// Replaces the file atomically, and syncs it to disk.
     ///
     /// # Errors
-    /// That it could not be written: then the one before still stands.
+    /// If the write fails. The previous file then remains.
     pub fn write(&self, record: &Record) -> Result<(), Failure> {
         let next = self.path.with_extension("next");
         let written = serde_json::to_vec_pretty(record).map_err(io::Error::other).and_then(|text| {
@@ -285,7 +285,7 @@ mod tests {
         let path = folder.path().join("state.json");
         let (store, _) = Store::open(&path).unwrap();
         store.write(&record(1)).unwrap();
-        // What a full disk does to a file, a folder in its place does too.
+        // A directory at that path makes the write fail, as a full disk would.
         fs::create_dir(path.with_extension("next")).unwrap();
         let failure = store.write(&record(2)).unwrap_err();
         assert!(failure.what.contains("--state"), "{}", failure.what);

@@ -3,7 +3,7 @@
 //! They use the operator's proof, [`holdfast_reconciler::proof`], with other inputs and other storage. Each step of a proof has
 //! four parts:
 //!
-//! 1. Observe which node answers at each address, what Garage reports, and whether a process restarted (`look`, `run`).
+//! 1. Observe which node answers at each address, what Garage reports, and whether a process restarted (`observation`, `run`).
 //! 2. Decide with `proof::step`. The queried nodes take the place of the GarageNodes (`session`).
 //! 3. Save the result before any action. A state file takes the place of the status (`evidence`).
 //! 4. Start at most one repair (`session`).
@@ -42,7 +42,7 @@ use crate::style::Style;
 
 pub use crate::compat::look;
 
-/// How a command ends when it does not end well.
+/// The error of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     /// One line: what, where, what to do.
@@ -72,7 +72,7 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
-/// `verify`, with these waiting times: a released program has the product's own.
+/// `verify`. Released programs pass the operator's default timings.
 pub fn verify(args: &cli::Verify, timings: &Timings) -> ExitCode {
     finish(async {
         let mut screen = Screen::new();
@@ -162,7 +162,7 @@ fn finish(command: impl Future<Output = Result<(), Failure>>) -> ExitCode {
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            // Without words everything was said already.
+            // An empty message means that the result was already printed.
             if !failure.what.is_empty() {
                 eprintln!("error: {}", failure.what);
             }
@@ -177,7 +177,7 @@ fn json(value: &impl serde::Serialize) -> Result<String, Failure> {
         .map_err(|error| Failure::error(format!("the answer could not be written as JSON: {error}")))
 }
 
-/// Prints; a reader that closed the pipe had enough.
+/// Prints to standard output. A closed pipe is not an error.
 fn print(text: &str) -> Result<(), Failure> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {

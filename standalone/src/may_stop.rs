@@ -54,7 +54,7 @@ pub struct Answer {
 /// Checks once, or with `--wait` until the answer is yes.
 ///
 /// # Errors
-/// That nobody knows such a node, or that Garage did not answer.
+/// If the node is unknown, or Garage does not answer.
 pub async fn run(
     args: &MayStop,
     timings: &Timings,
@@ -144,7 +144,7 @@ async fn check(
     }
 }
 
-/// Which node somebody means.
+/// Resolves the node that the user named.
 fn named(name: &str, observation: &Observation, core: &Core) -> Result<NodeId, Failure> {
     let ids = core.layout.roles.keys().chain(core.nodes.keys()).copied().collect::<BTreeSet<_>>();
     let called = |id: &NodeId| {

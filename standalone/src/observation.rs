@@ -16,25 +16,25 @@ use crate::backlog::Backlog;
 use crate::run;
 use crate::scopes::is_denied;
 
-/// A node that answered at an address of its own.
+/// A node that answered at its own address.
 #[derive(Debug, Clone)]
 pub struct ReachedNode {
     /// The address as it was given.
     pub given: Address,
-    /// Where that led.
+    /// The resolved endpoint.
     pub endpoint: Endpoint,
-    /// What it says of itself.
+    /// Its `GetNodeInfo`.
     pub info: NodeInfo,
 }
 
-/// Why an address has no node.
+/// Why no node could be queried at an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProbeError {
-    /// The name leads nowhere.
+    /// The name does not resolve.
     NoSuchName,
     /// It does not answer.
     Silent(Error),
-    /// It does not take the token.
+    /// It rejects the token.
     TokenRefused,
     /// It answers, but knows no Admin API v2: Garage 1, or something else.
     NotGarage2,
@@ -69,22 +69,22 @@ impl std::fmt::Display for ProbeError {
     }
 }
 
-/// What one look saw.
+/// One observation of the cluster.
 #[derive(Debug, Clone)]
 pub struct Observation {
-    /// Who answered for itself.
+    /// The nodes that answered at their own addresses.
     pub met: BTreeMap<NodeId, ReachedNode>,
     /// Addresses without a node.
     pub nobody: Vec<(Address, ProbeError)>,
-    /// What Garage says, through one of them that is believed.
+    /// The cluster's state, as reported by a trusted node.
     pub garage: GarageView,
     /// Marks of the processes whose metrics page could be read.
     pub marks: BTreeMap<NodeId, String>,
     /// What these pages say about the resync queues.
     pub backlogs: BTreeMap<NodeId, Backlog>,
-    /// Garage's replication factor, where a page told it.
+    /// Garage's replication factor, if a metrics page reported it.
     pub factor: Option<u32>,
-    /// What the clocks of the nodes' machines showed, in the middle of them.
+    /// The median of the nodes' clocks.
     pub clock: Option<Timestamp>,
     /// When the observation began.
     pub(crate) begun: (Instant, Time),
@@ -105,8 +105,8 @@ impl Observation {
     }
 }
 
-/// Looks once. `known` is the highest layout version on record; `listed`: what is decided now rests on each node's own list of
-/// blocks in error (O20).
+/// Observes the cluster once. `known` is the highest recorded layout version. Set `listed` if the decision depends on each
+/// node's own list of block errors (O20).
 pub async fn observe_once(
     http: &Http,
     access: &Access,
@@ -137,7 +137,7 @@ pub async fn observe_once(
         match (answer, expected) {
             (Ok((one, clock)), _) if expected.is_none_or(|id| id == one.info.node_id) => {
                 clocks.extend(clock);
-                // By two addresses or two families of them it is still one node.
+                // A node may answer at several addresses, or over both IPv4 and IPv6.
                 met.entry(one.info.node_id).or_insert(one);
             }
             (Err(why), None) => nobody.push((given.clone(), why)),
@@ -145,7 +145,7 @@ pub async fn observe_once(
             _ => {}
         }
     }
-    // A name that led to a node at one of its places is somebody.
+    // A name counts as reached if a node answered at any of its addresses.
     nobody.retain(|(address, _)| !met.values().any(|one: &ReachedNode| one.given == *address));
     nobody.dedup_by(|a, b| a.0 == b.0);
     clocks.sort_unstable();
@@ -159,7 +159,7 @@ pub async fn observe_once(
     if endpoints.is_empty() {
         garage.core = Err(NotObserved { what: "any of the addresses".to_owned() });
     }
-    // After everything else was read: a process that still has its mark was there all the time.
+    // Read last: a process that still has its mark ran throughout the observation.
     let pages =
         join_all(met.iter().map(|(id, one)| async move { (*id, one, page(http, access, one).await) })).await;
     let mut marks = BTreeMap::new();
@@ -185,7 +185,7 @@ pub async fn observe_once(
             (Some(mark), _) => {
                 marks.insert(id, mark);
             }
-            // Whoever does not tell which run it is was not asked whom it sees: nothing rests on this look.
+            // If a node's run is unknown, discard its view of its peers, so that no decision relies on this observation.
             (None, Some(views)) => {
                 views.insert(id, Err(Silence::Failed));
             }
@@ -195,7 +195,7 @@ pub async fn observe_once(
     Observation { met, nobody, garage, marks, backlogs, factor, clock, begun, closed, reopened }
 }
 
-/// A look on which a command's answer rests: once more where somebody answered and the rest came too late, as from machines
+/// An observation for a command's answer. It is retried if a node answered but the cluster's state did not arrive in time, as
 /// under load.
 pub async fn observe_with_retries(http: &Http, access: &Access, listed: bool) -> Observation {
     let mut seen = observe_once(http, access, None, listed).await;
@@ -208,7 +208,7 @@ pub async fn observe_with_retries(http: &Http, access: &Access, listed: bool) ->
     seen
 }
 
-/// Asks who answers at one place of an address, and for its clock.
+/// Reads the identity and the clock of the node at one resolved address.
 pub(crate) async fn probe(
     http: &Http,
     access: &Access,
@@ -269,7 +269,7 @@ async fn page<'a>(
         match client.metrics_page(Some(token)).await {
             Ok(page) if run::mark(&page).is_some() => return Ok((page, token)),
             Ok(_) => {
-                // A refusal is counted like an answer, and the next page tells whether it was.
+                // Garage counts a rejected call too. The next page shows whether the mark was set.
                 let _ = client.first_worker().await;
                 return Ok((client.metrics_page(Some(token)).await?, token));
             }

@@ -18,13 +18,13 @@ const FAMILY: &str = "api_admin_request_duration_";
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Run {
-    /// What tells it from others.
+    /// The value that distinguishes it from other runs.
     pub mark: String,
     /// When it was seen first: its start was no later.
     pub since: Time,
 }
 
-/// The mark on a metrics page (P31); `None` where nobody left one in this process.
+/// The mark on a metrics page (P31); `None` if this process has not been marked.
 pub fn mark(page: &str) -> Option<String> {
     let value = |kind: &str| {
         page.lines().find_map(|line| {
@@ -41,7 +41,7 @@ pub fn replication_factor(page: &str) -> Option<u32> {
     page.lines().find_map(|line| line.strip_prefix("garage_replication_factor ")?.trim().parse().ok())
 }
 
-/// Keeps what was seen of each node. Another mark is another run, which began now at the latest.
+/// Records each node's run. A different mark means a new run, which started no later than now.
 pub fn remember(runs: &mut BTreeMap<NodeId, Run>, seen: &BTreeMap<NodeId, String>, now: Time) {
     for (id, mark) in seen {
         if runs.get(id).is_none_or(|run| run.mark != *mark) {
@@ -70,7 +70,7 @@ mod tests {
         assert_eq!((replication_factor(PAGE), replication_factor("")), (Some(3), None));
     }
 
-    /// A page of Garage 2.5.0, on which nobody has left one.
+    /// A page of an unmarked Garage 2.5.0.
     #[test]
     fn a_recorded_page_has_no_mark() {
         let page = include_str!("../../tests/fixtures/garage/2.5.0/metrics-peer-frozen-then-dead.txt");

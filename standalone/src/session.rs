@@ -21,12 +21,12 @@ use crate::{Failure, code, discovery, fetched, run};
 
 pub use crate::compat::Passed;
 
-/// A proof at work.
+/// A proof in progress.
 #[derive(Debug)]
 pub struct Session {
-    /// How to ask Garage.
+    /// The HTTP client.
     pub http: Http,
-    /// Where, and with which tokens.
+    /// The addresses and tokens.
     pub access: Access,
     /// Waiting times.
     pub settings: Settings,
@@ -34,20 +34,20 @@ pub struct Session {
     pub store: Store,
     /// What it holds.
     pub record: Record,
-    /// The clock as it stood at the last look.
+    /// The clock at the last observation.
     pub clock: Clock,
     /// The code of `--accept-metadata-loss`. It is never stored.
     pub accepted_loss: Option<String>,
 }
 
-/// What a pass came to.
+/// The result of one reconciliation.
 #[derive(Debug)]
 pub struct Reconciled {
-    /// What it saw.
+    /// The observation.
     pub look: Observation,
-    /// What it says.
+    /// The resulting condition.
     pub condition: Condition,
-    /// A repair was asked for: the next pass sees soon what became of it.
+    /// A repair was requested, so the next reconciliation should follow soon.
     pub acted: bool,
 }
 
@@ -75,14 +75,14 @@ impl Session {
         Ok(Self { http, access, settings, store, record, clock: Clock::default(), accepted_loss: None })
     }
 
-    /// Changes the record, and saves it before it counts.
+    /// Changes the record. The change takes effect only once it is saved.
     pub(crate) fn update(&mut self, change: impl FnOnce(&mut Record)) -> Result<(), Failure> {
         let mut next = self.record.clone();
         change(&mut next);
         self.keep(next)
     }
 
-    /// Looks, and decides nothing: the nodes are to be known for some seconds first.
+    /// Observes without deciding, because the nodes must first be known for some seconds.
     pub async fn meet(&mut self) {
         let (now, moment) = (Timestamp::now(), Instant::now());
         let observation = observe_once(&self.http, &self.access, known(&self.record), false).await;
@@ -90,10 +90,10 @@ impl Session {
         remember(&mut self.record, &observation, Time::new(Timestamp::now()));
     }
 
-    /// One pass.
+    /// Observes, decides, saves and acts once.
     ///
     /// # Errors
-    /// That the file could not be written: then nothing was launched.
+    /// If the state file cannot be written. No repair is launched then.
     pub async fn reconcile(&mut self) -> Result<Reconciled, Failure> {
         let (now, moment) = (Timestamp::now(), Instant::now());
         let listed =
@@ -127,7 +127,7 @@ impl Session {
         Ok(Reconciled { look: observation, condition, acted })
     }
 
-    /// Writes what changed. Only then does it count.
+    /// Saves a changed record before it takes effect.
     fn keep(&mut self, next: Record) -> Result<(), Failure> {
         if next != self.record {
             self.store.write(&next)?;
@@ -163,12 +163,12 @@ fn no_storage_condition() -> Condition {
     }
 }
 
-/// The highest layout version on record: a node that answers from an older one is not believed.
+/// The highest recorded layout version. A node that reports an older one is not trusted.
 fn known(record: &Record) -> Option<LayoutVersion> {
     record.redundancy.as_ref()?.verification.as_ref()?.layout_version
 }
 
-/// Why nothing may be counted by this machine's clock in this look. The nodes' own clocks vouch for it.
+/// Why this machine's clock cannot be trusted in this observation. It is checked against the nodes' clocks.
 pub fn doubt(
     clock: &mut Clock,
     moment: Instant,
@@ -185,7 +185,7 @@ pub fn doubt(
     })
 }
 
-/// Keeps who is asked where, and which run of it answered.
+/// Records the address and the run of each queried node.
 pub fn remember(record: &mut Record, observation: &Observation, now: Time) {
     record.asked.extend(observation.met.iter().map(|(id, met)| (*id, met.given.to_string())));
     run::remember(&mut record.runs, &observation.marks, now);
@@ -198,7 +198,7 @@ pub fn remember(record: &mut Record, observation: &Observation, now: Time) {
     }
 }
 
-/// What the proof needs to know that Kubernetes tells elsewhere (P30, P31).
+/// The proof's inputs that the operator would get from Kubernetes (P30, P31).
 pub fn site(
     record: &Record,
     observation: &Observation,
@@ -234,7 +234,7 @@ pub fn site(
     }
 }
 
-/// A node with which no proof can end.
+/// A node that prevents any proof from completing.
 fn unsuitable(record: &Record, observation: &Observation) -> Option<Busy> {
     let core = observation.garage.core.as_ref().ok()?;
     let met = judge::storage_nodes(core).filter_map(|id| Some((id, observation.met.get(&id)?)));
@@ -257,12 +257,12 @@ fn unsuitable(record: &Record, observation: &Observation) -> Option<Busy> {
     Some(Busy { what, moves_data: false })
 }
 
-/// Whether a node was first seen, or started anew, so short a time ago that it does not count as up yet.
+/// Whether a node was first seen or restarted too recently to count as up.
 pub fn is_young(record: &Record, timings: &Timings, now: Time) -> bool {
     record.runs.values().any(|run| now.seconds_since(run.since) <= timings.settled_start)
 }
 
-/// Whether a proof was begun and has an end before it.
+/// Whether a proof has started and not finished.
 pub fn is_unfinished(record: &Record) -> bool {
     let phase = record.redundancy.as_ref().and_then(|r| r.verification.as_ref()).map(|v| v.phase);
     record.request.is_some() && phase.is_some_and(|phase| phase.is_active() || phase == Phase::Partial)

@@ -35,7 +35,7 @@ impl Speed {
     /// One step after an observation. `expected` says that the node lacks blocks that may not be queued yet.
     ///
     /// # Errors
-    /// That the state file could not be written. A failed call only slows the refill, and is repeated in the next step.
+    /// If the state file cannot be written. A failed call only slows the refill, and is repeated in the next step.
     pub(crate) async fn step(
         &mut self,
         session: &mut Session,

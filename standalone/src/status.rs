@@ -33,14 +33,14 @@ use crate::{Failure, backlog, causes, cli, speed};
 pub struct Overview {
     /// Version of its layout.
     pub layout_version: u64,
-    /// Garage's replication factor, where a node tells it.
+    /// Garage's replication factor, if a node reports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replication_factor: Option<u32>,
     /// Its nodes.
     pub nodes: Vec<Node>,
-    /// What was looked at, and whether it is as it should be.
+    /// The checks and their results.
     pub checks: Vec<Check>,
-    /// What the last proof is worth now.
+    /// The validity of the last proof.
     pub proof: Proof,
 }
 
@@ -63,7 +63,7 @@ pub struct Node {
     pub capacity: Option<u64>,
     /// Whether the others see it up.
     pub up: bool,
-    /// Whether it was asked at an address of its own.
+    /// Whether it was queried directly.
     pub asked: bool,
     /// Bytes available under `data_dir`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -71,7 +71,7 @@ pub struct Node {
     /// Bytes available under `metadata_dir`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata_available: Option<u64>,
-    /// Blocks in its resync queue, those included that are looked at later.
+    /// Blocks in its resync queue, including those scheduled for later.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resync_queue_length: Option<i64>,
     /// What its tables have to hash and to insert.
@@ -80,39 +80,39 @@ pub struct Node {
     /// Blocks that it lacks and could not fetch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing_blocks: Option<u64>,
-    /// Its Garage.
+    /// Its Garage version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
 }
 
-/// One thing that was looked at.
+/// The result of one check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Check {
     /// Its name, for programs. Several failures may share one.
     pub name: &'static str,
-    /// It is as it should be.
+    /// Whether it passed.
     pub ok: bool,
-    /// In words.
+    /// The message.
     pub what: String,
 }
 
-/// What a proof is worth.
+/// The validity of a proof.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Proof {
-    /// It stands.
+    /// Whether it is still valid.
     pub stands: bool,
     /// When a proof last succeeded, whether or not it is still valid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verified_at: Option<Time>,
-    /// In words.
+    /// The message.
     pub what: String,
 }
 
-/// Looks once.
+/// Observes the cluster once.
 ///
 /// # Errors
-/// That no node answers, or which file cannot be read.
+/// If no node answers, or a file cannot be read.
 pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) -> Result<Overview, Failure> {
     let mut access = Access::find(&args.flags, &variable)?;
     let http = access.http()?;
@@ -122,7 +122,7 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
     let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
     let path = args.flags.state.clone().map_or_else(|| place(&storage, &variable), Ok);
     let path = path.as_deref().map_err(|failure| failure.what.as_str());
-    // Without a place for it there was no proof either.
+    // Without a state directory, there is no saved proof.
     let record = path.map_or(Ok(None), Record::read)?;
     let record = record.filter(|record| record.is_about(storage.iter().copied()));
     if let Some(record) = &record {
@@ -163,7 +163,7 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
     })
 }
 
-/// What the evidence says together with this look: as the next pass of a proof would, and nothing is launched or written.
+/// Evaluates the saved proof against this observation, as the next reconciliation would. Launches and writes nothing.
 fn evaluate_proof(
     record: Option<Record>,
     observation: &Observation,
@@ -385,12 +385,12 @@ pub(crate) fn checks(
 }
 
 impl Overview {
-    /// Whether everything that was looked at is as it should be.
+    /// Whether all checks passed.
     pub fn is_well(&self) -> bool {
         self.checks.iter().all(|check| check.ok)
     }
 
-    /// For people.
+    /// The human-readable output.
     pub fn text(&self, style: Style) -> String {
         let mut out = format!("layout {}", self.layout_version);
         if let Some(factor) = self.replication_factor {

@@ -28,9 +28,9 @@ use crate::session::{Reconciled, Session, has_launched, is_unfinished, is_young}
 use crate::style::span;
 use crate::{Failure, code, fetched};
 
-/// A bad end must stand this long.
+/// A failure must persist this long.
 const FAILURE_GRACE: Duration = Duration::from_secs(8);
-/// So long a cluster that does not answer is borne where no `--timeout` says how long.
+/// How long an unavailable cluster is tolerated without `--timeout`.
 const MAX_OUTAGE: Duration = Duration::from_secs(120);
 
 /// How a proof ended, for programs.
@@ -41,7 +41,7 @@ pub struct Outcome {
     pub proven: bool,
     /// The reason, as the condition `FullyReplicated` has it on Kubernetes.
     pub reason: &'static str,
-    /// In words.
+    /// The message.
     pub message: String,
     /// No block scan of this proof began before this time.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -64,16 +64,16 @@ impl Outcome {
     }
 }
 
-/// What a pass means for whoever waits.
+/// What a reconciliation means for the command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Verdict {
     Proven,
     Waiting,
-    /// An end that is none of the wished ones, with its exit code.
+    /// A failure, with its exit code.
     Ends(u8),
 }
 
-/// Proves; the outcome, or why there is none. The exit code of a failure is its own.
+/// Runs a proof. Returns the outcome, or a failure with its exit code.
 ///
 /// # Errors
 /// Whatever ends it without a proof.
@@ -130,7 +130,7 @@ pub(crate) struct ProofOptions {
     pub begun: Instant,
     pub timeout: Option<Duration>,
     pub keep_waiting: bool,
-    /// How long a bad end must last.
+    /// How long a failure must persist.
     pub failure_grace: Duration,
 }
 
@@ -154,7 +154,7 @@ pub(crate) async fn prove(
             "The unfinished proof made no progress for more than a day, so it starts again.".to_owned(),
         ));
     }
-    // A node counts as up some seconds after its start, and nobody knows when that was.
+    // A node counts as up some seconds after its start, whose time is unknown.
     while is_young(&session.record, timings, Time::new(Timestamp::now())) {
         screen.show(format!(
             "observing the nodes for {} s before the proof starts\n",
@@ -277,7 +277,7 @@ fn verdict_of(condition: &Condition, record: &Record, keep_waiting: bool) -> Ver
     }
     match condition.reason {
         Reason::Partial if phase == Some(Phase::Verified) => Verdict::Ends(code::UNASKED),
-        // Who is down is waited for; a repair that failed three times is not tried again by itself.
+        // A node that is down is waited for. A repair that failed three times is not retried automatically.
         Reason::Partial if has_only_failures(record) && !keep_waiting => Verdict::Ends(code::ACT),
         Reason::NotVerified => Verdict::Ends(code::NOTHING),
         Reason::Stalled | Reason::MetadataMayBeLost if !keep_waiting => Verdict::Ends(code::ACT),
@@ -310,7 +310,7 @@ fn outcome(session: &Session, reconciled: &Reconciled) -> Outcome {
     }
 }
 
-/// The storage nodes with the names that a person knows them by.
+/// The storage nodes with their display names.
 pub fn table(record: &Record, observation: &Observation, silent: bool) -> Vec<Node> {
     let names = names(record, observation);
     let name = |id: &NodeId| names.get(id).cloned();

@@ -8,9 +8,9 @@ pub const USAGE: u8 = 2;
 pub const ACT: u8 = 3;
 /// Time ran out.
 pub const TIMEOUT: u8 = 4;
-/// Nothing to wait for: nobody asked.
+/// Nothing to wait for, because nothing was requested.
 pub const NOTHING: u8 = 5;
-/// A storage node was not asked, so that nothing is proven.
+/// A storage node was not queried, so nothing is proven.
 pub const UNASKED: u8 = 6;
-/// Ctrl-C, as a shell has it.
+/// Ctrl-C, by the shell's convention.
 pub const INTERRUPTED: u8 = 130;

@@ -18,7 +18,7 @@ pub struct Node {
     /// `pool/kubernetes-node`, or the GarageNode's name where it is of no pool.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
-    /// Its place in the proof.
+    /// Its state in the proof.
     pub state: State,
     /// Share of its two turns that is done; absent where there is no proof.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -26,7 +26,7 @@ pub struct Node {
     /// Whether Garage sees it up, by its GarageNode.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connected: Option<bool>,
-    /// Whether it answered in the last pass.
+    /// Whether it answered in the last reconciliation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed: Option<bool>,
     /// Blocks in its resync queue.
@@ -38,10 +38,10 @@ pub struct Node {
     /// Blocks with resync errors.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub block_errors: Option<i32>,
-    /// Garage's own words for the running repair.
+    /// Garage's progress text for the running repair.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repair: Option<String>,
-    /// Why it is put off.
+    /// Why it is deferred.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deferred: Option<DeferReason>,
     /// When it is tried again.
@@ -49,7 +49,7 @@ pub struct Node {
     pub retry_after: Option<Time>,
 }
 
-/// Where a node stands in the proof.
+/// A node's state in the proof.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub enum State {
     /// Both turns are done.
@@ -60,17 +60,17 @@ pub enum State {
     Blocks,
     /// The pause after its blocks turn.
     Pause,
-    /// Its turn comes.
+    /// It is waiting for its turn.
     Waiting,
-    /// Its turn is put off.
+    /// Its turn is deferred.
     Deferred,
     /// Another site's.
     Remote,
-    /// Nobody asks it at an address of its own, so that it is no part of the proof.
+    /// It is not queried directly, so the proof does not cover it.
     NotAsked,
     /// It has no role in the layout.
     NoRole,
-    /// No proof runs or stands.
+    /// No proof is running or valid.
     Unproven,
 }
 
@@ -102,7 +102,7 @@ impl State {
     }
 }
 
-/// A node that somebody named: by its GarageNode, or by an address.
+/// A node that is named by its GarageNode or by an address.
 #[derive(Debug, Clone)]
 pub struct Member {
     /// Its identity, where it is known.
@@ -115,8 +115,8 @@ pub struct Member {
     pub in_layout: bool,
 }
 
-/// Storage nodes as the proof left them, and members without a role; by name, then by identity. `silent`: Garage did not
-/// answer in the last pass.
+/// The proof's storage nodes and the members without a role, sorted by name and then identity. `silent` means that Garage did
+/// not answer in the last reconciliation.
 pub fn nodes(redundancy: Option<&Redundancy>, members: &[Member], silent: bool) -> Vec<Node> {
     let of = |id: &NodeId| members.iter().find(|m| m.id == Some(*id));
     let verification = redundancy.and_then(|r| r.verification.as_ref());
@@ -173,7 +173,7 @@ pub fn nodes(redundancy: Option<&Redundancy>, members: &[Member], silent: bool) 
     out
 }
 
-/// A node's place, and the share of its two turns that is done: one half each.
+/// A node's state and progress. Each of its two turns counts for half.
 fn place(v: &Verification, id: &NodeId, deferred: bool, repair: Option<&str>) -> (State, Option<u8>) {
     if deferred {
         return (State::Deferred, None);
@@ -196,7 +196,7 @@ fn place(v: &Verification, id: &NodeId, deferred: bool, repair: Option<&str>) ->
     }
 }
 
-/// The share in Garage's words for a repair, such as `12.34%`.
+/// Parses Garage's progress text, such as `12.34%`.
 fn percent_in(text: &str) -> Option<u8> {
     let end = text.find('%')?;
     let start = text[..end].rfind(|c: char| !c.is_ascii_digit() && c != '.').map_or(0, |i| i + 1);
@@ -204,7 +204,7 @@ fn percent_in(text: &str) -> Option<u8> {
     whole.parse::<u8>().ok().map(|p| p.min(100))
 }
 
-/// One line a node.
+/// One line per node.
 pub fn node_table(nodes: &[Node], style: Style, now: Timestamp) -> String {
     let number = |n: Option<i64>| n.map_or_else(|| "?".to_owned(), |n| n.to_string());
     let mut rows = vec![
@@ -238,7 +238,7 @@ fn note(n: &Node, now: Timestamp) -> String {
         });
     }
     match n.observed {
-        // Why it is put off says it already.
+        // The reason for the deferral already says this.
         Some(false) if n.deferred.is_some() => {}
         Some(false) if has_counters(n) => notes.push("did not answer; counters are outdated".to_owned()),
         Some(false) => notes.push("did not answer".to_owned()),

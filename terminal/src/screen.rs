@@ -9,11 +9,11 @@ use jiff::Timestamp;
 use crate::nodes::{Node, node_table};
 use crate::style::{Style, span};
 
-/// Standard error, as it is written on.
+/// Progress output on standard error.
 pub struct Screen {
-    /// How text may be dressed.
+    /// The supported formatting.
     pub style: Style,
-    /// It is a terminal, on which a picture can be drawn over.
+    /// Whether it is a terminal, which can be redrawn.
     pub live: bool,
     lines: usize,
     last: String,
@@ -26,7 +26,7 @@ impl Default for Screen {
 }
 
 impl Screen {
-    /// As standard error is.
+    /// Detects what standard error supports.
     pub fn new() -> Self {
         let live = std::io::stderr().is_terminal();
         let style = Style::of_stdout();
@@ -34,11 +34,11 @@ impl Screen {
         Self { style, live, lines: 0, last: String::new() }
     }
 
-    /// Shows a picture in the place of the last one; where nothing can be drawn over, only one that differs.
+    /// Redraws the progress display. Without a terminal, prints it only if it changed.
     pub fn show(&mut self, text: String) {
         if self.live {
             self.clear();
-            // Cut at the edge: what is wrapped there takes more lines than are drawn over. The end is said whole.
+            // Disable line wrapping, because wrapped lines would not be erased. The final result is printed in full.
             eprint!("\x1b[?7l{text}\x1b[?7h");
             self.lines = text.lines().count();
         } else if text != self.last {
@@ -48,7 +48,7 @@ impl Screen {
         let _ = std::io::stderr().flush();
     }
 
-    /// A line that stays.
+    /// Prints a permanent line.
     pub fn say(&mut self, line: Option<String>) {
         if let Some(line) = line {
             self.clear();
@@ -56,7 +56,7 @@ impl Screen {
         }
     }
 
-    /// Takes the picture off the terminal.
+    /// Erases the progress display.
     pub fn clear(&mut self) {
         if self.live && self.lines > 0 {
             eprint!("\x1b[{}A\x1b[J", self.lines);
@@ -65,7 +65,7 @@ impl Screen {
     }
 }
 
-/// Where a proof stands: the title, its phase and since when, and the nodes.
+/// The progress display of a proof: its title, phase, time in that phase, and nodes.
 pub fn picture(
     title: &str,
     phase: Option<(Phase, Option<Time>)>,
@@ -83,7 +83,7 @@ pub fn picture(
         text.push_str(&node_table(nodes, style, now));
         return text;
     }
-    // Counters change in every pass: for a log the share of each node is enough.
+    // Counters change in every reconciliation, so a log gets only each node's percentage.
     let shares: Vec<String> = nodes
         .iter()
         .filter_map(|n| {

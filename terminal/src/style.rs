@@ -5,7 +5,7 @@ use std::io::IsTerminal as _;
 use anstyle::AnsiColor;
 use holdfast_crds::explain::Urgency;
 
-/// How text may be dressed.
+/// The formatting that an output supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Style {
     /// Escape sequences for colour.
@@ -18,7 +18,7 @@ impl Style {
     /// Nothing but text.
     pub const PLAIN: Self = Self { colour: false, bars: false };
 
-    /// What standard output takes: nothing but text unless it is a terminal. `NO_COLOR` keeps the bars.
+    /// The style of standard output: plain unless it is a terminal. `NO_COLOR` keeps the bars.
     pub fn of_stdout() -> Self {
         let set = |name| std::env::var_os(name).filter(|v| !v.is_empty());
         let terminal = std::io::stdout().is_terminal() && set("TERM").is_none_or(|t| t != "dumb");
@@ -37,7 +37,7 @@ impl Style {
         self.apply(style, text)
     }
 
-    /// Text that heads something.
+    /// A heading, in bold.
     pub fn heading(self, text: &str) -> String {
         self.apply(anstyle::Style::new().bold(), text)
     }
@@ -46,7 +46,7 @@ impl Style {
         if self.colour && !text.is_empty() { format!("{style}{text}{style:#}") } else { text.to_owned() }
     }
 
-    /// A share of 100, with a bar where one can be drawn.
+    /// A percentage, with a bar if bars are enabled.
     pub fn progress(self, percent: u8) -> String {
         const WIDTH: usize = 12;
         let percent = percent.min(100);

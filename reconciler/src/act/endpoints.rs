@@ -7,14 +7,14 @@ use holdfast_crds::ids::{LayoutVersion, NodeId};
 use super::{Action, CallFailure, GarageCalls, Outcome, Peer, Refusal, RepairKind};
 use crate::garage::{Client, Endpoint, Error, Http, Layout, Preview, StagedChange};
 
-/// Endpoints of one pass: where the running Pods' Admin APIs are, each with the token it takes.
+/// The Admin API addresses and tokens of the running Pods, for one reconciliation.
 pub struct Endpoints {
     http: Http,
     running: Vec<Endpoint>,
 }
 
 impl Endpoints {
-    /// The endpoints that the pass used to observe.
+    /// Takes the endpoints that the reconciliation observed.
     pub fn new(http: Http, running: Vec<Endpoint>) -> Self {
         Self { http, running }
     }
@@ -37,7 +37,7 @@ impl Endpoints {
         endpoint.map(|endpoint| self.client(endpoint)).ok_or_else(|| unreachable(at))
     }
 
-    /// The node's own endpoint, else any: Garage passes the call on.
+    /// The node's own endpoint, or else any other, which forwards the call.
     fn near(&self, node: NodeId) -> Result<Client, CallFailure> {
         self.at(Some(node)).or_else(|_| self.at(None))
     }

@@ -26,7 +26,7 @@ impl From<CallFailure> for Outcome {
     }
 }
 
-/// The calls that change something in Garage. `at: None` is the endpoint that the pass believed.
+/// The calls that change Garage. `at: None` is the endpoint that the reconciliation trusted.
 pub trait GarageCalls: Sync {
     /// `GetClusterLayout` on one node.
     fn layout(&self, at: Option<NodeId>) -> impl Future<Output = Result<Layout, CallFailure>> + Send;
@@ -115,7 +115,7 @@ async fn update<G: GarageCalls>(
     changes: &[StagedChange],
     staged: &[StagedChange],
 ) -> Outcome {
-    // A failure here is certain: nothing was sent that could change anything.
+    // After a failure here, the action was certainly not executed: no write has been sent.
     let Ok(before) = garage.layout(at).await else {
         return Outcome::NotExecuted(Refusal::Garage("the layout could not be read".to_owned()));
     };
@@ -158,7 +158,7 @@ async fn apply<G: GarageCalls>(
     if staged.is_empty() || !is_exactly_staged(&before, staged) {
         return refuse("the staged changes differ from the planned ones".to_owned());
     }
-    // What would come of it. A preview changes nothing, so that its failure is certain.
+    // A preview changes nothing, so after its failure the action was certainly not executed.
     match garage.preview_layout(at).await {
         Ok(Some(preview)) if roles_hold(&preview, staged) => {}
         Ok(Some(_)) => return refuse("the preview does not contain the staged roles".to_owned()),
@@ -197,7 +197,7 @@ mod tests {
         }
     }
 
-    /// One node's layout; `late` is staged by another hand between a read and the next call.
+    /// One node's layout. Another writer stages `late` between a read and the next call.
     struct Node {
         layout: Mutex<Layout>,
         late: Option<StagedChange>,

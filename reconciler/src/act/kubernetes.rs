@@ -31,7 +31,7 @@ fn dynamic(object: &Object) -> Result<DynamicObject, Outcome> {
     })
 }
 
-/// The stored object, except of a Secret: its content goes nowhere.
+/// Returns the stored object, unless it is a Secret.
 fn stored(kind: Kind, object: DynamicObject) -> Outcome {
     if kind == Kind::Secret {
         return Outcome::Executed(Answer::Done);
@@ -49,16 +49,16 @@ fn denied(target: &Target, why: &str) -> Outcome {
     })
 }
 
-/// What an error says about whether the write happened. The API server answers 4xx before it writes;
-/// after a 5xx or a broken connection nobody knows.
+/// Classifies an error by whether the write happened. The API server returns 4xx before it writes. After a 5xx or a broken
+/// connection, the outcome is unknown.
 fn failure(target: &Target, error: &Error) -> Outcome {
     match error {
         Error::Api(status) => match status.code {
-            // A webhook denies with any code it likes, also with those that mean a changed object.
+            // A webhook may deny with any code, including those that mean a conflict.
             400..=499 if status.message.starts_with("admission webhook") => denied(target, &status.message),
             409 => Outcome::NotExecuted(Refusal::Conflict(target.to_string())),
             404 => Outcome::NotExecuted(Refusal::NotFound(target.to_string())),
-            // A busy API server sheds load, and a login is renewed: the same request is taken a moment later.
+            // After load shedding or a renewal of credentials, the same request succeeds.
             401 | 408 | 429 => Outcome::NotExecuted(Refusal::Later(target.to_string())),
             // A failed `test` of a JSON patch is answered with 422 and no causes.
             422 if status.details.as_ref().is_none_or(|details| details.causes.is_empty()) => {
@@ -83,7 +83,7 @@ pub(super) async fn create(client: &Client, object: &Object) -> Outcome {
     };
     match api(client, &target).create(&post(), &body).await {
         Ok(made) => stored(target.kind, made),
-        // Somebody was faster, maybe we ourselves before a restart: the next pass compares it.
+        // Another writer created it, or the operator did before a restart. The next reconciliation compares it.
         Err(Error::Api(status)) if status.is_already_exists() => {
             Outcome::NotExecuted(Refusal::Conflict(target.to_string()))
         }
@@ -219,7 +219,7 @@ mod tests {
 
     use super::*;
 
-    /// A busy API server was told as one that refuses the configuration.
+    /// A busy API server must not be reported as rejecting the configuration.
     #[test]
     fn a_transient_error_is_not_reported_as_a_rejection() {
         let target = Target::namespaced(Kind::ConfigMap, "objects", "site-a");

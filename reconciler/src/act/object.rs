@@ -9,7 +9,7 @@ use json_patch::{
 use kube::api::ApiResource;
 use serde_json::Value;
 
-/// The kinds that this product writes.
+/// The kinds that the operator writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
     /// `garage.rajsingh.info/v1beta2`.
@@ -161,7 +161,7 @@ impl Object {
         Self { kind, value: Value::Object(whole) }
     }
 
-    /// Its name and place.
+    /// Its kind, namespace and name.
     pub fn target(&self) -> Target {
         let field = |name: &str| self.value["metadata"][name].as_str().map(str::to_owned);
         Target { kind: self.kind, namespace: field("namespace"), name: field("name").unwrap_or_default() }
@@ -183,8 +183,7 @@ pub fn pointer<'a>(segments: impl IntoIterator<Item = &'a str>) -> PointerBuf {
     PointerBuf::from_tokens(segments)
 }
 
-/// Builds a JSON patch step by step; what a decision rests on is stated with `test` (a patch that
-/// lost a race then fails as a whole).
+/// Builds a JSON patch. Preconditions are `test` operations, so a patch that loses a race fails as a whole.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PatchBuilder(Vec<PatchOperation>);
 

@@ -6,7 +6,7 @@ use tracing::field::Empty;
 use super::{Action, Outcome};
 use crate::SPANS;
 
-/// Begins the span of one write to Kubernetes; none for what goes to Garage, whose calls have their own.
+/// Starts the span of a Kubernetes write. Calls to Garage have their own spans.
 pub(super) fn write(action: &Action) -> Span {
     let (verb, kind) = match action {
         Action::Create(object) => ("create", object.kind),
@@ -37,7 +37,7 @@ pub(super) fn write(action: &Action) -> Span {
     )
 }
 
-/// Says what became of a write, in the words of `garage_holdfast_actions_total`.
+/// Records the outcome, with the label values of `garage_holdfast_actions_total`.
 pub(super) fn done(span: &Span, outcome: &Outcome) {
     let word = match outcome {
         Outcome::Executed(_) => "executed",

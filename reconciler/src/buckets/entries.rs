@@ -1,7 +1,7 @@
-//! The bucket or key that each entry of a spec stands for (B6).
+//! The bucket or key that each entry of a spec refers to (B6).
 //!
-//! An entry that cannot be resolved stands for what it stood for before. A new one stands for what the same edit removed,
-//! because that is how a rename looks until the renamed object exists.
+//! An entry that cannot be resolved keeps its previous targets. A new one refers to what the same edit removed, because that is
+//! how a rename appears until the renamed object exists.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +31,7 @@ pub(super) struct Entry {
     /// The alias, for an entry of `localAliases`.
     pub local_alias: Option<String>,
     pub state: State,
-    /// The IDs that it stands for. `None` until the status has been consulted.
+    /// The IDs that it refers to. `None` until the status has been consulted.
     ids: Option<Vec<String>>,
     /// The GarageBucket through which another namespace reaches the bucket.
     object: Option<Name>,
@@ -73,7 +73,7 @@ pub(super) fn key_of(stored: &Resolution) -> Option<Name> {
     Some(Name::new(namespace, name))
 }
 
-/// Fills in the entries that are not resolved. Without any `stored`, a new one stands for what is `recorded` or `suspected`.
+/// Fills in the unresolved entries. Without any `stored`, a new one refers to what is `recorded` or `suspected`.
 fn follow(entries: &mut [Entry], stored: &[Resolution], recorded: &[String], suspected: &[String]) {
     if entries.iter().all(|entry| entry.ids.is_some()) {
         return;

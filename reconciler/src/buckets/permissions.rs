@@ -47,7 +47,7 @@ pub(super) fn may_keep(key: &GarageKey, id: &str, directory: &Directory, now: Ti
 pub(super) struct Declared {
     /// What it asks for.
     granted: Permissions,
-    /// What is not revoked: that, and what an entry may stand for.
+    /// What is not revoked: that, and what an entry may refer to.
     kept: Permissions,
 }
 

@@ -8,7 +8,7 @@ use holdfast_crds::ids::{LayoutVersion, NodeId};
 
 use super::secret::Secret;
 
-/// What clients asked of a node's S3 API.
+/// Statistics of a node's S3 requests.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Requests {
     /// Requests that were answered.
@@ -75,7 +75,7 @@ pub struct NodeState {
     pub version: Option<String>,
     /// Seconds since it was last heard; `None` for the answering node or when never.
     pub last_seen_secs_ago: Option<u64>,
-    /// File system under `data_dir`. Absent is unknown, and unknown is not room.
+    /// The file system of `data_dir`. `None` means unknown, which must not count as free space.
     pub data_partition: Option<Partition>,
     /// File system under `metadata_dir`.
     pub metadata_partition: Option<Partition>,
@@ -142,7 +142,7 @@ pub enum ZoneRedundancy {
 /// A staged role change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StagedChange {
-    /// Whom it concerns.
+    /// The affected node.
     pub id: NodeId,
     /// The new role; `None` removes it.
     pub role: Option<Role>,
@@ -207,7 +207,7 @@ pub struct Worker {
     pub consecutive_errors: u64,
     /// Seconds since its last error, where it had one. The text is not kept: it may hold anything.
     pub last_error_secs_ago: Option<u64>,
-    /// Garage's own words, e.g. `12.50%`.
+    /// Garage's progress text, such as `12.50%`.
     pub progress: Option<String>,
     /// Its queue, where it has one.
     pub queue_length: Option<u64>,
@@ -232,7 +232,7 @@ pub enum WorkerState {
     Unknown,
 }
 
-/// A node's blocks in error (O21). A disk that dies lists a million, so they are counted, and only some are kept.
+/// A node's block errors (O21). A failing disk can cause a million, so all are counted and only some are kept.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BlockErrors {
     /// Blocks that it needs and lacks.
@@ -241,20 +241,20 @@ pub struct BlockErrors {
     pub deletions: u64,
     /// The first of those that are missing, at most [`BlockErrors::KEPT`], in Garage's order: it is the same on every node.
     pub some: Vec<BlockError>,
-    /// The node's own list was read. Else its resync workers have counted them.
+    /// Whether the node's list was read. Otherwise the count comes from its resync workers.
     pub listed: bool,
 }
 
 impl BlockErrors {
-    /// So many are kept of a node.
+    /// The number of block errors kept per node.
     pub const KEPT: usize = 1000;
 
-    /// By the count of its resync workers, which does not tell those apart that wait to be deleted.
+    /// From the resync workers' count, which includes blocks that only await deletion.
     pub const fn counted(missing: u64) -> Self {
         Self { missing, deletions: 0, some: Vec::new(), listed: false }
     }
 
-    /// Adds one of its list.
+    /// Adds an entry of the node's list.
     pub fn add(&mut self, block: BlockError) {
         if !block.is_missing() {
             self.deletions += 1;
@@ -291,8 +291,8 @@ pub struct BlockError {
 }
 
 impl BlockError {
-    /// The node needs the block and lacks it. One without references only waits to be deleted, for which Garage asks every node
-    /// that may need it, those that are away too (G15).
+    /// Whether the node needs the block and lacks it. A block without references only awaits deletion, for which Garage asks
+    /// every node that may need it, including those that are down (G15).
     pub const fn is_missing(&self) -> bool {
         self.refcount > 0
     }
@@ -317,7 +317,7 @@ pub fn same_role(a: &Role, b: &Role) -> bool {
     a.zone == b.zone && a.capacity == b.capacity && sorted(a) == sorted(b)
 }
 
-/// Where one Garage process's Admin API listens, and what it lets in. Each Pod keeps the tokens that it started with.
+/// The Admin API address and tokens of one Garage process. Each Pod keeps the tokens that it started with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
     /// Address of the running Pod, and the admin port.

@@ -8,7 +8,7 @@ pub enum Error {
     /// No connection was made: certainly not executed.
     #[error("could not connect")]
     Refused,
-    /// No whole answer within the deadline. What was asked may still be done later (80 s later was seen).
+    /// No complete response within the deadline. The request may still be executed; a delay of 80 s has been observed.
     #[error("no answer in time")]
     Timeout,
     /// The connection ended within the call. What was asked may have been done.
@@ -22,7 +22,7 @@ pub enum Error {
         /// Garage's own error code.
         kind: StatusKind,
     },
-    /// An answer that cannot be read whole: no JSON, a key missing or contradicting another, or too long.
+    /// A response that is not JSON, lacks a key, contradicts itself or is too long.
     #[error("sent a response that cannot be read")]
     Malformed,
     /// The asked endpoint answered, the node that it was asked about did not.
@@ -118,7 +118,7 @@ impl Error {
     }
 }
 
-/// A silence in words that never change.
+/// A fixed phrase for why a node did not answer.
 pub const fn silence_phrase(silence: Silence) -> &'static str {
     match silence {
         Silence::NotConnected => "not connected",

@@ -7,9 +7,8 @@ use holdfast_crds::ids::NodeId;
 
 use super::answers::Requests;
 
-/// Families that count a call which did not succeed: not delivered, answered with an error, not answered
-/// in time. A dead peer raises the first. A frozen one raises the last alone, as long as it is not
-/// noticed: seen on 2.5.0 and kept as a recorded page, so the first by itself would miss it.
+/// The metric families of failed calls: undelivered, answered with an error, and timed out. A dead peer raises the first. A
+/// frozen peer raises only the last until it is detected, as a recorded page of 2.5.0 shows.
 const FAILURES: [&str; 3] = ["rpc_netapp_error_counter", "rpc_garage_error_counter", "rpc_timeout_counter"];
 /// The RPC endpoint of table sync; the table's name follows.
 const TABLE_SYNC: &str = "garage_table/sync.rs/Rpc:";
@@ -57,7 +56,7 @@ impl FailedCalls {
     }
 }
 
-/// What clients asked of this node's S3 API since it started. A page without a line of it had none.
+/// The node's S3 requests since its start. A missing metric means none.
 pub fn requests(page: &str) -> Requests {
     let (mut answered, mut seconds, mut failed) = (0.0, 0.0, 0.0);
     for line in page.lines().filter(|line| line.starts_with("api_s3_")) {
@@ -73,7 +72,7 @@ pub fn requests(page: &str) -> Requests {
             failed += value;
         }
     }
-    // What is no number, or below zero, becomes zero.
+    // NaN and negative values become zero.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     let [answered, millis, failed] = [answered, seconds * 1000.0, failed].map(|value: f64| value as u64);
     Requests { answered, millis, failed }
@@ -90,7 +89,7 @@ pub fn fetched_blocks(page: &str) -> Option<u64> {
 pub struct ByPeer(BTreeMap<String, u64>);
 
 impl ByPeer {
-    /// Those to these peers, and those of which the page does not say to whom.
+    /// The failed calls to these peers, and those without a peer label.
     ///
     /// Garage keeps buckets and keys on gateways too, and syncs them every 10 s: one that is down fails all the time,
     /// and misses nothing that a proof is about.
@@ -101,7 +100,7 @@ impl ByPeer {
             .unwrap_or(u64::MAX)
     }
 
-    /// The one of these peers that most of them were to.
+    /// The one of these peers with the most failed calls.
     pub fn most(&self, peers: impl Iterator<Item = NodeId>) -> Option<NodeId> {
         let failed = |id: NodeId| Some((*self.0.get(&id.short())?, id));
         peers.filter_map(failed).filter(|(count, _)| *count > 0).max().map(|(_, id)| id)

@@ -20,7 +20,7 @@ fn index(version: &str) -> serde_json::Map<String, Value> {
     serde_json::from_str(&body(version, "index")).unwrap()
 }
 
-/// Reads a recorded body as its call is read; `None` for calls that the product does not make.
+/// Parses a recorded body as the client would; `None` for calls that the operator does not make.
 fn read(call: &str, body: &[u8]) -> Option<Result<(), Error>> {
     Some(match call {
         "GetClusterHealth" => wire::health(body).map(drop),
@@ -62,7 +62,7 @@ fn every_recorded_answer_of_both_versions_is_read_whole() {
                 assert!(wire::error_code(&body).is_some(), "{version}/{name}");
                 continue;
             }
-            // Two files are excerpts: the array of one node alone.
+            // Two files are excerpts with only one node's array.
             let excerpt = entry["note"].as_str().is_some_and(|n| n.starts_with("excerpt"));
             let result = if excerpt {
                 Some(wire::workers(std::str::from_utf8(&body).unwrap()).map(drop))
@@ -479,7 +479,7 @@ async fn the_metrics_page_gets_the_metrics_token_and_never_the_admin_token() {
     assert_eq!(error, Error::Status { code: 403, kind: StatusKind::AccessDenied });
 }
 
-/// Any JSON, with numbers and strings that hurt.
+/// Arbitrary JSON, including extreme numbers and strings.
 fn any_json() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),

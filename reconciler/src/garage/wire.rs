@@ -84,8 +84,8 @@ struct HealthAnswer {
     partitions_all_ok: u32,
 }
 
-/// `GetClusterHealth`. 2.0.0 says `storageNodesOk`, later releases `storageNodesUp`; neither, or both
-/// with different values, is no observation.
+/// `GetClusterHealth`. 2.0.0 reports `storageNodesOk`, later releases `storageNodesUp`. A response with neither, or with
+/// conflicting values, is malformed.
 pub fn health(body: &[u8]) -> Result<Health, Error> {
     let a: HealthAnswer = json(body)?;
     let storage_nodes_up = match (a.storage_nodes_up, a.storage_nodes_ok) {
@@ -293,7 +293,7 @@ pub fn preview(body: &[u8]) -> Result<Result<Layout, String>, Error> {
 pub enum RoleChangeBody<'a> {
     /// Assigns.
     Assign {
-        /// Whom.
+        /// The node.
         id: NodeId,
         /// Zone.
         zone: &'a str,
@@ -304,7 +304,7 @@ pub enum RoleChangeBody<'a> {
     },
     /// Removes.
     Remove {
-        /// Whom.
+        /// The node.
         id: NodeId,
         /// Always true; Garage refuses false.
         remove: bool,

@@ -75,7 +75,7 @@ impl Address {
         found.into_iter().flatten().flatten().take(if self.url.is_some() { 1 } else { usize::MAX }).collect()
     }
 
-    /// Whether a person who writes this means it.
+    /// Whether the user's text refers to this address.
     pub fn is_called(&self, name: &str) -> bool {
         self.host == name || self.to_string() == name
     }

@@ -39,7 +39,7 @@ impl Case {
 /// The value of `--old-identity`.
 ///
 /// # Errors
-/// How to write one.
+/// If it is invalid. The message shows the expected form.
 pub(crate) fn identity(text: &str) -> Result<String, String> {
     let is_valid = [16, 64].contains(&text.len()) && text.chars().all(|c| c.is_ascii_hexdigit());
     let why = "use all 64 hexadecimal digits of the identity, or the 16 that `garage-holdfast status` shows";

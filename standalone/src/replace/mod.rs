@@ -378,7 +378,7 @@ impl<'a> Job<'a> {
             failure_grace: FAILURE_GRACE,
         };
         let proven = verify::prove(&mut self.session, options, self.screen, after_each).await;
-        // While metadata may be lost, stopping a node for a new disk is the wrong way on.
+        // While metadata may be lost, do not advise stopping a node for a new disk.
         let is_loss =
             |outcome: &verify::Outcome| outcome.reason == FullyReplicatedReason::MetadataMayBeLost.as_str();
         let outcome = proven.map_err(|(failure, outcome)| match case {

@@ -30,7 +30,7 @@ pub(super) struct Target {
 /// Finds the process and the cluster.
 ///
 /// # Errors
-/// That nobody answers there, with the manual steps, or that the process belongs to another cluster.
+/// If nothing answers there (the message lists the manual steps), or the process belongs to another cluster.
 pub(super) async fn find(
     args: &Replace,
     variable: impl Fn(&str) -> Option<String>,

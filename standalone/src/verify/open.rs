@@ -144,10 +144,10 @@ pub(crate) fn refuse_operated(core: &Core, ignore: bool, instead: &str) -> Resul
     ))
 }
 
-/// Garage's answer, or why there is none, by the addresses.
+/// The cluster's state, or the error of each address.
 ///
 /// # Errors
-/// Who did not answer, and why.
+/// If Garage did not answer, with the addresses and causes.
 pub fn answered(observation: &Observation) -> Result<&Core, Failure> {
     if observation.met.is_empty() {
         let why: Vec<String> =
@@ -169,7 +169,7 @@ fn nothing_to_prove(storage: &[NodeId]) -> Option<&'static str> {
     }
 }
 
-/// An operator looks after this cluster: two that launch repairs would take each other's for their own.
+/// Detects a cluster that an operator manages. Two programs that launch repairs would mistake each other's for their own.
 pub fn operated(core: &Core) -> Option<String> {
     let mut storage = core.layout.roles.values().filter(|role| role.is_storage());
     let (name, namespace) = storage.find_map(|role| operator_of(&role.tags))?;
@@ -214,7 +214,7 @@ fn absent(observation: &Observation, core: &Core, access: &Access) -> Option<Str
 
 /// Why a new proof could not begin, in one sentence.
 fn unready(observation: &Observation, access: &Access, settings: &Settings) -> Option<String> {
-    // What the proof itself would say: nobody is young to it, and it has nothing that it could launch.
+    // Evaluate the proof's own preconditions, with no node counted as recently started and no repair to launch.
     let mut record = Record { request: Some("try".to_owned()), ..Record::new() };
     let now = Time::new(Timestamp::now());
     remember(&mut record, observation, now.plus_seconds(-settings.timings.settled_start - 60));
@@ -226,11 +226,11 @@ fn unready(observation: &Observation, access: &Access, settings: &Settings) -> O
         .map(|c| c.message)
 }
 
-/// A node tells of its disks up to 10 s after its start. They are looked at for longer than that before anything is launched, and
-/// what is still not known then is said then.
+/// A node reports its disks up to 10 s after its start. The proof observes for longer than that before it launches a repair,
+/// and then reports any that are still unknown.
 fn with_disks(garage: &GarageView) -> GarageView {
     let mut garage = garage.clone();
-    // They are judged against the state file once the proof runs, and would hide a precondition here.
+    // They are checked against the state file once the proof runs, and would hide a precondition here.
     garage.databases.clear();
     let enough = Partition { available: u64::MAX, total: u64::MAX };
     for node in garage.core.iter_mut().flat_map(|core| core.nodes.values_mut()) {

@@ -72,7 +72,7 @@ fn misconfigured(name: &Name, what: &str) -> Failure {
     Failure { is_waiting: false, ..Failure::cluster(format!("GarageCluster {name}: {what}")) }
 }
 
-/// The GarageCluster that a handle stands for.
+/// The GarageCluster that a handle refers to.
 fn sibling(handle: &GarageCluster) -> Option<&ConnectToClusterRef> {
     remote(handle).filter(|to| set(to.admin_api_endpoint.as_ref()).is_none())?.cluster_ref.as_ref()
 }

@@ -15,7 +15,7 @@ use crate::buckets::record::Record;
 use crate::buckets::{Failure, key};
 
 const RETRY: Duration = Duration::from_secs(10);
-/// Between two looks at a key whose deletion waits, or whose access ends with a recent move.
+/// The poll interval for a key whose deletion waits, or whose access ends with a recent move.
 const WAITING: Duration = Duration::from_secs(60);
 
 /// What a record needs.

@@ -76,7 +76,7 @@ pub(super) fn around_key(shared: &Shared, directory: &Directory, key: &GarageKey
     grants_of(shared, directory, key);
 }
 
-/// Wakes the objects of a cluster that may wait for a confirmation.
+/// Enqueues the objects of a cluster that may be waiting for a confirmation.
 pub(super) fn unconfirmed(shared: &Shared, cluster: &Name) {
     fn of<K: Indexed>(shared: &Shared, directory: &Directory, kind: Kind, cluster: &Name) {
         for (name, object) in K::of(directory).0 {
@@ -92,7 +92,7 @@ pub(super) fn unconfirmed(shared: &Shared, cluster: &Name) {
     });
 }
 
-/// Wakes whatever a grant may concern, after each change of who may refer to what.
+/// Enqueues the objects that a grant may affect, whenever the permitted references change.
 pub(super) async fn follow_access(shared: Arc<Shared>) -> &'static str {
     fn is_affected(object: &impl Referrer) -> bool {
         is_in_transit(object) || other_namespaces(object).next().is_some()

@@ -8,8 +8,7 @@ use holdfast_crds::ids::{LayoutVersion, NodeId};
 use super::Client;
 use crate::garage::{Error, Health, NodeState, wire};
 
-/// Answer of `ConnectClusterNodes` for one peer. A success says nothing while the peer counts as up
-/// (nothing is tried then).
+/// The result of `ConnectClusterNodes` for one peer. Garage reports success without trying if the peer already counts as up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Connected {
     /// Which peer.

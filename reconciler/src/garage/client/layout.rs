@@ -27,7 +27,7 @@ pub enum PreviewRefusal {
     Other,
 }
 
-/// Answer of `ClusterLayoutSkipDeadNodes`. Judge by the history, not by this.
+/// The response of `ClusterLayoutSkipDeadNodes`. Base decisions on the layout history instead.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SkippedDeadNodes {
     /// Nodes whose ack it moved: every layout node that the asked one sees down.
@@ -78,15 +78,15 @@ impl Client {
         })
     }
 
-    /// `ApplyClusterLayout`: makes `version` (current + 1) of everything staged, by whomever; answers with the
-    /// layout as it then is, whose roles must be checked. With nothing staged it makes a version too.
-    /// Refusals are HTTP 500, so after any error the layout is to be read again.
+    /// `ApplyClusterLayout`: creates `version` (current + 1) from the staged changes of all writers, even if there are none.
+    /// The caller must check the roles of the returned layout. Rejections are HTTP 500, so read the layout again after any
+    /// error.
     pub async fn apply_layout(&self, version: LayoutVersion) -> Result<Layout, Error> {
         wire::applied(&self.post("ApplyClusterLayout", Some(&json!({ "version": version }))).await?)
     }
 
-    /// `ClusterLayoutSkipDeadNodes`, always with `allowMissingData: false`: true would settle the history
-    /// without any copy, and cannot be said here.
+    /// `ClusterLayoutSkipDeadNodes`, always with `allowMissingData: false`. True would settle the history without any copy, so
+    /// it is not offered.
     pub async fn skip_dead_nodes(&self, version: LayoutVersion) -> Result<SkippedDeadNodes, Error> {
         let body = json!({ "version": version, "allowMissingData": false });
         let (ack, sync) = wire::skipped(&self.post("ClusterLayoutSkipDeadNodes", Some(&body)).await?)?;

@@ -30,7 +30,8 @@ pub(crate) use self::node::Snapshot;
 pub use self::transport::{Deadlines, Http};
 pub use super::wire::NodeInfo;
 
-/// How long a call waits for those before it to the same process: enough for the five of a pass, and all that one that hangs costs the others.
+/// How long a call waits for earlier calls to the same process. It covers the five calls of a reconciliation, and limits the
+/// delay that a hung call causes.
 pub(super) const MAX_QUEUE_WAIT: Duration = Duration::from_millis(250);
 
 /// Which nodes a call goes to.
@@ -109,8 +110,8 @@ impl Client {
         self.calls.load(Ordering::Relaxed)
     }
 
-    /// Counts a call, and lets it wait for the others of this client and its clones. Garage hashes the token of each on a thread that
-    /// also serves S3, so several at once leave a small node none for its clients (G52).
+    /// Counts a call, and queues it behind those of this client and its clones. Garage hashes each call's token on a thread
+    /// that also serves S3, so concurrent calls can starve the clients of a small node (G52).
     async fn wait_for_earlier_calls(&self) -> Option<MutexGuard<'_, ()>> {
         self.calls.fetch_add(1, Ordering::Relaxed);
         tokio::time::timeout(MAX_QUEUE_WAIT, self.in_flight.lock()).await.ok()

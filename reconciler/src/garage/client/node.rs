@@ -47,8 +47,8 @@ impl Client {
         Multi(wire::multi(&body, TableSizes::from_statistics)?).into_one(node)
     }
 
-    /// What its page `/metrics` says of this process's failed calls to other nodes, and of its clients' requests, since its start.
-    /// `token` is sent only where given: most sites leave the page open, and the admin token is not for it.
+    /// The process's failed calls to other nodes and its client requests since its start, from `/metrics`. `token` is sent only
+    /// if given: most sites leave the page open, and the admin token is not meant for it.
     pub async fn metrics(&self, token: Option<&Secret>) -> Result<(FailedCalls, Requests), Error> {
         let page = self.metrics_page(token).await?;
         Ok((FailedCalls::read(&page).ok_or(Error::Malformed)?, metrics::requests(&page)))
@@ -61,8 +61,7 @@ impl Client {
         String::from_utf8(body).map_err(|_| Error::Malformed)
     }
 
-    /// What the clock of its machine shows, in whole seconds: the date of an answer for which no token is needed. `None`
-    /// where the answer has none.
+    /// The machine's time in whole seconds, from the `Date` header of an unauthenticated request. `None` without that header.
     pub async fn clock(&self) -> Result<Option<Timestamp>, Error> {
         let request = self.http.inner.get(format!("{}/health", self.url));
         let answer = tokio::time::timeout(self.http.deadlines.read, self.http.execute(request)).await;
@@ -71,7 +70,7 @@ impl Client {
         Ok(date.and_then(|date| Some(rfc2822::parse(date).ok()?.timestamp())))
     }
 
-    /// `CreateMetadataSnapshot` on one node; answers when the copy is whole. A second one at a time is refused.
+    /// `CreateMetadataSnapshot` on one node. Returns when the snapshot is complete. Garage rejects a concurrent one.
     pub async fn snapshot_metadata(&self, node: NodeId) -> Result<(), Error> {
         match self.request_snapshot(node).await? {
             Snapshot::Complete => Ok(()),

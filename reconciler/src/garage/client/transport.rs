@@ -16,24 +16,24 @@ use crate::garage::tls::{self, CaError, Https};
 use crate::garage::{AdminUrl, Endpoint, Error, StatusKind, wire};
 use crate::spans;
 
-/// Longest answer that is kept, in bytes. `ListWorkers?node=*` has about 20 KB a node, a metrics page 100 KB
-/// a peer; 32 MiB is far above both at 256 nodes.
+/// The largest buffered response, in bytes. `ListWorkers?node=*` has about 20 KB per node, and a metrics page 100 KB per peer;
+/// 32 MiB covers both at 256 nodes.
 const MAX_BODY: usize = 32 << 20;
-/// Parts of an answer that wait to be read, where it is read while it comes.
+/// The number of chunks that are buffered while a response is streamed.
 const CHUNKS: usize = 16;
-/// Longest refusal that is read, in bytes. A longer one keeps its status and loses its code.
+/// The largest error response that is read, in bytes. A larger one keeps its HTTP status and loses Garage's error code.
 const MAX_ERROR_BODY: usize = 64 << 10;
 
-/// How long calls may take. A healthy Garage answers every one within 0.1 s, so that all of these
-/// leave room for a starved machine and still keep a black hole short.
+/// Time limits of calls. A healthy Garage responds within 0.1 s, so they allow for an overloaded machine and still detect an
+/// unresponsive one quickly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Deadlines {
-    /// Until a connection stands; one SYN may be lost (it is sent again after 1 s).
+    /// For establishing a connection. It allows for one lost SYN, which is resent after 1 s.
     pub connect: Duration,
     /// A whole call that reads.
     pub read: Duration,
-    /// A whole call that changes something. Longer, since a time-out here leaves unknown what happened, and
-    /// below the 10 s of an action.
+    /// For a whole call that writes. It is longer, because a timeout leaves the outcome unknown, but below the deadline of an
+    /// action.
     pub write: Duration,
 }
 
@@ -57,9 +57,8 @@ pub struct Http {
 }
 
 impl Http {
-    /// Prepares plain HTTP without proxies, without redirects (they would carry the token elsewhere) and
-    /// without kept connections: a Pod's address may be another Pod's a moment later, and on a connection
-    /// made for one call "refused" certainly means "not executed".
+    /// Creates an HTTP client without proxies, redirects or connection reuse. A redirect would send the token elsewhere. A
+    /// Pod's address may soon belong to another Pod, and only on a new connection does "refused" certainly mean "not executed".
     pub fn new(deadlines: Deadlines) -> Result<Self, Error> {
         let inner = reqwest::Client::builder()
             .no_proxy()
@@ -121,7 +120,7 @@ impl Http {
     }
 }
 
-/// The deadline is around everything, the last byte of the body included: an answer that drips in is no answer.
+/// The deadline includes reading the body, so a slow response times out too.
 pub(super) async fn with_deadline<T>(
     deadline: Duration,
     endpoint: &str,
@@ -144,7 +143,7 @@ pub(super) async fn read_body(mut response: reqwest::Response) -> Result<Vec<u8>
     Ok(body)
 }
 
-/// Reads an answer while it comes, on a thread that may wait, so that never more than some parts of it are in memory.
+/// Parses a response on a blocking thread as it arrives, so that only a few chunks are in memory.
 pub(super) async fn stream_body<T: Send + 'static>(
     mut response: reqwest::Response,
     read: impl FnOnce(BufReader<Chunks>) -> Result<T, Error> + Send + 'static,
@@ -153,7 +152,7 @@ pub(super) async fn stream_body<T: Send + 'static>(
     let chunks = Chunks { current: Cursor::default(), receiver };
     let reading = tokio::task::spawn_blocking(move || read(BufReader::new(chunks)));
     while let Some(chunk) = response.chunk().await.map_err(|e| transport_error(&e))? {
-        // Nobody reads any more: it has ended with an error, which says more.
+        // The parser has stopped, and its error is the one to report.
         if send.send(Vec::from(chunk)).await.is_err() {
             break;
         }
@@ -162,7 +161,7 @@ pub(super) async fn stream_body<T: Send + 'static>(
     reading.await.unwrap_or(Err(Error::Malformed))
 }
 
-/// What came of an answer, as something to read from. It ends where nothing more comes.
+/// A reader over the chunks of a response. It ends when the channel closes.
 pub(super) struct Chunks {
     current: Cursor<Vec<u8>>,
     receiver: mpsc::Receiver<Vec<u8>>,
@@ -219,7 +218,7 @@ fn status_kind(status: StatusCode, body: &[u8]) -> StatusKind {
     }
 }
 
-/// A connect that timed out is both to reqwest; that no connection stood is what counts.
+/// reqwest reports a connect timeout as both kinds of error. What matters is that no connection was established.
 fn transport_error(error: &reqwest::Error) -> Error {
     if error.is_connect() {
         Error::Refused

@@ -19,7 +19,7 @@ impl Client {
         wire::multi(&body, wire::workers).map(Multi)
     }
 
-    /// `ListBlockErrors`. It has no pages: a disk that dies makes it hundreds of megabytes long.
+    /// `ListBlockErrors`. It is not paginated, and a failing disk makes it hundreds of megabytes long.
     pub async fn list_block_errors(&self, nodes: Nodes) -> Result<Multi<BlockErrors>, Error> {
         let _guard = self.wait_for_earlier_calls().await;
         let url = format!("{}/v2/ListBlockErrors?node={nodes}", self.url);
@@ -37,8 +37,8 @@ impl Client {
         Multi(wire::multi(&body, wire::variables)?).into_one(node)
     }
 
-    /// `GetWorkerInfo` of the asked process' first worker. Nothing else asks for it, and that it was asked is all that
-    /// matters: the process counts its calls and the time that they took for as long as it lives.
+    /// `GetWorkerInfo` for the first worker of the queried process. Only the side effect matters: nothing else makes this call,
+    /// and the process keeps its count and duration until it restarts.
     pub async fn first_worker(&self) -> Result<(), Error> {
         let first = json!({ "id": 1 });
         let call = self.call(Method::POST, "GetWorkerInfo?node=self", Some(&first), self.http.deadlines.read);
@@ -54,7 +54,7 @@ impl Client {
         };
         let path = format!("LaunchRepairOperation?node={node}");
         let body = self.post(&path, Some(&json!({ "repairType": kind }))).await?;
-        // `null` in the success map says that it was accepted, and so would anything a later release puts there.
+        // Any value in the success map means that it was accepted. Current releases return `null`.
         Multi(wire::multi(&body, |_| Ok(()))?).into_one(node)
     }
 

@@ -19,8 +19,7 @@ struct MultiAnswer<V> {
     error: Entries<String>,
 }
 
-/// Reads a multi-node answer. What one node answered never costs another its answer: a value that cannot be
-/// read, and a node that stands in it twice, are that node's [`Silence::Failed`].
+/// Parses a multi-node response. A malformed value or a duplicate entry affects only that node, which gets [`Silence::Failed`].
 pub fn multi<T>(
     body: &[u8],
     read: impl Fn(&str) -> Result<T, Error>,
@@ -45,7 +44,7 @@ fn by_node<V, T>(
     let values = answer.success.0.into_iter().map(|(id, value)| (id, read(value).ok_or(Silence::Failed)));
     let errors = answer.error.0.into_iter().map(|(id, text)| (id, Err(silence(&text))));
     for (id, answer) in values.chain(errors) {
-        // A key that is no node ID names no node; whoever it was meant for is missing.
+        // An invalid node ID is ignored, so the intended node counts as missing.
         let Ok(id) = id.parse::<NodeId>() else { continue };
         answers.entry(id).and_modify(|seen| *seen = Err(Silence::Failed)).or_insert(answer);
     }
@@ -132,7 +131,7 @@ pub fn workers(value: &str) -> Result<Vec<Worker>, Error> {
 
 // ---- ListBlockErrors
 
-/// The blocks in error of each node, counted while the answer comes: a million take no more memory than a thousand.
+/// Counts each node's block errors while streaming, with bounded memory.
 pub fn block_errors(answer: impl Read) -> Result<BTreeMap<NodeId, Result<BlockErrors, Silence>>, Error> {
     let answer: MultiAnswer<Counted> = serde_json::from_reader(answer).map_err(|_| Error::Malformed)?;
     Ok(by_node(answer, |Counted(list)| list))
@@ -159,7 +158,7 @@ impl<'de> Deserialize<'de> for Counted {
                 }
                 Ok(Counted(errors))
             }
-            // Anything else is that node's trouble, and costs no other its answer.
+            // Any other value fails only this node.
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
                 while map.next_entry::<IgnoredAny, IgnoredAny>()?.is_some() {}
                 Ok(Counted(None))
@@ -212,7 +211,7 @@ fn block_error(entry: &str) -> Result<BlockError, Error> {
 
 // ---- GetNodeInfo, worker variables, launches
 
-/// What one node says of itself.
+/// A node's information about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeInfo {
     /// Its identity.

@@ -1,4 +1,4 @@
-//! Plain Garage processes on this machine, with directories as their disks. The `alone` suite uses them too.
+//! Plain Garage processes on this machine, with directories as their disks. The tests of the standalone commands use them too.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,17 +12,17 @@ use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_reconciler::garage::{Client, Deadlines, Http, Secret};
 use holdfast_reconciler::observe::{Role, StagedChange};
 
-/// What opens the Admin APIs here.
+/// The admin token of all nodes.
 pub const TOKEN: &str = "token-of-three-garages";
 /// Garage's `rpc_timeout` here, in seconds: a missing block shows after two of them.
 pub const RPC_TIMEOUT: u64 = 7;
-/// A start, on a loaded machine.
+/// The time limit of a start, on a loaded machine.
 const WITHIN: Duration = Duration::from_secs(60);
 
 /// Why there are none.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
 
-/// One node.
+/// Why the nodes could not be run.
 #[derive(Debug)]
 pub struct Garage {
     /// Its identity.
@@ -45,7 +45,7 @@ pub enum Disks {
     Both,
 }
 
-/// A cluster; it ends with this value.
+/// A cluster that is stopped on drop.
 #[derive(Debug)]
 pub struct Garages {
     /// Its nodes.
@@ -124,7 +124,7 @@ impl Garages {
         Ok(())
     }
 
-    /// Starts a node, and learns who it is.
+    /// Starts a node and reads its identity.
     pub async fn begin(&mut self, n: usize) -> Result<(), Error> {
         self.spawn(n)?;
         let client = self.client(n);
@@ -144,7 +144,7 @@ impl Garages {
         }
     }
 
-    /// Introduces everybody to everybody.
+    /// Connects all nodes to each other.
     pub async fn connect(&self) -> Result<(), Error> {
         let all: Vec<(NodeId, SocketAddr)> = self.nodes.iter().map(|node| (node.id, node.rpc)).collect();
         for n in 0..self.nodes.len() {
@@ -155,7 +155,7 @@ impl Garages {
         Ok(())
     }
 
-    /// Waits until each node says that all is well.
+    /// Waits until each node reports a healthy cluster.
     pub async fn wait_healthy(&self) -> Result<(), Error> {
         let begun = Instant::now();
         for n in 0..self.nodes.len() {
@@ -180,7 +180,7 @@ impl Garages {
 }
 
 impl Garage {
-    /// The process' number, while it runs.
+    /// The process ID, while it runs.
     pub fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(Child::id)
     }
@@ -254,8 +254,8 @@ impl Drop for Garage {
     }
 }
 
-/// An address of this machine that nobody else has, for each node: by this process and by turns. Ports that are free now may be
-/// taken by any connection a moment later.
+/// A unique local address for each node, from the process ID and a counter. A port that is free now could be taken by any
+/// connection a moment later.
 fn own_address() -> Ipv4Addr {
     static TURN: AtomicU8 = AtomicU8::new(1);
     let [_, _, high, low] = std::process::id().to_be_bytes();

@@ -198,7 +198,7 @@ fn command(words: &str, nodes: &str) {
     println!("$ garage-holdfast {words} --nodes {nodes}");
 }
 
-/// The environment of the commands: their token, and nothing of whoever runs this.
+/// The commands' environment: their token, and none of the user's variables.
 fn variable(name: &str) -> Option<String> {
     (name == "GARAGE_ADMIN_TOKEN").then(|| TOKEN.to_owned())
 }
