@@ -18,14 +18,14 @@ use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-/// Connections at once, of the file descriptors that the webhooks and the reconciler need too.
+/// The limit of concurrent connections. The webhooks and the reconciler need file descriptors too.
 const CONNECTIONS: usize = 1024;
-/// Of them from one address: the kubelet's probes must pass whoever holds on to the others.
-const OF_ONE_ADDRESS: usize = 16;
+/// The limit per address, so that one client cannot block the kubelet's probes.
+const CONNECTIONS_PER_ADDRESS: usize = 16;
 /// `Content-Type` of the OpenMetrics text.
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-/// For a connection, which has one request. A scrape takes milliseconds.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// The time limit of a connection, which serves one request. A scrape takes milliseconds.
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What the endpoints read.
 pub struct Observable {
@@ -49,16 +49,16 @@ pub async fn serve(
     let listener = holdfast_webhook::listen(listen).map_err(|e| {
         format!("cannot listen on {listen} for metrics ({e}); choose another --metrics-listen")
     })?;
-    let places = Places::new(CONNECTIONS, OF_ONE_ADDRESS);
-    shutdown.run_until_cancelled(accept(listener, app, &places, PATIENCE)).await;
+    let places = Places::new(CONNECTIONS, CONNECTIONS_PER_ADDRESS);
+    shutdown.run_until_cancelled(accept(listener, app, &places, CONNECTION_TIMEOUT)).await;
     Ok(())
 }
 
-/// Answers one request a connection, for ever.
-async fn accept(listener: TcpListener, app: Router, places: &Arc<Places>, patience: Duration) {
+/// Serves one request per connection, forever.
+async fn accept(listener: TcpListener, app: Router, places: &Arc<Places>, time_limit: Duration) {
     loop {
         let Ok((stream, peer)) = listener.accept().await else {
-            // One connection's trouble, or no more file descriptors: that passes.
+            // A failed connection or a lack of file descriptors is transient.
             tokio::time::sleep(Duration::from_millis(20)).await;
             continue;
         };
@@ -68,8 +68,8 @@ async fn accept(listener: TcpListener, app: Router, places: &Arc<Places>, patien
             let mut http = auto::Builder::new(TokioExecutor::new()).http1_only();
             http.http1().keep_alive(false);
             let connection = http.serve_connection(TokioIo::new(stream), service);
-            // How it ends is its client's business.
-            let _ = tokio::time::timeout(patience, connection).await;
+            // Connection errors concern only the client.
+            let _ = tokio::time::timeout(time_limit, connection).await;
             drop(place);
         });
     }
@@ -82,7 +82,7 @@ async fn readyz(State(observable): State<Arc<Observable>>) -> impl IntoResponse 
     }
 }
 
-/// The newer format for who asks for it. Everybody else gets the one that every collector reads.
+/// Serves OpenMetrics on request, and otherwise the Prometheus text format.
 async fn metrics(State(observable): State<Arc<Observable>>, headers: HeaderMap) -> impl IntoResponse {
     let mut text = String::new();
     let (format, written) = if takes_openmetrics(&headers) {
@@ -140,7 +140,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let app = Router::new().route("/metrics", get(metrics)).with_state(state);
-        let serving = tokio::spawn(async move { accept(listener, app, &Places::new(9, 9), PATIENCE).await });
+        let serving =
+            tokio::spawn(async move { accept(listener, app, &Places::new(9, 9), CONNECTION_TIMEOUT).await });
         // As Prometheus 3 asks.
         let prometheus = "application/openmetrics-text;version=1.0.0;escaping=allow-utf-8;q=0.5, \
             application/openmetrics-text;version=0.0.1;q=0.4,text/plain;version=1.0.0;q=0.3,*/*;q=0.1";
@@ -168,14 +169,14 @@ mod tests {
 
     /// A connection costs a file descriptor, which the webhooks and the reconciler need too.
     #[tokio::test]
-    async fn who_connects_and_says_nothing_is_cut_off_and_keeps_no_probe_out() {
+    async fn idle_connections_are_closed_and_do_not_block_probes() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let app = Router::new().route("/healthz", get(|| async { "ok\n" }));
         let serving = tokio::spawn(async move {
             accept(listener, app, &Places::new(5, 2), Duration::from_secs(3)).await;
         });
-        // More than there are places, from fewer addresses than could take them all.
+        // More connections than the limit, from too few addresses to exhaust it.
         let mut silent = Vec::new();
         for last in [2, 3] {
             for _ in 0..5 {

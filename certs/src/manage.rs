@@ -20,21 +20,21 @@ use crate::authority::Leaf;
 pub use crate::deadline::CALL_DEADLINE;
 use crate::deadline::deadline;
 use crate::inject::{self, Found, Places, Wanted};
-use crate::phase::{Policy, Step, decide};
+use crate::phase::{Policy, RotationStep, decide};
 use crate::serving::{Slot, certified_key, read_files};
 use crate::state::{ROTATE_ANNOTATION, State};
 use crate::watch::{Bundles, Changes};
 
-/// How often everything is looked at.
+/// The interval between reconciliations.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// How often while there is no certificate yet, or nobody trusts it.
+/// The interval while there is no certificate, or it is not trusted yet.
 const FIRST_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a starting replica waits for a place that is not there: Helm makes the
-/// ValidatingWebhookConfiguration last of all. Then it serves without; the leader injects when it comes.
-/// Also how long one that did not read the CA Secret lately waits where it is gone: several turns of one that did.
+/// How long a starting replica waits for a missing object; Helm creates the ValidatingWebhookConfiguration last. It then serves
+/// anyway, and the leader injects the bundle later. A replica without a recent copy of a deleted CA Secret also waits this
+/// long, which gives a replica with one several attempts to restore it.
 const ABSENT_FOR: Duration = Duration::from_secs(30);
 
-/// End of the served certificate in seconds since the epoch; 0 until there is one.
+/// The serving certificate's expiry in seconds since the epoch; 0 until there is one.
 #[derive(Debug, Clone, Default)]
 pub struct Expiry(Arc<AtomicI64>);
 
@@ -48,9 +48,8 @@ impl Expiry {
     }
 }
 
-/// Whether the API server was seen to trust this replica's certificate since it started: the last thing that
-/// readiness asks for. It is asked once; a replica that serves never becomes unready by a change of the
-/// bundle, which is for the leader to repair, and not for the replicas to leave the Service because of it.
+/// Whether the API server has trusted this replica's certificate since the start, which is the last condition for readiness. It
+/// never resets: the leader repairs a changed bundle, and replicas must not leave the Service because of one.
 #[derive(Debug, Clone, Default)]
 pub struct Trust(Arc<AtomicBool>);
 
@@ -62,7 +61,7 @@ impl Trust {
         (!self.is_given()).then_some(MISSING)
     }
 
-    /// For certificates whose bundle somebody else injects.
+    /// For certificates whose bundle is injected externally.
     pub fn of_others() -> Self {
         Self(Arc::new(AtomicBool::new(true)))
     }
@@ -76,68 +75,68 @@ impl Trust {
     }
 }
 
-/// Whether the API server trusts this replica, by what was found (before anything was written: what is
-/// written counts when it is read back) and how long the replica has been waiting.
+/// Whether the API server trusts this replica, given the bundles that were read and how long it has waited. A written bundle
+/// counts only once it is read back.
 fn is_trusted(found: Found, waited: Duration) -> bool {
     !found.differed && (!found.absent || waited >= ABSENT_FOR)
 }
 
-/// What a replica keeps between two looks. Losing it costs a leaf and some waiting.
+/// A replica's state between reconciliations. Losing it costs only a new leaf and some waiting.
 #[derive(Default)]
-struct Kept {
+struct ReplicaState {
     leaf: Option<Leaf>,
-    carried: Option<Carried>,
+    carried: Option<ConfirmedBundle>,
     /// When the leader last read the bundles, since the start.
     bundles_read: Duration,
     changes: Changes,
     /// What the Secret held when it was last read.
-    known: Option<Known>,
+    known: Option<CachedState>,
     /// When it was first found gone, since the start.
     gone: Option<Duration>,
 }
 
 /// A state that was read, and when.
-pub(crate) struct Known {
+pub(crate) struct CachedState {
     pub(crate) state: State,
     pub(crate) read: Timestamp,
 }
 
-impl Known {
-    /// Whether no CA can issue now that is not in it: between its publication and its first leaf the bundles spread.
+impl CachedState {
+    /// Whether it must contain the CA that issues now. A newer CA cannot issue before its bundle has propagated.
     pub(crate) fn is_fresh(&self, policy: &Policy, now: Timestamp) -> bool {
         now.as_second() - self.read.as_second() < policy.propagation
     }
 }
 
-/// A bundle that both places were found to carry.
+/// A bundle that was read back from both objects.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct Carried {
+pub(crate) struct ConfirmedBundle {
     pub(crate) bundle: String,
-    /// Since when, without a look in between that found something else.
+    /// Since when every read has found it.
     pub(crate) since: Timestamp,
 }
 
-/// What a look at `now` adds. A place that is not there holds no rotation up.
-pub(crate) fn carried(
-    before: Option<Carried>,
+/// Updates the confirmation with a read at `now`. A missing object does not block a rotation.
+pub(crate) fn confirm_bundle(
+    before: Option<ConfirmedBundle>,
     bundle: &str,
     found: Found,
     now: Timestamp,
-) -> Option<Carried> {
+) -> Option<ConfirmedBundle> {
     if found.differed {
         return None;
     }
     let same = before.filter(|carried| carried.bundle == bundle);
-    Some(same.unwrap_or_else(|| Carried { bundle: bundle.to_owned(), since: now }))
+    Some(same.unwrap_or_else(|| ConfirmedBundle { bundle: bundle.to_owned(), since: now }))
 }
 
-/// Whether a leaf is of the CA that issues now, and has time left.
-pub(crate) fn fits(leaf: &Leaf, state: &State, policy: &Policy, now: Timestamp) -> bool {
+/// Whether a leaf is from the current CA and not due for renewal.
+pub(crate) fn is_leaf_current(leaf: &Leaf, state: &State, policy: &Policy, now: Timestamp) -> bool {
     leaf.issuer_pem == state.current.cert_pem
         && leaf.not_after.as_second() - now.as_second() > policy.leaf_renew_before
 }
 
-/// An authority of our own.
+/// A CA that the operator manages.
 pub struct SelfSigned {
     /// Kubernetes.
     pub client: Client,
@@ -153,23 +152,25 @@ pub struct SelfSigned {
     pub policy: Policy,
     /// Where the certificate goes.
     pub slot: Slot,
-    /// Its end, for the metric.
+    /// Its expiry, for the metric.
     pub expiry: Expiry,
     /// Whether the API server trusts it.
     pub trust: Trust,
 }
 
 impl SelfSigned {
-    /// Runs for ever. `leads` says whether this replica may rotate and inject now. A failure is logged
-    /// and tried again: the certificate that is there goes on serving.
+    /// Runs forever. `leads` says whether this replica may rotate and inject now. Failures are logged and retried, and the
+    /// current certificate stays in use.
     pub async fn run(self, leads: impl Fn() -> bool + Send) {
-        let mut kept = Kept::default();
+        let mut kept = ReplicaState::default();
         let changes = kept.changes.clone();
         let started = tokio::time::Instant::now();
         let this = &self;
         let turns = async move {
             loop {
-                if let Err(error) = this.turn(&mut kept, leads(), Timestamp::now(), started.elapsed()).await {
+                if let Err(error) =
+                    this.reconcile(&mut kept, leads(), Timestamp::now(), started.elapsed()).await
+                {
                     tracing::warn!(%error, "certificates");
                 }
                 let first = kept.leaf.is_none() || !this.trust.is_given();
@@ -179,9 +180,9 @@ impl SelfSigned {
         tokio::join!(Box::pin(changes.watch(&self.client, &self.places)), Box::pin(turns));
     }
 
-    async fn turn(
+    async fn reconcile(
         &self,
-        kept: &mut Kept,
+        kept: &mut ReplicaState,
         leads: bool,
         now: Timestamp,
         elapsed: Duration,
@@ -189,7 +190,7 @@ impl SelfSigned {
         let api: Api<Secret> = Api::namespaced(self.client.clone(), &self.namespace);
         let what = "reading the CA Secret";
         let found = deadline(what, CALL_DEADLINE, api.get_opt(&self.secret)).await?;
-        if found.is_none() && self.waits(kept, elapsed).await? {
+        if found.is_none() && self.defers_recreation(kept, elapsed).await? {
             return Ok(());
         }
         let secret = match found {
@@ -198,7 +199,7 @@ impl SelfSigned {
         };
         kept.gone = None;
         let state = State::from_data(secret.data.as_ref().unwrap_or(&std::collections::BTreeMap::new()))?;
-        kept.known = Some(Known { state: state.clone(), read: now });
+        kept.known = Some(CachedState { state: state.clone(), read: now });
         self.serve(&mut kept.leaf, &state, now)?;
         let bundle = state.bundle();
         if !self.trust.is_given() {
@@ -220,29 +221,28 @@ impl SelfSigned {
             let before = kept.carried.take();
             let found = inject::ensure(&self.client, &self.places, Wanted::Exactly(&bundle)).await?;
             // The time after the read, however slow it was: another writer may have put the bundle in place meanwhile.
-            kept.carried = carried(before, &bundle, found, Timestamp::now());
+            kept.carried = confirm_bundle(before, &bundle, found, Timestamp::now());
             kept.bundles_read = elapsed;
         }
         let requested = secret.metadata.annotations.as_ref().and_then(|a| a.get(ROTATE_ANNOTATION)).cloned();
         let since = kept.carried.as_ref().map(|carried| carried.since);
         let step = decide(&state.facts(requested.as_deref(), since), &self.policy, now);
-        if step == Step::Wait {
+        if step == RotationStep::Wait {
             return Ok(());
         }
         let state = state.after(step, requested.as_deref(), &self.policy, now)?;
-        // With the resource version that was read: a rival's step is never overwritten.
+        // The resource version prevents overwriting another replica's step.
         let secret = Secret { data: Some(state.to_data()), ..secret };
         let what = "writing the CA Secret";
         deadline(what, CALL_DEADLINE, api.replace(&self.secret, &PostParams::default(), &secret)).await?;
-        kept.known = Some(Known { state: state.clone(), read: now });
+        kept.known = Some(CachedState { state: state.clone(), read: now });
         tracing::info!(?step, "certificate authority rotation");
         inject::ensure(&self.client, &self.places, Wanted::Exactly(&state.bundle())).await?;
         self.serve(&mut kept.leaf, &state, now)
     }
 
-    /// Whether to leave it to another replica to put the Secret back. Where a CA is trusted already, one that has read the
-    /// Secret later knows better.
-    async fn waits(&self, kept: &mut Kept, elapsed: Duration) -> Result<bool, Error> {
+    /// Whether to let another replica recreate the Secret. If a CA is already trusted, a replica may have a more recent copy.
+    async fn defers_recreation(&self, kept: &mut ReplicaState, elapsed: Duration) -> Result<bool, Error> {
         let gone = *kept.gone.get_or_insert(elapsed);
         let wait = match &kept.known {
             Some(known) if known.is_fresh(&self.policy, Timestamp::now()) => Duration::ZERO,
@@ -254,7 +254,7 @@ impl SelfSigned {
 
     /// Keeps a valid leaf of the current CA in the slot.
     fn serve(&self, leaf: &mut Option<Leaf>, state: &State, now: Timestamp) -> Result<(), Error> {
-        if leaf.as_ref().is_some_and(|leaf| fits(leaf, state, &self.policy, now)) {
+        if leaf.as_ref().is_some_and(|leaf| is_leaf_current(leaf, state, &self.policy, now)) {
             return Ok(());
         }
         let new = state.current.issue(&self.dns_names, now, self.policy.leaf_lifetime)?;
@@ -269,14 +269,14 @@ impl SelfSigned {
         Ok(())
     }
 
-    /// Whichever replica comes first makes it; the others read what it made.
+    /// The first replica creates the Secret, and the others read it.
     ///
-    /// One that was deleted comes back as it was `known`, with the request for a rotation: a new CA at once would issue
-    /// what nobody trusts yet.
+    /// A deleted Secret is restored from `known`, with a rotation request. A new CA would issue certificates that are not
+    /// trusted yet.
     async fn create(
         &self,
         api: &Api<Secret>,
-        known: Option<&Known>,
+        known: Option<&CachedState>,
         now: Timestamp,
     ) -> Result<Secret, Error> {
         let state =
@@ -304,14 +304,14 @@ impl SelfSigned {
     }
 }
 
-/// Certificates from files that somebody else renews (cert-manager): read again every few seconds,
-/// replaced when they changed, kept when the new ones do not fit.
+/// Certificate files that are renewed externally, as by cert-manager. They are read every few seconds, and invalid ones are
+/// ignored.
 pub struct Files {
     /// Folder with `tls.crt` and `tls.key`.
     pub dir: PathBuf,
     /// Where the certificate goes.
     pub slot: Slot,
-    /// Its end, for the metric.
+    /// Its expiry, for the metric.
     pub expiry: Expiry,
 }
 
@@ -320,13 +320,13 @@ impl Files {
     pub async fn run(self) {
         let mut served: Option<String> = None;
         loop {
-            self.look(&mut served).await;
+            self.reload(&mut served).await;
             tokio::time::sleep(if served.is_none() { FIRST_INTERVAL } else { INTERVAL }).await;
         }
     }
 
-    /// Serves what the files hold now; what cannot be used leaves the last one in its place.
-    async fn look(&self, served: &mut Option<String>) {
+    /// Loads the files. If they are unusable, the previous certificate stays in use.
+    async fn reload(&self, served: &mut Option<String>) {
         match read_files(&self.dir).await {
             Ok((certified, not_after, text)) if served.as_ref() != Some(&text) => {
                 self.slot.store(Some(Arc::new(certified)));
@@ -357,19 +357,19 @@ mod tests {
         let files = Files { dir: dir.path().to_owned(), slot: Slot::default(), expiry: Expiry::default() };
         let mut served = None;
 
-        files.look(&mut served).await;
+        files.reload(&mut served).await;
         assert!(files.slot.load().is_none());
         write("tls.crt", &old.cert_pem);
         write("tls.key", &old.key_pem);
-        files.look(&mut served).await;
+        files.reload(&mut served).await;
         let first = files.slot.load_full().unwrap();
         assert_eq!(files.expiry.seconds(), old.not_after.as_second());
 
         write("tls.crt", &new.cert_pem);
-        files.look(&mut served).await;
+        files.reload(&mut served).await;
         assert!(Arc::ptr_eq(&first, &files.slot.load_full().unwrap()), "the key does not fit it yet");
         write("tls.key", &new.key_pem);
-        files.look(&mut served).await;
+        files.reload(&mut served).await;
         assert_ne!(files.slot.load_full().unwrap().cert, first.cert);
         assert_eq!(files.expiry.seconds(), new.not_after.as_second());
     }

@@ -29,7 +29,7 @@ use crate::{Failure, code, print, proxy};
 
 /// Deadline of one call.
 const DEADLINE: Duration = Duration::from_secs(15);
-/// How often a site is judged that changes all the time.
+/// The number of attempts when a site keeps changing.
 const ATTEMPTS: u32 = 5;
 /// Nodes that are read at once.
 const CONCURRENCY: usize = 8;
@@ -43,7 +43,7 @@ pub struct Site {
     pub cluster: GarageCluster,
     /// GarageNodes; perhaps of other clusters too.
     pub nodes: Vec<GarageNode>,
-    /// What must be said before its status, the most important first.
+    /// Notices to show before its status, the most important first.
     pub notices: Vec<Notice>,
     /// The volumes, or why they cannot be listed. Only `status` reads them.
     pub volumes: Result<Inventory, String>,
@@ -77,7 +77,7 @@ impl Site {
     }
 }
 
-/// A Kubernetes cluster, and the namespace that is meant.
+/// A Kubernetes cluster and the selected namespace.
 pub struct Cluster {
     client: Client,
     namespace: String,
@@ -99,7 +99,7 @@ impl Cluster {
             None if target.context.is_some() => Config::from_kubeconfig(&options)
                 .await
                 .map_err(|error| Failure::error(format!("the kubeconfig cannot be used: {}", all(&error))))?,
-            // This is no Pod for most: what was tried first, its variables and files, is not what is missing.
+            // Most users are not in a Pod, so the error about in-cluster configuration would mislead them.
             None => Config::infer().await.map_err(|error| {
                 let why = std::error::Error::source(&error).map_or_else(|| all(&error), all);
                 Failure::error(format!(
@@ -109,7 +109,7 @@ impl Cluster {
         };
         config.connect_timeout = Some(Duration::from_secs(10));
         config.default_retry = false;
-        // One that is written and empty counts as none, as for kubectl.
+        // An empty value counts as unset, as in kubectl.
         let namespace = [target.namespace.clone(), Some(config.default_namespace.clone())]
             .into_iter()
             .flatten()
@@ -173,13 +173,13 @@ impl Cluster {
         Ok(Site::new(cluster, nodes.items))
     }
 
-    /// With a client of a test's own.
+    /// With a test's client.
     #[cfg(test)]
     pub fn with(client: Client, namespace: &str) -> Self {
         Self { client, namespace: namespace.to_owned() }
     }
 
-    /// The namespace that is meant.
+    /// The selected namespace.
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
@@ -214,7 +214,7 @@ impl Cluster {
         Ok(Machines { pods, nodes: nodes.into_iter().flatten().collect() })
     }
 
-    /// `namespace/name` of a site in the namespace that is meant.
+    /// `namespace/name` of a site in the selected namespace.
     pub fn full_name(&self, name: &str) -> String {
         format!("{}/{name}", self.namespace)
     }
@@ -231,11 +231,10 @@ impl Cluster {
         }
     }
 
-    /// Writes the annotation that `plan` finds right for a site, and says so. With `ask` a person is asked first.
+    /// Writes the annotation that `plan` returns for a site, and prints the result. With `ask`, the user confirms first.
     ///
-    /// The reconciler writes the status of a site at any time, and a person takes a while to answer: a site that changed since it was
-    /// judged is judged anew, and the plan is carried out as it was told or not at all. A replacement that somebody else completed
-    /// meanwhile would name the new disk.
+    /// The site may change while the user answers. It is then validated again, and the plan is applied only if it is still the
+    /// one that was shown. Otherwise, after another user completed the replacement, the request would name the new disk.
     pub async fn perform(
         &self,
         name: &str,
@@ -261,10 +260,10 @@ impl Cluster {
                 return Err(Failure::error(what));
             }
         }
-        told(&site, &planned, dry_run)
+        print_result(&site, &planned, dry_run)
     }
 
-    /// Whether the plan was written. It was not where the site changed since it was judged, which fails on the `last` attempt.
+    /// Returns false if the site changed since it was validated. On the `last` attempt, that is an error.
     async fn write(&self, site: &Site, plan: &Plan, dry_run: bool, last: bool) -> Result<bool, Failure> {
         let name = site.cluster.metadata.name.as_deref().unwrap_or_default();
         let params = PatchParams {
@@ -309,7 +308,7 @@ impl Cluster {
         match tokio::time::timeout(DEADLINE, call).await {
             Ok(Ok(value)) => Ok(value),
             Ok(Err(error)) => Err(explain(resource, name, &self.namespace, &error)),
-            Err(_) => Err(Failure::away(format!(
+            Err(_) => Err(Failure::unavailable(format!(
                 "the API server did not answer within {} s when asked for {resource}",
                 DEADLINE.as_secs()
             ))),
@@ -323,8 +322,8 @@ impl Cluster {
     }
 }
 
-/// Says what a plan changed.
-fn told(site: &Site, plan: &Plan, dry_run: bool) -> Result<(), Failure> {
+/// Prints what a plan changed.
+fn print_result(site: &Site, plan: &Plan, dry_run: bool) -> Result<(), Failure> {
     let changes =
         [(plan.key, &plan.value)].into_iter().chain(plan.also.iter().map(|(key, value)| (*key, value)));
     let what: Vec<String> = changes
@@ -343,11 +342,14 @@ fn told(site: &Site, plan: &Plan, dry_run: bool) -> Result<(), Failure> {
 
 fn explain(resource: &str, name: &str, namespace: &str, error: &kube::Error) -> Failure {
     let kube::Error::Api(status) = error else {
-        return Failure::away(format!("the API server could not be queried for {resource}: {}", all(error)));
+        return Failure::unavailable(format!(
+            "the API server could not be queried for {resource}: {}",
+            all(error)
+        ));
     };
     let message = one_line(&status.message);
     match status.code {
-        // The answer for an object that is not there names it; without the CRDs there is no such answer.
+        // The response for a missing object names it. The response for a missing CRD does not.
         404 if message.contains("could not find the requested resource")
             || name.is_empty()
             || !message.contains(name) =>
@@ -360,7 +362,7 @@ fn explain(resource: &str, name: &str, namespace: &str, error: &kube::Error) -> 
         404 => Failure::error(format!("{message} in namespace {namespace:?}; {ELSEWHERE}")),
         409 => Failure::error(format!("{name} was changed by another client at the same time; run it again")),
         403 if message.contains("admission webhook") => Failure::with(code::ACT, message),
-        429 | 500.. => Failure::away(message),
+        429 | 500.. => Failure::unavailable(message),
         _ => Failure::error(message),
     }
 }
@@ -436,7 +438,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_became_another_plan_meanwhile_is_not_done() {
+    async fn a_plan_that_changed_meanwhile_is_not_applied() {
         let (cluster, writes) = busy(1);
         let changing = |site: &Site| {
             let version = site.cluster.metadata.resource_version.as_deref().unwrap();
@@ -457,7 +459,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_site_that_changes_meanwhile_is_judged_anew_and_not_for_ever() {
+    async fn a_site_that_changes_is_validated_again_a_limited_number_of_times() {
         for changes in [0, 1, ATTEMPTS - 1] {
             let (cluster, writes) = busy(changes);
             verify(&cluster).await.unwrap();
@@ -469,45 +471,48 @@ mod tests {
         assert_eq!(writes.load(Ordering::SeqCst), ATTEMPTS);
     }
 
-    fn said(code: u16, message: &str, name: &str) -> Failure {
+    fn failure_for(code: u16, message: &str, name: &str) -> Failure {
         let status = Status { code, message: message.to_owned(), ..Status::default() };
         explain("garageclusters", name, "objects", &kube::Error::Api(Box::new(status)))
     }
 
     #[test]
     fn missing_definitions_are_told_from_a_missing_object() {
-        let missing = said(404, "the server could not find the requested resource", "site-a");
+        let missing = failure_for(404, "the server could not find the requested resource", "site-a");
         assert!(missing.what.contains("install the CRDs"), "{}", missing.what);
-        let absent = said(404, "garageclusters \"site-a\" not found", "site-a");
-        let told =
+        let absent = failure_for(404, "garageclusters \"site-a\" not found", "site-a");
+        let expected =
             "garageclusters \"site-a\" not found in namespace \"objects\"; use -n NAMESPACE for another";
-        assert!(absent.what.starts_with(told), "{}", absent.what);
+        assert!(absent.what.starts_with(expected), "{}", absent.what);
         // The path itself is unknown: the group was never installed.
-        let bare = said(404, "404 page not found", "site-a");
+        let bare = failure_for(404, "404 page not found", "site-a");
         assert!(bare.what.contains("install the CRDs"), "{}", bare.what);
     }
 
     #[test]
-    fn an_api_server_that_does_not_answer_now_is_away_and_one_that_refuses_is_not() {
+    fn an_api_server_outage_is_distinguished_from_a_rejection() {
         for code in [429, 500, 503, 504] {
-            assert!(said(code, "etcdserver: leader changed", "site-a").away, "{code}");
+            assert!(failure_for(code, "etcdserver: leader changed", "site-a").unavailable, "{code}");
         }
         for code in [400, 401, 403, 404, 409] {
-            assert!(!said(code, "garageclusters \"site-a\"", "site-a").away, "{code}");
+            assert!(!failure_for(code, "garageclusters \"site-a\"", "site-a").unavailable, "{code}");
         }
         assert!(
             explain("garageclusters", "site-a", "objects", &kube::Error::LinesCodecMaxLineLengthExceeded)
-                .away
+                .unavailable
         );
     }
 
     #[test]
-    fn a_refusal_of_a_webhook_is_one_that_a_person_must_act_on() {
-        let refused =
-            said(403, "admission webhook \"x\" denied the request: V6 (one hold\n at a time)", "site-a");
+    fn a_webhook_rejection_needs_an_administrator() {
+        let refused = failure_for(
+            403,
+            "admission webhook \"x\" denied the request: V6 (one hold\n at a time)",
+            "site-a",
+        );
         assert_eq!(refused.code, code::ACT);
         assert!(!refused.what.contains('\n'));
-        assert_eq!(said(403, "garageclusters is forbidden", "site-a").code, code::ERROR);
-        assert!(said(409, "conflict", "site-a").what.contains("run it again"));
+        assert_eq!(failure_for(403, "garageclusters is forbidden", "site-a").code, code::ERROR);
+        assert!(failure_for(409, "conflict", "site-a").what.contains("run it again"));
     }
 }

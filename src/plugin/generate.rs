@@ -11,7 +11,7 @@ use crate::cli::Cli;
 /// What kubectl runs to complete `kubectl holdfast`: this program under another name.
 pub const COMPLETER: &str = "kubectl_complete-holdfast";
 
-/// What may stand for the last of these words, a line each, as kubectl reads it.
+/// Completions for the last word, one per line, as kubectl expects them.
 pub fn proposals(words: &[String]) -> String {
     let mut command = Cli::command();
     command.build();
@@ -21,11 +21,11 @@ pub fn proposals(words: &[String]) -> String {
             command = found.clone();
         }
     }
-    let said = |name: String, about: Option<&StyledStr>| {
+    let proposal = |name: String, about: Option<&StyledStr>| {
         let about = about.map(ToString::to_string).unwrap_or_default();
         format!("{name}\t{}", about.lines().next().unwrap_or_default())
     };
-    // A flag that wants one of some words has them next.
+    // After a flag with enumerated values, propose those.
     let flag = before.last().and_then(|flag| {
         command.get_arguments().find(|argument| {
             let long = argument.get_long().map(|long| format!("--{long}"));
@@ -37,19 +37,19 @@ pub fn proposals(words: &[String]) -> String {
         Some(flag) => flag
             .get_possible_values()
             .iter()
-            .map(|value| said(value.get_name().to_owned(), value.get_help()))
+            .map(|value| proposal(value.get_name().to_owned(), value.get_help()))
             .collect(),
         None if last.starts_with('-') => command
             .get_arguments()
-            .filter_map(|argument| Some(said(format!("--{}", argument.get_long()?), argument.get_help())))
+            .filter_map(|argument| Some(proposal(format!("--{}", argument.get_long()?), argument.get_help())))
             .collect(),
         None => command
             .get_subcommands()
-            .map(|command| said(command.get_name().to_owned(), command.get_about()))
+            .map(|command| proposal(command.get_name().to_owned(), command.get_about()))
             .collect(),
     };
     lines.retain(|line| line.starts_with(last));
-    // No file is ever meant.
+    // Disable file name completion.
     lines.push(":4\n".to_owned());
     lines.join("\n")
 }

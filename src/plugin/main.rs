@@ -36,15 +36,15 @@ use std::process::ExitCode;
 use clap::Parser as _;
 use holdfast_terminal::{code, nodes, screen, style};
 
-/// How a command ends when it does not end well.
+/// The error of a command.
 #[derive(Debug)]
 pub struct Failure {
     /// One line: what, where, what to do.
     what: String,
     /// The exit code.
     code: u8,
-    /// The API server did not answer, or not now: it may come back.
-    away: bool,
+    /// The API server is unavailable, so a retry may succeed.
+    unavailable: bool,
 }
 
 impl Failure {
@@ -54,13 +54,13 @@ impl Failure {
     }
 
     /// The API server did not answer.
-    pub fn away(what: impl Into<String>) -> Self {
-        Self { away: true, ..Self::error(what) }
+    pub fn unavailable(what: impl Into<String>) -> Self {
+        Self { unavailable: true, ..Self::error(what) }
     }
 
     /// With an exit code of its own.
     pub fn with(code: u8, what: impl Into<String>) -> Self {
-        Self { what: what.into(), code, away: false }
+        Self { what: what.into(), code, unavailable: false }
     }
 }
 
@@ -130,8 +130,13 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
         }
         Command::Wait { cluster, goal, timeout, keep_waiting, operator, trust_status } => {
             let checker = (!trust_status).then(|| freshness::Checker::new(&api, operator.lease));
-            Box::pin(wait::run(&api, cluster.as_deref(), wait::Wish { goal, timeout, keep_waiting }, checker))
-                .await
+            Box::pin(wait::run(
+                &api,
+                cluster.as_deref(),
+                wait::WaitOptions { goal, timeout, keep_waiting },
+                checker,
+            ))
+            .await
         }
         Command::Hold { cluster, member, unverified, yes, dry_run } => {
             let plan = if unverified { request::hold_unverified } else { request::hold };
@@ -175,7 +180,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
     }
 }
 
-/// Prints; a reader that closed the pipe had enough.
+/// Prints to standard output. A closed pipe is not an error.
 pub fn print(text: &str) -> Result<(), Failure> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {

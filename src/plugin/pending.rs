@@ -7,13 +7,13 @@ use holdfast_crds::status::{NodeLocalService, ServicePhase};
 use holdfast_crds::v1beta2::GarageCluster;
 use serde::Serialize;
 
-/// What is asked for and not taken up yet.
+/// A request that the operator has not processed yet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Pending {
-    /// What.
+    /// The kind of request.
     pub request: Asked,
-    /// The member's name, or the annotation's value where it is no request.
+    /// The member's name, or the annotation's value if it is malformed.
     pub member: String,
 }
 
@@ -29,7 +29,7 @@ pub enum Asked {
 }
 
 impl Asked {
-    /// As the line about it begins.
+    /// The label in the output.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Hold => "hold",
@@ -51,20 +51,20 @@ pub fn proof_is_pending(cluster: &GarageCluster) -> bool {
 }
 
 /// Whether the hold in status is the one that the annotation asks for.
-pub fn hold_stands(cluster: &GarageCluster) -> bool {
+pub fn is_hold_requested(cluster: &GarageCluster) -> bool {
     cluster.service().is_some_and(|s| {
         s.is_hold() && cluster.annotation(key::OUT_OF_SERVICE).is_some_and(|asked| asked == s.member())
     })
 }
 
-/// Whether a hold or a replacement stands that does nothing more: it came with the cluster's manifest, or is completed.
+/// Whether a hold or replacement request is set but has no effect: it came with the cluster's manifest, or is completed.
 pub fn is_spent(cluster: &GarageCluster, key: &str) -> bool {
     let spent = cluster.status.as_ref().and_then(|status| status.spent_requests.as_ref());
     let request = RequestKind::of_key(key).zip(cluster.annotation(key));
     spent.zip(request).is_some_and(|(spent, (kind, value))| (kind.spec().is_spent)(spent, value))
 }
 
-/// What the annotations ask for and status does not answer.
+/// The requests that the status does not reflect yet.
 pub fn pending(cluster: &GarageCluster) -> Vec<Pending> {
     let service = cluster.service();
     let mut out = Vec::new();
@@ -74,7 +74,7 @@ pub fn pending(cluster: &GarageCluster) -> Vec<Pending> {
     {
         out.push(Pending { request: Asked::Hold, member: asked.to_owned() });
     }
-    let held = service.filter(|s| s.is_off() && !hold_stands(cluster));
+    let held = service.filter(|s| s.is_off() && !is_hold_requested(cluster));
     out.extend(held.map(|s| Pending { request: Asked::Release, member: s.member() }));
     if let Some(Ok(asked)) = cluster.annotation(key::REPLACE_IDENTITY).map(str::parse::<ReplaceRequest>)
         && !is_spent(cluster, key::REPLACE_IDENTITY)
@@ -85,7 +85,7 @@ pub fn pending(cluster: &GarageCluster) -> Vec<Pending> {
     out
 }
 
-/// Whether status is about this hold: a record of it that is not on its way out, or, for what is no request at all, a
+/// Whether the status reflects this hold: with a record that is not being released or, for a malformed request, with a
 /// condition that refuses it.
 fn hold_is_answered(cluster: &GarageCluster, asked: &str) -> bool {
     let Some(status) = cluster.status.as_ref() else { return false };
@@ -97,10 +97,10 @@ fn hold_is_answered(cluster: &GarageCluster, asked: &str) -> bool {
         .node_local_service
         .as_ref()
         .is_none_or(|s| matches!(s.phase, ServicePhase::Restoring | ServicePhase::InService));
-    hold_stands(cluster) && !over
+    is_hold_requested(cluster) && !over
 }
 
-/// Whether a record is the one of this replacement. While it waits it names no identity yet.
+/// Whether a record belongs to this replacement. A waiting record has no identity yet.
 fn answers(service: &NodeLocalService, asked: &ReplaceRequest) -> bool {
     !service.is_hold()
         && service.member() == asked.pair.to_string()
@@ -133,7 +133,7 @@ mod tests {
         for phase in ["Waiting", "Deactivating", "Terminating", "OutOfService"] {
             assert_eq!(asked(&hold, &of("kn-1", phase)), [], "{phase}");
         }
-        // The one before is not over, or is.
+        // The previous one is in progress or finished.
         for phase in ["Restoring", "InService"] {
             assert_eq!(asked(&hold, &of("kn-1", phase)), pending, "{phase}");
             assert_eq!(asked(&hold, &of("kn-2", phase)), pending, "{phase}");
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_request_is_pending_until_it_is_refused() {
+    fn a_malformed_request_is_pending_until_it_is_refused() {
         let annotations = json!({HOLD: "fast/"});
         let with = |reason: &str| {
             let conditions = json!([{"type": "NodeLocalOutOfService", "status": "False", "reason": reason, "message": "m",
@@ -155,8 +155,8 @@ mod tests {
     #[test]
     fn what_is_spent_is_not_pending() {
         let replace = format!("fast/kn-2/{}", id(2));
-        let stands = json!({HOLD: "fast/kn-1", REPLACE: replace});
-        let count = |spent: Value| pending(&cluster(&stands, &json!({ "spentRequests": spent }))).len();
+        let requested = json!({HOLD: "fast/kn-1", REPLACE: replace});
+        let count = |spent: Value| pending(&cluster(&requested, &json!({ "spentRequests": spent }))).len();
         assert_eq!(count(json!({"outOfService": "fast/kn-1", "completedReplacement": replace})), 0);
         assert_eq!(count(json!({"outOfService": "fast/kn-3"})), 2);
     }

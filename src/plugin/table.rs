@@ -17,7 +17,7 @@ use crate::notice::Notice;
 use crate::report::{Condition, Report, report};
 use crate::style::{Cell, Style, columns, span};
 
-/// The text of `status`. One site is shown whole, several in a line each.
+/// The text of `status`: the details of a single site, or one line for each of several.
 pub fn show(
     sites: &[Site],
     output: Option<Output>,
@@ -35,14 +35,14 @@ pub fn show(
             .map(|reports| to_yaml(&reports))
             .map_err(|error| Failure::error(format!("the status could not be written as YAML: {error}"))),
         None => Ok(match reports.as_slice() {
-            [one] => whole(one, style, now),
-            many if named => many.iter().map(|r| whole(r, style, now)).collect(),
+            [one] => details(one, style, now),
+            many if named => many.iter().map(|r| details(r, style, now)).collect(),
             many => summary(many, style),
         }),
     }
 }
 
-/// One line a site.
+/// One line per site.
 pub fn summary(reports: &[Report], style: Style) -> String {
     let mut rows = vec![
         ["NAMESPACE", "NAME", "PHASE", "REPLICATED", "REASON", "VERIFIED", "SERVICE"]
@@ -73,7 +73,7 @@ fn notices(r: &Report, style: Style) -> String {
     r.notices.iter().map(line).collect()
 }
 
-/// A site's hold or refill in two words; what is asked for and not looked at yet stands before what was.
+/// A site's hold or refill in two words. A pending request takes precedence over the recorded state.
 fn service_cell(r: &Report) -> Cell {
     if let Some(p) = r.pending.first() {
         return Cell(format!("{} requested {}", p.request.word(), p.member), Some(Urgency::Waiting));
@@ -85,7 +85,7 @@ fn service_cell(r: &Report) -> Cell {
 }
 
 /// Everything about one site.
-pub fn whole(r: &Report, style: Style, now: Timestamp) -> String {
+pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
     let ago = |t: holdfast_crds::status::Time| span(now.as_second() - t.as_second());
     let mut out = notices(r, style);
     let mut head = style.heading(&format!("{}/{}", r.namespace, r.name));
@@ -191,7 +191,7 @@ fn kept_volumes(r: &Report, style: Style) -> String {
     format!("\n{}", columns(&rows, "", style))
 }
 
-/// Each condition with its message and the next step, what needs a person first.
+/// Each condition with its message and next step. Those that need an administrator come first.
 fn condition_table(conditions: &[&Condition], style: Style, now: Timestamp) -> String {
     let mut sorted = conditions.to_vec();
     sorted.sort_by_key(|c| std::cmp::Reverse(c.weight));
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn one_site_is_shown_whole_without_colour_when_nobody_looks() {
+    fn one_site_is_shown_in_detail_and_without_colour_outside_a_terminal() {
         let text = show(&[site(&json!({}), &proving())], None, false, Style::PLAIN, now()).unwrap();
         let expected = "\
 objects/site-a  Running  layout 4  Garage v2.5.0
@@ -277,7 +277,7 @@ Foreign=True Whatever (4m5s)
     }
 
     #[test]
-    fn a_hold_that_nobody_looked_at_is_shown_as_requested_and_never_as_safe() {
+    fn a_pending_hold_is_shown_as_requested_and_never_as_safe() {
         let asked = json!({"garage.rajsingh.info/node-local-out-of-service": "fast/kn-2"});
         let text = show(&[site(&asked, &proving())], None, false, Style::PLAIN, now()).unwrap();
         let line = "request  do not touch the disk: hold of fast/kn-2 is requested, and the operator has not processed it yet\n";

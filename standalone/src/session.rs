@@ -15,16 +15,18 @@ use holdfast_reconciler::proof::{
 use jiff::Timestamp;
 
 use crate::access::{Access, Flags};
-use crate::evidence::{Record, Said, Store, place};
-use crate::look::{Look, look};
+use crate::evidence::{Record, Store, StoredCondition, place};
+use crate::observation::{Observation, observe_once};
 use crate::{Failure, code, discovery, fetched, run};
 
-/// A proof at work.
+pub use crate::compat::Passed;
+
+/// A proof in progress.
 #[derive(Debug)]
 pub struct Session {
-    /// How to ask Garage.
+    /// The HTTP client.
     pub http: Http,
-    /// Where, and with which tokens.
+    /// The addresses and tokens.
     pub access: Access,
     /// Waiting times.
     pub settings: Settings,
@@ -32,20 +34,20 @@ pub struct Session {
     pub store: Store,
     /// What it holds.
     pub record: Record,
-    /// The clock as it stood at the last look.
+    /// The clock at the last observation.
     pub clock: Clock,
     /// The code of `--accept-metadata-loss`. It is never stored.
     pub accepted_loss: Option<String>,
 }
 
-/// What a pass came to.
+/// The result of one reconciliation.
 #[derive(Debug)]
-pub struct Passed {
-    /// What it saw.
-    pub look: Look,
-    /// What it says.
+pub struct Reconciled {
+    /// The observation.
+    pub look: Observation,
+    /// The resulting condition.
     pub condition: Condition,
-    /// A repair was asked for: the next pass sees soon what became of it.
+    /// A repair was requested, so the next reconciliation should follow soon.
     pub acted: bool,
 }
 
@@ -73,51 +75,59 @@ impl Session {
         Ok(Self { http, access, settings, store, record, clock: Clock::default(), accepted_loss: None })
     }
 
-    /// Changes the record, and saves it before it counts.
+    /// Changes the record. The change takes effect only once it is saved.
     pub(crate) fn update(&mut self, change: impl FnOnce(&mut Record)) -> Result<(), Failure> {
         let mut next = self.record.clone();
         change(&mut next);
         self.keep(next)
     }
 
-    /// Looks, and decides nothing: the nodes are to be known for some seconds first.
+    /// Observes without deciding, because the nodes must first be known for some seconds.
     pub async fn meet(&mut self) {
         let (now, moment) = (Timestamp::now(), Instant::now());
-        let look = look(&self.http, &self.access, known(&self.record), false).await;
-        let _ = doubt(&mut self.clock, moment, now, look.clock);
-        remember(&mut self.record, &look, Time::new(Timestamp::now()));
+        let observation = observe_once(&self.http, &self.access, known(&self.record), false).await;
+        let _ = doubt(&mut self.clock, moment, now, observation.clock);
+        remember(&mut self.record, &observation, Time::new(Timestamp::now()));
     }
 
-    /// One pass.
+    /// Observes, decides, saves and acts once.
     ///
     /// # Errors
-    /// That the file could not be written: then nothing was launched.
-    pub async fn pass(&mut self) -> Result<Passed, Failure> {
+    /// If the state file cannot be written. No repair is launched then.
+    pub async fn reconcile(&mut self) -> Result<Reconciled, Failure> {
         let (now, moment) = (Timestamp::now(), Instant::now());
         let listed =
             proof::needs_block_errors(self.record.redundancy.as_ref(), Time::new(now), &self.settings);
-        let look = look(&self.http, &self.access, known(&self.record), listed).await;
+        let observation = observe_once(&self.http, &self.access, known(&self.record), listed).await;
         let mut next = self.record.clone();
-        remember(&mut next, &look, Time::new(Timestamp::now()));
-        fetched::count(&mut next.fetched, &look);
-        let doubt = doubt(&mut self.clock, moment, now, look.clock);
-        let site =
-            Site { accepted_loss: self.accepted_loss.clone(), ..site(&next, &look, &self.access, doubt) };
-        let step =
-            proof::step(&site, &look.garage, self.record.redundancy.as_ref(), Time::new(now), &self.settings);
-        let condition = step.condition.unwrap_or_else(nothing_said);
+        remember(&mut next, &observation, Time::new(Timestamp::now()));
+        fetched::count(&mut next.fetched, &observation);
+        let doubt = doubt(&mut self.clock, moment, now, observation.clock);
+        let site = Site {
+            accepted_loss: self.accepted_loss.clone(),
+            ..site(&next, &observation, &self.access, doubt)
+        };
+        let step = proof::step(
+            &site,
+            &observation.garage,
+            self.record.redundancy.as_ref(),
+            Time::new(now),
+            &self.settings,
+        );
+        let condition = step.condition.unwrap_or_else(no_storage_condition);
         next.redundancy = step.redundancy;
-        next.said = Some(Said::next(self.record.said.as_ref(), &condition, Time::new(now)));
+        next.said = Some(StoredCondition::next(self.record.said.as_ref(), &condition, Time::new(now)));
         self.keep(next)?;
         let acted = !step.actions.is_empty();
         for action in &step.actions {
-            self.act(action, &look).await?;
+            self.act(action, &observation).await?;
         }
-        Box::pin(discovery::learn(&self.http, &mut self.access, &look, discovery::has_storage_role)).await;
-        Ok(Passed { look, condition, acted })
+        Box::pin(discovery::learn(&self.http, &mut self.access, &observation, discovery::has_storage_role))
+            .await;
+        Ok(Reconciled { look: observation, condition, acted })
     }
 
-    /// Writes what changed. Only then does it count.
+    /// Saves a changed record before it takes effect.
     fn keep(&mut self, next: Record) -> Result<(), Failure> {
         if next != self.record {
             self.store.write(&next)?;
@@ -126,10 +136,10 @@ impl Session {
         Ok(())
     }
 
-    async fn act(&mut self, action: &Action, look: &Look) -> Result<(), Failure> {
+    async fn act(&mut self, action: &Action, observation: &Observation) -> Result<(), Failure> {
         let Action::LaunchRepair { node, kind } = action else { return Ok(()) };
-        let (http, running) = (look.http(&self.http), look.endpoints());
-        let outcome = if may_launch(&http, &running, &look.garage, action).await {
+        let (http, running) = (observation.http(&self.http), observation.endpoints());
+        let outcome = if may_launch(&http, &running, &observation.garage, action).await {
             match Endpoints::new(http, running).launch_repair(*node, *kind).await {
                 Ok(()) => LaunchOutcome::Accepted,
                 Err(CallFailure::NotExecuted(_)) => LaunchOutcome::NotExecuted,
@@ -145,7 +155,7 @@ impl Session {
     }
 }
 
-fn nothing_said() -> Condition {
+fn no_storage_condition() -> Condition {
     Condition {
         status: holdfast_crds::conditions::ConditionStatus::Unknown,
         reason: holdfast_crds::conditions::FullyReplicatedReason::NotObserved,
@@ -153,12 +163,12 @@ fn nothing_said() -> Condition {
     }
 }
 
-/// The highest layout version on record: a node that answers from an older one is not believed.
+/// The highest recorded layout version. A node that reports an older one is not trusted.
 fn known(record: &Record) -> Option<LayoutVersion> {
     record.redundancy.as_ref()?.verification.as_ref()?.layout_version
 }
 
-/// Why nothing may be counted by this machine's clock in this look. The nodes' own clocks vouch for it.
+/// Why this machine's clock cannot be trusted in this observation. It is checked against the nodes' clocks.
 pub fn doubt(
     clock: &mut Clock,
     moment: Instant,
@@ -175,25 +185,30 @@ pub fn doubt(
     })
 }
 
-/// Keeps who is asked where, and which run of it answered.
-pub fn remember(record: &mut Record, look: &Look, now: Time) {
-    record.asked.extend(look.met.iter().map(|(id, met)| (*id, met.given.to_string())));
-    run::remember(&mut record.runs, &look.marks, now);
-    if let Ok(core) = &look.garage.core {
+/// Records the address and the run of each queried node.
+pub fn remember(record: &mut Record, observation: &Observation, now: Time) {
+    record.asked.extend(observation.met.iter().map(|(id, met)| (*id, met.given.to_string())));
+    run::remember(&mut record.runs, &observation.marks, now);
+    if let Ok(core) = &observation.garage.core {
         // Replaced nodes do not come back.
-        let known = |id: &NodeId| core.layout.roles.contains_key(id) || look.met.contains_key(id);
+        let known = |id: &NodeId| core.layout.roles.contains_key(id) || observation.met.contains_key(id);
         record.asked.retain(|id, _| known(id));
         record.runs.retain(|id, _| known(id));
         record.fetched.retain(|id, _| known(id));
     }
 }
 
-/// What the proof needs to know that Kubernetes tells elsewhere (P30, P31).
-pub fn site(record: &Record, look: &Look, access: &Access, clock: Option<&'static str>) -> Site {
+/// The proof's inputs that the operator would get from Kubernetes (P30, P31).
+pub fn site(
+    record: &Record,
+    observation: &Observation,
+    access: &Access,
+    clock: Option<&'static str>,
+) -> Site {
     // A discovered node stays a member while it is down.
     let is_discovered = |id: NodeId| {
         access.discover
-            && look.garage.core.as_ref().map_or(true, |core| discovery::has_storage_role(core, id))
+            && observation.garage.core.as_ref().map_or(true, |core| discovery::has_storage_role(core, id))
     };
     let asked = record.asked.iter().filter(|(id, given)| access.is_given(given) || is_discovered(**id));
     let asked = asked.map(|(id, _)| *id);
@@ -205,24 +220,24 @@ pub fn site(record: &Record, look: &Look, access: &Access, clock: Option<&'stati
     Site {
         storage_tier: true,
         token: record.request.clone(),
-        replication_factor: look.factor.and_then(|factor| usize::try_from(factor).ok()),
+        replication_factor: observation.factor.and_then(|factor| usize::try_from(factor).ok()),
         rpc_timeout: access.rpc_timeout,
         members: Some(
             asked.iter().map(|id| Member { id: Some(*id), external: false, gateway: false }).collect(),
         ),
         pods: asked.iter().filter_map(run).collect(),
-        busy: unsuitable(record, look),
+        busy: unsuitable(record, observation),
         clock,
         alone: true,
-        condition: record.said.as_ref().map(Said::previous),
+        condition: record.said.as_ref().map(StoredCondition::previous),
         ..Site::default()
     }
 }
 
-/// A node with which no proof can end.
-fn unsuitable(record: &Record, look: &Look) -> Option<Busy> {
-    let core = look.garage.core.as_ref().ok()?;
-    let met = judge::storage_nodes(core).filter_map(|id| Some((id, look.met.get(&id)?)));
+/// A node that prevents any proof from completing.
+fn unsuitable(record: &Record, observation: &Observation) -> Option<Busy> {
+    let core = observation.garage.core.as_ref().ok()?;
+    let met = judge::storage_nodes(core).filter_map(|id| Some((id, observation.met.get(&id)?)));
     let what = met.into_iter().find_map(|(id, met)| {
         if met.info.database.as_deref().is_some_and(|engine| engine.to_lowercase().contains("fjall")) {
             return Some(format!(
@@ -242,12 +257,12 @@ fn unsuitable(record: &Record, look: &Look) -> Option<Busy> {
     Some(Busy { what, moves_data: false })
 }
 
-/// Whether a node was first seen, or started anew, so short a time ago that it does not count as up yet.
+/// Whether a node was first seen or restarted too recently to count as up.
 pub fn is_young(record: &Record, timings: &Timings, now: Time) -> bool {
     record.runs.values().any(|run| now.seconds_since(run.since) <= timings.settled_start)
 }
 
-/// Whether a proof was begun and has an end before it.
+/// Whether a proof has started and not finished.
 pub fn is_unfinished(record: &Record) -> bool {
     let phase = record.redundancy.as_ref().and_then(|r| r.verification.as_ref()).map(|v| v.phase);
     record.request.is_some() && phase.is_some_and(|phase| phase.is_active() || phase == Phase::Partial)

@@ -8,11 +8,11 @@ use holdfast_crds::node::Refill;
 use holdfast_crds::status::Time;
 use holdfast_reconciler::garage::{Client, Error};
 use holdfast_reconciler::site::speed::single::{self, Pacer};
+use holdfast_terminal::shell::quote;
 use jiff::Timestamp;
 
 use crate::Failure;
-use crate::causes::quoted;
-use crate::look::{Look, look};
+use crate::observation::{Observation, observe_once};
 use crate::screen::Screen;
 use crate::session::Session;
 
@@ -35,11 +35,11 @@ impl Speed {
     /// One step after an observation. `expected` says that the node lacks blocks that may not be queued yet.
     ///
     /// # Errors
-    /// That the state file could not be written. A failed call only slows the refill, and is repeated in the next step.
+    /// If the state file cannot be written. A failed call only slows the refill, and is repeated in the next step.
     pub(crate) async fn step(
         &mut self,
         session: &mut Session,
-        seen: &Look,
+        seen: &Observation,
         expected: bool,
         screen: &mut Screen,
     ) -> Result<(), Failure> {
@@ -99,7 +99,7 @@ pub(crate) async fn restore(session: &mut Session, screen: &mut Screen) -> Optio
     if session.record.speeds.is_empty() {
         return None;
     }
-    let seen = look(&session.http, &session.access, None, false).await;
+    let seen = observe_once(&session.http, &session.access, None, false).await;
     let mut remaining = Vec::new();
     for (id, refill) in session.record.speeds.clone() {
         let restoring = async {
@@ -147,6 +147,6 @@ fn commands(refill: &Refill) -> String {
     let set = refill
         .worker_variables
         .iter()
-        .map(|changed| format!("garage worker set {} {}", quoted(&changed.name), quoted(&changed.before)));
+        .map(|changed| format!("garage worker set {} {}", quote(&changed.name), quote(&changed.before)));
     format!("`{}` on that node", set.collect::<Vec<_>>().join(" && "))
 }

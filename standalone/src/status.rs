@@ -8,6 +8,7 @@ use std::fmt::Write as _;
 use holdfast_crds::explain::Urgency;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{Phase, Time};
+use holdfast_crds::units::decimal_size;
 use holdfast_reconciler::clock::Clock;
 use holdfast_reconciler::disruption::faults::{self, Fault};
 use holdfast_reconciler::garage::Version;
@@ -18,7 +19,7 @@ use serde::Serialize;
 use crate::access::Access;
 use crate::discovery::{revisit, survey};
 use crate::evidence::{Record, place};
-use crate::look::Look;
+use crate::observation::Observation;
 use crate::scopes::Needs;
 use crate::session::{doubt, remember, site};
 use crate::style::{Cell, Style, columns};
@@ -32,14 +33,14 @@ use crate::{Failure, backlog, causes, cli, speed};
 pub struct Overview {
     /// Version of its layout.
     pub layout_version: u64,
-    /// Garage's replication factor, where a node tells it.
+    /// Garage's replication factor, if a node reports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replication_factor: Option<u32>,
     /// Its nodes.
     pub nodes: Vec<Node>,
-    /// What was looked at, and whether it is as it should be.
+    /// The checks and their results.
     pub checks: Vec<Check>,
-    /// What the last proof is worth now.
+    /// The validity of the last proof.
     pub proof: Proof,
 }
 
@@ -62,7 +63,7 @@ pub struct Node {
     pub capacity: Option<u64>,
     /// Whether the others see it up.
     pub up: bool,
-    /// Whether it was asked at an address of its own.
+    /// Whether it was queried directly.
     pub asked: bool,
     /// Bytes available under `data_dir`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -70,7 +71,7 @@ pub struct Node {
     /// Bytes available under `metadata_dir`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata_available: Option<u64>,
-    /// Blocks in its resync queue, those included that are looked at later.
+    /// Blocks in its resync queue, including those scheduled for later.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resync_queue_length: Option<i64>,
     /// What its tables have to hash and to insert.
@@ -79,39 +80,39 @@ pub struct Node {
     /// Blocks that it lacks and could not fetch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missing_blocks: Option<u64>,
-    /// Its Garage.
+    /// Its Garage version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
 }
 
-/// One thing that was looked at.
+/// The result of one check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Check {
     /// Its name, for programs. Several failures may share one.
     pub name: &'static str,
-    /// It is as it should be.
+    /// Whether it passed.
     pub ok: bool,
-    /// In words.
+    /// The message.
     pub what: String,
 }
 
-/// What a proof is worth.
+/// The validity of a proof.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Proof {
-    /// It stands.
+    /// Whether it is still valid.
     pub stands: bool,
     /// When a proof last succeeded, whether or not it is still valid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verified_at: Option<Time>,
-    /// In words.
+    /// The message.
     pub what: String,
 }
 
-/// Looks once.
+/// Observes the cluster once.
 ///
 /// # Errors
-/// That no node answers, or which file cannot be read.
+/// If no node answers, or a file cannot be read.
 pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) -> Result<Overview, Failure> {
     let mut access = Access::find(&args.flags, &variable)?;
     let http = access.http()?;
@@ -121,16 +122,16 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
     let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
     let path = args.flags.state.clone().map_or_else(|| place(&storage, &variable), Ok);
     let path = path.as_deref().map_err(|failure| failure.what.as_str());
-    // Without a place for it there was no proof either.
+    // Without a state directory, there is no saved proof.
     let record = path.map_or(Ok(None), Record::read)?;
     let record = record.filter(|record| record.is_about(storage.iter().copied()));
     if let Some(record) = &record {
         revisit(&http, &mut access, core, &record.asked).await;
     }
     let doubt = doubt(&mut Clock::default(), moment, now.timestamp(), seen.clock);
-    let mut proof = stands(record.clone(), &seen, core, &access, doubt, now);
+    let mut proof = evaluate_proof(record.clone(), &seen, core, &access, doubt, now);
     let timings = Timings::default();
-    let observed = Seen { look: &seen, core, access: &access, timings: &timings, clock: doubt, now };
+    let observed = Seen { observation: &seen, core, access: &access, timings: &timings, clock: doubt, now };
     let mut advice = None;
     if !backlog::behind(&seen, core, None).is_empty() {
         let mut watch = Watch::open(path);
@@ -162,10 +163,10 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
     })
 }
 
-/// What the evidence says together with this look: as the next pass of a proof would, and nothing is launched or written.
-fn stands(
+/// Evaluates the saved proof against this observation, as the next reconciliation would. Launches and writes nothing.
+fn evaluate_proof(
     record: Option<Record>,
-    look: &Look,
+    observation: &Observation,
     core: &Core,
     access: &Access,
     doubt: Option<&'static str>,
@@ -178,16 +179,17 @@ fn stands(
         let none = || "no proof is recorded on this machine: run `garage-holdfast verify`".to_owned();
         return not(operated(core).unwrap_or_else(none));
     };
-    remember(&mut record, look, now);
+    remember(&mut record, observation, now);
     let phase = record.redundancy.as_ref().and_then(|r| r.verification.as_ref()).map(|v| v.phase);
     if phase.is_some_and(|phase| phase.is_active() || phase == Phase::Partial) {
-        let said = record.said.map(|said| format!("{}: {}", said.reason, said.message)).unwrap_or_default();
+        let last_state =
+            record.said.map(|stored| format!("{}: {}", stored.reason, stored.message)).unwrap_or_default();
         return not(format!(
-            "a proof is not finished: run `garage-holdfast verify` to resume it. Last state: {said}"
+            "a proof is not finished: run `garage-holdfast verify` to resume it. Last state: {last_state}"
         ));
     }
-    let site = site(&record, look, access, doubt);
-    let step = proof::step(&site, &look.garage, record.redundancy.as_ref(), now, &Settings::default());
+    let site = site(&record, observation, access, doubt);
+    let step = proof::step(&site, &observation.garage, record.redundancy.as_ref(), now, &Settings::default());
     let Some(condition) = step.condition else { return not("the cluster has no storage".to_owned()) };
     let stands = condition.status == holdfast_crds::conditions::ConditionStatus::True;
     let when = verified_at.map(|at| {
@@ -203,8 +205,8 @@ fn stands(
 /// The nodes for which `verify` would now refuse a blocks repair (P34).
 fn lost_metadata(record: &Record, seen: &Seen<'_>, names: &BTreeMap<NodeId, String>) -> Vec<String> {
     let Some(previous) = &record.redundancy else { return Vec::new() };
-    let site = site(record, seen.look, seen.access, seen.clock);
-    let step = proof::step(&site, &seen.look.garage, Some(previous), seen.now, &Settings::default());
+    let site = site(record, seen.observation, seen.access, seen.clock);
+    let step = proof::step(&site, &seen.observation.garage, Some(previous), seen.now, &Settings::default());
     let records = step.redundancy.into_iter().flat_map(|redundancy| redundancy.databases);
     let line = |id: NodeId| {
         format!(
@@ -220,11 +222,19 @@ fn lost_metadata(record: &Record, seen: &Seen<'_>, names: &BTreeMap<NodeId, Stri
 pub(crate) fn verified_at(record: &Record, seen: &Seen<'_>) -> Option<Time> {
     let at = record.redundancy.as_ref()?.verification.as_ref()?.verified_at?;
     let is_valid = record.is_about(judge::storage_nodes(seen.core))
-        && stands(Some(record.clone()), seen.look, seen.core, seen.access, seen.clock, seen.now).stands;
+        && evaluate_proof(
+            Some(record.clone()),
+            seen.observation,
+            seen.core,
+            seen.access,
+            seen.clock,
+            seen.now,
+        )
+        .stands;
     is_valid.then_some(at)
 }
 
-fn nodes(look: &Look, core: &Core, names: &BTreeMap<NodeId, String>) -> Vec<Node> {
+fn nodes(observation: &Observation, core: &Core, names: &BTreeMap<NodeId, String>) -> Vec<Node> {
     let ids: BTreeSet<NodeId> = core
         .layout
         .roles
@@ -234,8 +244,8 @@ fn nodes(look: &Look, core: &Core, names: &BTreeMap<NodeId, String>) -> Vec<Node
         .collect();
     let one = |id: NodeId| {
         let (role, state) = (core.layout.roles.get(&id), core.nodes.get(&id));
-        let workers = look.garage.workers.get(&id).and_then(|list| Workers::read(list.as_ref().ok()?));
-        let errors = look.garage.block_errors.get(&id).and_then(|list| list.as_ref().ok());
+        let workers = observation.garage.workers.get(&id).and_then(|list| Workers::read(list.as_ref().ok()?));
+        let errors = observation.garage.block_errors.get(&id).and_then(|list| list.as_ref().ok());
         let version = state.and_then(|state| state.version.clone());
         Node {
             node_id: id,
@@ -247,8 +257,8 @@ fn nodes(look: &Look, core: &Core, names: &BTreeMap<NodeId, String>) -> Vec<Node
             },
             zone: role.map(|role| role.zone.clone()),
             capacity: role.and_then(|role| role.capacity),
-            up: judge::is_seen_up(&look.garage, core, id),
-            asked: look.met.contains_key(&id),
+            up: judge::is_seen_up(&observation.garage, core, id),
+            asked: observation.met.contains_key(&id),
             data_available: state.and_then(|state| state.data_partition).map(|disk| disk.available),
             metadata_available: state.and_then(|state| state.metadata_partition).map(|disk| disk.available),
             resync_queue_length: workers.as_ref().and_then(|workers| workers.resync.queue),
@@ -275,24 +285,25 @@ pub(crate) fn checks(
     catching_up: Option<&str>,
     names: &BTreeMap<NodeId, String>,
 ) -> Vec<Check> {
-    let Seen { look, core, access, .. } = *seen;
+    let Seen { observation, core, access, .. } = *seen;
     let call =
         |id: NodeId| names.get(&id).map_or_else(|| id.short(), |name| format!("{name} ({})", id.short()));
     let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
     let mut all: Vec<Check> = Vec::new();
     let mut check = |name, well: &str, wrong: Vec<String>| all.extend(check(name, well, wrong));
-    let silent =
-        causes::silent(access, look).into_iter().map(|(at, why)| format!("no node answers at {at}: {why}"));
-    let unasked = storage.iter().filter(|id| !look.met.contains_key(id)).map(|id| {
+    let silent = causes::silent(access, observation)
+        .into_iter()
+        .map(|(at, why)| format!("no node answers at {at}: {why}"));
+    let unasked = storage.iter().filter(|id| !observation.met.contains_key(id)).map(|id| {
         let at = core.nodes.get(id).and_then(|node| node.addr).map(|addr| format!(" at {}", addr.ip()));
         let why = if judge::is_up(core, *id) {
-            causes::unasked(access, look, *id)
+            causes::unasked(access, observation, *id)
         } else {
             "it is down".to_owned()
         };
         format!("storage node {}{} was not queried directly: {why}", call(*id), at.unwrap_or_default())
     });
-    let closed: Vec<String> = storage.intersection(&look.closed).map(|id| call(*id)).collect();
+    let closed: Vec<String> = storage.intersection(&observation.closed).map(|id| call(*id)).collect();
     let which = if closed.len() > 1 { "each of the nodes" } else { "node" };
     let closed = (!closed.is_empty())
         .then(|| format!("{which} {} {}", closed.join(", "), causes::closed_page(access)));
@@ -313,7 +324,11 @@ pub(crate) fn checks(
                 .filter(|(_, fault)| is(fault))
                 .map(|(id, fault)| match fault {
                     Fault::Down => {
-                        format!("node {} {fault}: {}", call(*id), causes::down(access, look, core, *id))
+                        format!(
+                            "node {} {fault}: {}",
+                            call(*id),
+                            causes::down(access, observation, core, *id)
+                        )
                     }
                     _ => format!("node {} {fault}", call(*id)),
                 })
@@ -321,9 +336,9 @@ pub(crate) fn checks(
             Err(what) => vec![format!("the state of the nodes is not known: no answer from {what}")],
         }
     };
-    let is_asked = |id: &NodeId| look.met.contains_key(id) && !look.closed.contains(id);
+    let is_asked = |id: &NodeId| observation.met.contains_key(id) && !observation.closed.contains(id);
     let asked: BTreeSet<NodeId> = storage.iter().copied().filter(is_asked).collect();
-    let views = look.garage.peer_views.as_ref();
+    let views = observation.garage.peer_views.as_ref();
     let mut missed = judge::peers_missed(views, asked.iter().copied(), &storage);
     if missed.is_empty() {
         missed.extend(judge::all_healthy(views, &asked, &storage).err());
@@ -337,8 +352,9 @@ pub(crate) fn checks(
         "the layout is settled",
         unsettled.iter().map(|why| judge::way_to_settle(core, why)).collect(),
     );
-    let leaving = backlog::leaving(look, core);
-    let listed = look.met.iter().filter(|(_, met)| access.is_given(&met.given.to_string())).map(|(id, _)| id);
+    let leaving = backlog::leaving(observation, core);
+    let listed =
+        observation.met.iter().filter(|(_, met)| access.is_given(&met.given.to_string())).map(|(id, _)| id);
     let idle = listed.filter(|id| !core.layout.roles.contains_key(id) && !leaving.contains_key(id));
     let idle = idle.map(|id| {
         format!(
@@ -346,7 +362,7 @@ pub(crate) fn checks(
             call(*id)
         )
     });
-    let leaving = leaving.iter().filter(|(id, _)| judge::is_seen_up(&look.garage, core, **id));
+    let leaving = leaving.iter().filter(|(id, _)| judge::is_seen_up(&observation.garage, core, **id));
     let leaving = leaving.map(|(id, left)| format!("keep node {} running: it {left}", call(*id)));
     check("roles", "every node has a role and no data to hand over", leaving.chain(idle).collect());
     check(
@@ -358,7 +374,7 @@ pub(crate) fn checks(
     let lacking = faults(|fault| matches!(fault, Fault::LacksBlocks(_) | Fault::Silent));
     check("blocks", "no storage node reports a missing block", lacking);
     let behind = catching_up.into_iter().flat_map(|advice| {
-        backlog::behind(look, core, None)
+        backlog::behind(observation, core, None)
             .into_iter()
             .map(move |(id, sign)| format!("node {} {sign}: {advice}", call(id)))
     });
@@ -369,12 +385,12 @@ pub(crate) fn checks(
 }
 
 impl Overview {
-    /// Whether everything that was looked at is as it should be.
+    /// Whether all checks passed.
     pub fn is_well(&self) -> bool {
         self.checks.iter().all(|check| check.ok)
     }
 
-    /// For people.
+    /// The human-readable output.
     pub fn text(&self, style: Style) -> String {
         let mut out = format!("layout {}", self.layout_version);
         if let Some(factor) = self.replication_factor {
@@ -396,7 +412,7 @@ impl Overview {
             "GARAGE",
         ];
         let number = |n: Option<i64>| Cell::from(n.map_or_else(|| "?".to_owned(), |n| n.to_string()));
-        let size = |n: Option<u64>| Cell::from(n.map_or_else(|| "?".to_owned(), bytes));
+        let size = |n: Option<u64>| Cell::from(n.map_or_else(|| "?".to_owned(), decimal_size));
         let text = |text: &Option<String>| Cell::from(text.as_deref().unwrap_or("-"));
         let mut rows = vec![head.map(Cell::from).to_vec()];
         rows.extend(self.nodes.iter().map(|node| {
@@ -406,7 +422,7 @@ impl Overview {
                 node.node_id.short().into(),
                 node.role.into(),
                 text(&node.zone),
-                node.capacity.map_or_else(|| Cell::from("-"), |n| bytes(n).into()),
+                node.capacity.map_or_else(|| Cell::from("-"), |n| decimal_size(n).into()),
                 if node.up { "yes".into() } else { Cell("no".to_owned(), Some(Urgency::Act)) },
                 size(node.data_available),
                 size(node.metadata_available),
@@ -429,38 +445,5 @@ impl Overview {
             if self.proof.stands { ("proven", Urgency::Good) } else { ("not proven", Urgency::Waiting) };
         let _ = writeln!(out, "\n{}: {}", style.paint(Some(urgency), word), self.proof.what);
         out
-    }
-}
-
-/// A size as people say it.
-pub(crate) fn bytes(n: u64) -> String {
-    const UNITS: [&str; 5] = ["B", "kB", "MB", "GB", "TB"];
-    let mut unit = 0;
-    let mut whole = n;
-    let mut tenths = 0;
-    while whole >= 1000 && unit + 1 < UNITS.len() {
-        tenths = whole % 1000 / 100;
-        whole /= 1000;
-        unit += 1;
-    }
-    let rest = if unit > 0 && whole < 10 { format!(".{tenths}") } else { String::new() };
-    format!("{whole}{rest} {}", UNITS[unit])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::bytes;
-
-    #[test]
-    fn a_size_is_said_in_the_unit_that_fits() {
-        for (n, text) in [
-            (0, "0 B"),
-            (999, "999 B"),
-            (1500, "1.5 kB"),
-            (75_031_764_992, "75 GB"),
-            (8_000_000_000_000_000, "8000 TB"),
-        ] {
-            assert_eq!(bytes(n), text);
-        }
     }
 }

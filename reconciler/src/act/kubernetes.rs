@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::cut;
+use k8s_openapi::api::core::v1::ObjectReference;
 use kube::api::{Api, DeleteParams, DynamicObject, Patch, PatchParams, PostParams, Preconditions};
 use kube::{Client, Error};
 use serde_json::{Value, json};
 
-use super::{Answer, Event, FIELD_MANAGER, Kind, Object, Outcome, Refusal, Target};
+use super::{Answer, Event, FIELD_MANAGER, Kind, NewEvent, Object, Outcome, Refusal, Target};
 
 fn api(client: &Client, target: &Target) -> Api<DynamicObject> {
     let resource = target.kind.api_resource();
@@ -31,7 +31,7 @@ fn dynamic(object: &Object) -> Result<DynamicObject, Outcome> {
     })
 }
 
-/// The stored object, except of a Secret: its content goes nowhere.
+/// Returns the stored object, unless it is a Secret.
 fn stored(kind: Kind, object: DynamicObject) -> Outcome {
     if kind == Kind::Secret {
         return Outcome::Executed(Answer::Done);
@@ -49,16 +49,16 @@ fn denied(target: &Target, why: &str) -> Outcome {
     })
 }
 
-/// What an error says about whether the write happened. The API server answers 4xx before it writes;
-/// after a 5xx or a broken connection nobody knows.
+/// Classifies an error by whether the write happened. The API server returns 4xx before it writes. After a 5xx or a broken
+/// connection, the outcome is unknown.
 fn failure(target: &Target, error: &Error) -> Outcome {
     match error {
         Error::Api(status) => match status.code {
-            // A webhook denies with any code it likes, also with those that mean a changed object.
+            // A webhook may deny with any code, including those that mean a conflict.
             400..=499 if status.message.starts_with("admission webhook") => denied(target, &status.message),
             409 => Outcome::NotExecuted(Refusal::Conflict(target.to_string())),
             404 => Outcome::NotExecuted(Refusal::NotFound(target.to_string())),
-            // A busy API server sheds load, and a login is renewed: the same request is taken a moment later.
+            // After load shedding or a renewal of credentials, the same request succeeds.
             401 | 408 | 429 => Outcome::NotExecuted(Refusal::Later(target.to_string())),
             // A failed `test` of a JSON patch is answered with 422 and no causes.
             422 if status.details.as_ref().is_none_or(|details| details.causes.is_empty()) => {
@@ -83,7 +83,7 @@ pub(super) async fn create(client: &Client, object: &Object) -> Outcome {
     };
     match api(client, &target).create(&post(), &body).await {
         Ok(made) => stored(target.kind, made),
-        // Somebody was faster, maybe we ourselves before a restart: the next pass compares it.
+        // Another writer created it, or the operator did before a restart. The next reconciliation compares it.
         Err(Error::Api(status)) if status.is_already_exists() => {
             Outcome::NotExecuted(Refusal::Conflict(target.to_string()))
         }
@@ -180,10 +180,7 @@ pub(super) async fn delete(client: &Client, target: &Target, uid: &str, dry_run:
     }
 }
 
-/// Longest note that the API server takes, in bytes; a longer one is refused.
-const NOTE_MAX: usize = 1024;
-
-/// Events are a courtesy: one object for each distinct reason and note, so that a repeated one is no write.
+/// The name derives from the object, the reason and the note, so a repetition creates no second Event.
 pub(super) async fn publish(client: &Client, event: &Event) -> Outcome {
     let regarding = &event.regarding;
     let namespace = regarding.namespace.as_deref().unwrap_or("default");
@@ -192,42 +189,24 @@ pub(super) async fn publish(client: &Client, event: &Event) -> Outcome {
         hex::encode(&Sha256::digest(format!("{}\0{}\0{}", event.uid, event.reason, event.note))[..8])
     };
     let name = format!("{}.{digest}", regarding.name);
-    let body = json!({
-        "apiVersion": "events.k8s.io/v1",
-        "kind": "Event",
-        "metadata": { "name": name, "namespace": namespace },
-        "regarding": {
-            "apiVersion": regarding.kind.api_version(),
-            "kind": regarding.kind.as_str(),
-            "namespace": regarding.namespace,
-            "name": regarding.name,
-            "uid": event.uid,
-        },
-        "type": if event.warning { "Warning" } else { "Normal" },
-        "reason": event.reason,
-        "note": cut(event.note.clone(), NOTE_MAX),
-        "action": event.reason,
-        "reportingController": FIELD_MANAGER,
-        "reportingInstance": FIELD_MANAGER,
-        "eventTime": format!("{:.6}", jiff::Timestamp::now()),
-    });
     let target = Target::namespaced(regarding.kind, namespace, &name);
-    let resource = kube::api::ApiResource {
-        group: "events.k8s.io".to_owned(),
-        version: "v1".to_owned(),
-        api_version: "events.k8s.io/v1".to_owned(),
-        kind: "Event".to_owned(),
-        plural: "events".to_owned(),
+    let new = NewEvent {
+        namespace,
+        name: Some(name),
+        regarding: ObjectReference {
+            api_version: Some(regarding.kind.api_version().to_owned()),
+            kind: Some(regarding.kind.as_str().to_owned()),
+            namespace: regarding.namespace.clone(),
+            name: Some(regarding.name.clone()),
+            uid: Some(event.uid.clone()),
+            ..ObjectReference::default()
+        },
+        is_warning: event.warning,
+        reason: &event.reason,
+        note: &event.note,
     };
-    let events: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &resource);
-    let Ok(body) = serde_json::from_value::<DynamicObject>(body) else {
-        return Outcome::NotExecuted(Refusal::Denied {
-            target: target.to_string(),
-            message: "not an event".to_owned(),
-        });
-    };
-    match events.create(&post(), &body).await {
-        Ok(_) => Outcome::Executed(Answer::Done),
+    match Box::pin(new.create(client)).await {
+        Ok(()) => Outcome::Executed(Answer::Done),
         Err(Error::Api(status)) if status.is_already_exists() => Outcome::Executed(Answer::Done),
         Err(error) => failure(&target, &error),
     }
@@ -240,9 +219,9 @@ mod tests {
 
     use super::*;
 
-    /// A busy API server was told as one that refuses the configuration.
+    /// A busy API server must not be reported as rejecting the configuration.
     #[test]
-    fn an_answer_that_says_nothing_of_the_content_is_no_refusal() {
+    fn a_transient_error_is_not_reported_as_a_rejection() {
         let target = Target::namespaced(Kind::ConfigMap, "objects", "site-a");
         let answer = |code: u16, message: &str| {
             failure(&target, &Error::Api(Box::new(Status::failure(message, "any").with_code(code))))
@@ -256,10 +235,10 @@ mod tests {
         }
         for (code, message) in [(403, "no"), (422, "no"), (429, "admission webhook \"x\" denied the request")]
         {
-            let said = answer(code, message);
+            let actual = answer(code, message);
             let refused =
-                matches!(&said, Outcome::NotExecuted(Refusal::Denied { .. } | Refusal::Conflict(_)));
-            assert!(refused, "{code}: {said:?}");
+                matches!(&actual, Outcome::NotExecuted(Refusal::Denied { .. } | Refusal::Conflict(_)));
+            assert!(refused, "{code}: {actual:?}");
         }
         assert!(matches!(answer(503, "away"), Outcome::Unknown(_)));
     }

@@ -47,7 +47,7 @@ pub(super) fn may_keep(key: &GarageKey, id: &str, directory: &Directory, now: Ti
 pub(super) struct Declared {
     /// What it asks for.
     granted: Permissions,
-    /// What is not revoked: that, and what an entry may stand for.
+    /// What is not revoked: that, and what an entry may refer to.
     kept: Permissions,
 }
 
@@ -64,7 +64,7 @@ impl Declared {
                 .filter(counts)
                 .fold(Permissions::default(), |all, entry| all.union(entry.permissions))
         };
-        Self { granted: sum(&|entry| entry.resolved() == Some(id)), kept: sum(&|entry| entry.stands_for(id)) }
+        Self { granted: sum(&|entry| entry.resolved() == Some(id)), kept: sum(&|entry| entry.refers_to(id)) }
     }
 
     /// What a key declares for a bucket.

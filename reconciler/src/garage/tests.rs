@@ -20,7 +20,7 @@ fn index(version: &str) -> serde_json::Map<String, Value> {
     serde_json::from_str(&body(version, "index")).unwrap()
 }
 
-/// Reads a recorded body as its call is read; `None` for calls that the product does not make.
+/// Parses a recorded body as the client would; `None` for calls that the operator does not make.
 fn read(call: &str, body: &[u8]) -> Option<Result<(), Error>> {
     Some(match call {
         "GetClusterHealth" => wire::health(body).map(drop),
@@ -62,7 +62,7 @@ fn every_recorded_answer_of_both_versions_is_read_whole() {
                 assert!(wire::error_code(&body).is_some(), "{version}/{name}");
                 continue;
             }
-            // Two files are excerpts: the array of one node alone.
+            // Two files are excerpts with only one node's array.
             let excerpt = entry["note"].as_str().is_some_and(|n| n.starts_with("excerpt"));
             let result = if excerpt {
                 Some(wire::workers(std::str::from_utf8(&body).unwrap()).map(drop))
@@ -143,7 +143,7 @@ fn worker_states_beyond_those_known_are_never_idle_and_never_done() {
 }
 
 #[test]
-fn one_nodes_nonsense_is_that_nodes_alone() {
+fn a_malformed_answer_affects_only_its_node() {
     let good = r#"[{"id":1,"name":"a","state":"idle","errors":0,"consecutiveErrors":0}]"#;
     for bad in [
         // The same worker twice, a huge number, a negative one, a key missing, another type.
@@ -364,7 +364,7 @@ async fn calls_that_change_something_send_what_garage_wants() {
 }
 
 #[tokio::test]
-async fn the_ways_to_fail_are_told_apart() {
+async fn each_kind_of_failure_has_its_own_error() {
     let fake = Fake::start(1, 3).await;
     let client = client(&fake);
     let apply = || client.apply_layout(LayoutVersion(7));
@@ -423,7 +423,7 @@ async fn a_call_waits_for_the_one_before_it_but_not_for_one_that_hangs() {
         health = first.health() => panic!("the second call was held up until the first ended: {health:?}"),
         layout = second.layout() => layout.unwrap(),
     };
-    assert!(begun.elapsed() >= client::PATIENCE, "both were sent at once");
+    assert!(begun.elapsed() >= client::MAX_QUEUE_WAIT, "both were sent at once");
     assert_eq!(first.calls(), 2);
 }
 
@@ -479,7 +479,7 @@ async fn the_metrics_page_gets_the_metrics_token_and_never_the_admin_token() {
     assert_eq!(error, Error::Status { code: 403, kind: StatusKind::AccessDenied });
 }
 
-/// Any JSON, with numbers and strings that hurt.
+/// Arbitrary JSON, including extreme numbers and strings.
 fn any_json() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),

@@ -2,13 +2,13 @@
 
 use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::units::decimal_size;
 use holdfast_reconciler::observe::{Core, Role, judge};
+use holdfast_terminal::shell::quote;
 
 use super::case::Case;
 use super::target::Target;
 use crate::access::Address;
-use crate::causes::quoted;
-use crate::status::bytes;
 use crate::style::span;
 
 const REFILL: &str = "raise its resync settings for the refill, and restore them afterwards";
@@ -22,12 +22,12 @@ fn bring_back(address: &Address) -> String {
      If the metadata is lost, leave metadata_dir empty. The node then gets a new identity.
   3. Start Garage with the same garage.toml. Do not change the layout.
   4. Run `garage-holdfast replace {}` with the same flags again.",
-        quoted(&address.to_string())
+        quote(&address.to_string())
     )
 }
 
 /// No process answers at the address. `core` is what the other nodes report, if any answered.
-pub(super) fn nobody(address: &Address, why: &str, core: Option<&Core>, factor: Option<u32>) -> String {
+pub(super) fn no_process(address: &Address, why: &str, core: Option<&Core>, factor: Option<u32>) -> String {
     let head = format!("nobody answers at {address} ({why})");
     let Some(core) = core.filter(|core| !core.layout.roles.is_empty()) else {
         return format!(
@@ -88,7 +88,7 @@ This command will:
   - {PROVE}",
         new.short(),
         role.zone,
-        bytes(capacity),
+        decimal_size(capacity),
         role.tags,
         core.layout.version.next()
     )
@@ -148,7 +148,7 @@ pub(super) fn next(address: &Address, node: NodeId, case: Case, rpc: Option<std:
 }
 
 /// The next step after a refusal, where the operator's message gives none that applies here.
-pub(super) fn way_on(
+pub(super) fn next_step(
     reason: Reason,
     factor: usize,
     core: Option<&Core>,
@@ -156,20 +156,20 @@ pub(super) fn way_on(
     target: &Target,
 ) -> String {
     let (new, at) = (target.node, target.rpc.map_or_else(|| "HOST:PORT".to_owned(), |rpc| rpc.to_string()));
-    let by_hand = core.and_then(|core| {
+    let manual_steps = core.and_then(|core| {
         let role = core.layout.roles.get(&old)?;
-        let tags: String = role.tags.iter().flat_map(|tag| [" ".to_owned(), quoted(&format!("--tag={tag}"))]).collect();
-        let (zone, version) = (quoted(&format!("--zone={}", role.zone)), core.layout.version.next());
+        let tags: String = role.tags.iter().flat_map(|tag| [" --tag=".to_owned(), quote(tag)]).collect();
+        let (zone, version) = (quote(&role.zone), core.layout.version.next());
         let commands = format!(
-            "  garage node connect {}\n  garage layout assign {} {zone} --capacity={}{tags} --replace {}\n  garage layout apply --version {version}",
-            quoted(&format!("{new}@{at}")),
+            "  garage node connect {}\n  garage layout assign {} --zone={zone} --capacity={}{tags} --replace {}\n  garage layout apply --version {version}",
+            quote(&format!("{new}@{at}")),
             new.short(),
             role.capacity?,
             old.short()
         );
         Some((commands, version))
     });
-    match (reason, by_hand) {
+    match (reason, manual_steps) {
         (Reason::WaitingForQuorum, Some((commands, version))) if factor == 2 => format!(
             "With replication_factor 2, only you can decide to continue with the one remaining copy. Stop all clients, run these \
              commands on the healthy node, and then this command again:\n{commands}\n  garage layout \

@@ -16,25 +16,25 @@ use crate::backlog::Backlog;
 use crate::run;
 use crate::scopes::is_denied;
 
-/// A node that answered at an address of its own.
+/// A node that answered at its own address.
 #[derive(Debug, Clone)]
-pub struct Met {
+pub struct ReachedNode {
     /// The address as it was given.
     pub given: Address,
-    /// Where that led.
+    /// The resolved endpoint.
     pub endpoint: Endpoint,
-    /// What it says of itself.
+    /// Its `GetNodeInfo`.
     pub info: NodeInfo,
 }
 
-/// Why an address has no node.
+/// Why no node could be queried at an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Nobody {
-    /// The name leads nowhere.
+pub enum ProbeError {
+    /// The name does not resolve.
     NoSuchName,
     /// It does not answer.
     Silent(Error),
-    /// It does not take the token.
+    /// It rejects the token.
     TokenRefused,
     /// It answers, but knows no Admin API v2: Garage 1, or something else.
     NotGarage2,
@@ -44,7 +44,7 @@ pub enum Nobody {
     Other(NodeId),
 }
 
-impl From<Error> for Nobody {
+impl From<Error> for ProbeError {
     fn from(error: Error) -> Self {
         match error {
             _ if is_denied(error) => Self::TokenRefused,
@@ -54,7 +54,7 @@ impl From<Error> for Nobody {
     }
 }
 
-impl std::fmt::Display for Nobody {
+impl std::fmt::Display for ProbeError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::NoSuchName => f.write_str("no such name"),
@@ -69,22 +69,22 @@ impl std::fmt::Display for Nobody {
     }
 }
 
-/// What one look saw.
+/// One observation of the cluster.
 #[derive(Debug, Clone)]
-pub struct Look {
-    /// Who answered for itself.
-    pub met: BTreeMap<NodeId, Met>,
+pub struct Observation {
+    /// The nodes that answered at their own addresses.
+    pub met: BTreeMap<NodeId, ReachedNode>,
     /// Addresses without a node.
-    pub nobody: Vec<(Address, Nobody)>,
-    /// What Garage says, through one of them that is believed.
+    pub nobody: Vec<(Address, ProbeError)>,
+    /// The cluster's state, as reported by a trusted node.
     pub garage: GarageView,
     /// Marks of the processes whose metrics page could be read.
     pub marks: BTreeMap<NodeId, String>,
     /// What these pages say about the resync queues.
     pub backlogs: BTreeMap<NodeId, Backlog>,
-    /// Garage's replication factor, where a page told it.
+    /// Garage's replication factor, if a metrics page reported it.
     pub factor: Option<u32>,
-    /// What the clocks of the nodes' machines showed, in the middle of them.
+    /// The median of the nodes' clocks.
     pub clock: Option<Timestamp>,
     /// When the observation began.
     pub(crate) begun: (Instant, Time),
@@ -94,7 +94,7 @@ pub struct Look {
     pub(crate) reopened: BTreeMap<NodeId, Secret>,
 }
 
-impl Look {
+impl Observation {
     /// `http`, set up to reach the nodes of this observation that are behind a proxy.
     pub(crate) fn http(&self, http: &Http) -> Http {
         routed(http, &self.met)
@@ -105,9 +105,14 @@ impl Look {
     }
 }
 
-/// Looks once. `known` is the highest layout version on record; `listed`: what is decided now rests on each node's own list of
-/// blocks in error (O20).
-pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, listed: bool) -> Look {
+/// Observes the cluster once. `known` is the highest recorded layout version. Set `listed` if the decision depends on each
+/// node's own list of block errors (O20).
+pub async fn observe_once(
+    http: &Http,
+    access: &Access,
+    known: Option<LayoutVersion>,
+    listed: bool,
+) -> Observation {
     let begun = (Instant::now(), Time::new(Timestamp::now()));
     let given = access.addresses.iter().map(|address| (address, None));
     let found = access.found.iter().map(|(id, address)| (address, Some(*id)));
@@ -118,21 +123,21 @@ pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, li
         places.iter().flat_map(|(address, id, found)| found.iter().map(move |place| (*address, *id, *place)));
     let answers =
         join_all(asked.map(|(address, id, place)| async move {
-            (address, id, meet(http, access, address, place).await)
+            (address, id, probe(http, access, address, place).await)
         }))
         .await;
     let mut met = BTreeMap::new();
-    let mut nobody: Vec<(Address, Nobody)> = places
+    let mut nobody: Vec<(Address, ProbeError)> = places
         .iter()
         .filter(|(_, id, found)| id.is_none() && found.is_empty())
-        .map(|(address, ..)| ((*address).clone(), Nobody::NoSuchName))
+        .map(|(address, ..)| ((*address).clone(), ProbeError::NoSuchName))
         .collect();
     let mut clocks = Vec::new();
     for (given, expected, answer) in answers {
         match (answer, expected) {
             (Ok((one, clock)), _) if expected.is_none_or(|id| id == one.info.node_id) => {
                 clocks.extend(clock);
-                // By two addresses or two families of them it is still one node.
+                // A node may answer at several addresses, or over both IPv4 and IPv6.
                 met.entry(one.info.node_id).or_insert(one);
             }
             (Err(why), None) => nobody.push((given.clone(), why)),
@@ -140,8 +145,8 @@ pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, li
             _ => {}
         }
     }
-    // A name that led to a node at one of its places is somebody.
-    nobody.retain(|(address, _)| !met.values().any(|one: &Met| one.given == *address));
+    // A name counts as reached if a node answered at any of its addresses.
+    nobody.retain(|(address, _)| !met.values().any(|one: &ReachedNode| one.given == *address));
     nobody.dedup_by(|a, b| a.0 == b.0);
     clocks.sort_unstable();
     let clock = clocks.get(clocks.len() / 2).copied();
@@ -154,7 +159,7 @@ pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, li
     if endpoints.is_empty() {
         garage.core = Err(NotObserved { what: "any of the addresses".to_owned() });
     }
-    // After everything else was read: a process that still has its mark was there all the time.
+    // Read last: a process that still has its mark ran throughout the observation.
     let pages =
         join_all(met.iter().map(|(id, one)| async move { (*id, one, page(http, access, one).await) })).await;
     let mut marks = BTreeMap::new();
@@ -180,36 +185,36 @@ pub async fn look(http: &Http, access: &Access, known: Option<LayoutVersion>, li
             (Some(mark), _) => {
                 marks.insert(id, mark);
             }
-            // Whoever does not tell which run it is was not asked whom it sees: nothing rests on this look.
+            // If a node's run is unknown, discard its view of its peers, so that no decision relies on this observation.
             (None, Some(views)) => {
                 views.insert(id, Err(Silence::Failed));
             }
             (None, None) => {}
         }
     }
-    Look { met, nobody, garage, marks, backlogs, factor, clock, begun, closed, reopened }
+    Observation { met, nobody, garage, marks, backlogs, factor, clock, begun, closed, reopened }
 }
 
-/// A look on which a command's answer rests: once more where somebody answered and the rest came too late, as from machines
+/// An observation for a command's answer. It is retried if a node answered but the cluster's state did not arrive in time, as
 /// under load.
-pub async fn whole_look(http: &Http, access: &Access, listed: bool) -> Look {
-    let mut seen = look(http, access, None, listed).await;
+pub async fn observe_with_retries(http: &Http, access: &Access, listed: bool) -> Observation {
+    let mut seen = observe_once(http, access, None, listed).await;
     for _ in 0..2 {
         if seen.met.is_empty() || seen.garage.core.is_ok() {
             break;
         }
-        seen = look(http, access, None, listed).await;
+        seen = observe_once(http, access, None, listed).await;
     }
     seen
 }
 
-/// Asks who answers at one place of an address, and for its clock.
-pub(crate) async fn meet(
+/// Reads the identity and the clock of the node at one resolved address.
+pub(crate) async fn probe(
     http: &Http,
     access: &Access,
     given: &Address,
     place: SocketAddr,
-) -> Result<(Met, Option<Timestamp>), Nobody> {
+) -> Result<(ReachedNode, Option<Timestamp>), ProbeError> {
     let url = given.url().cloned();
     let client = |token: &Secret| match &url {
         Some(url) => Client::at(http, url.clone(), token.clone()),
@@ -225,12 +230,12 @@ pub(crate) async fn meet(
             (info, admin) = (client(token).own_info().await, token);
         }
     }
-    let info = match info.map_err(Nobody::from) {
-        Err(Nobody::TokenRefused)
+    let info = match info.map_err(ProbeError::from) {
+        Err(ProbeError::TokenRefused)
             if access.admin_origin.scoped
                 && (first.health().await.is_ok() || first.status().await.is_ok()) =>
         {
-            Err(Nobody::LacksScope)
+            Err(ProbeError::LacksScope)
         }
         info => info,
     }?;
@@ -242,11 +247,15 @@ pub(crate) async fn meet(
         admin: admin.clone(),
         metrics: Some(metrics.clone()),
     };
-    Ok((Met { given: given.clone(), endpoint, info }, clock.ok().flatten()))
+    Ok((ReachedNode { given: given.clone(), endpoint, info }, clock.ok().flatten()))
 }
 
 /// The metrics page of a process, with a mark on it, and the token that opened it.
-async fn page<'a>(http: &Http, access: &'a Access, met: &'a Met) -> Result<(String, &'a Secret), Error> {
+async fn page<'a>(
+    http: &Http,
+    access: &'a Access,
+    met: &'a ReachedNode,
+) -> Result<(String, &'a Secret), Error> {
     let client = http.client(&met.endpoint);
     let own = access.own_tokens[1].as_ref().filter(|_| access.spare.iter().any(|(at, _)| *at == met.given));
     let mut tried = Vec::new();
@@ -260,7 +269,7 @@ async fn page<'a>(http: &Http, access: &'a Access, met: &'a Met) -> Result<(Stri
         match client.metrics_page(Some(token)).await {
             Ok(page) if run::mark(&page).is_some() => return Ok((page, token)),
             Ok(_) => {
-                // A refusal is counted like an answer, and the next page tells whether it was.
+                // Garage counts a rejected call too. The next page shows whether the mark was set.
                 let _ = client.first_worker().await;
                 return Ok((client.metrics_page(Some(token)).await?, token));
             }
@@ -271,6 +280,6 @@ async fn page<'a>(http: &Http, access: &'a Access, met: &'a Met) -> Result<(Stri
     Err(refusal)
 }
 
-fn routed(http: &Http, met: &BTreeMap<NodeId, Met>) -> Http {
+fn routed(http: &Http, met: &BTreeMap<NodeId, ReachedNode>) -> Http {
     http.with_urls(met.iter().filter_map(|(id, met)| Some((*id, met.given.url()?.clone()))).collect())
 }
