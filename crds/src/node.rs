@@ -12,6 +12,7 @@ use serde_json::Value;
 use crate::claims::BoundVolumes;
 use crate::ids::{KubernetesNodeName, NodeId, Pair, PoolName};
 use crate::names::annotation;
+use crate::requests::RemovalRequestKind;
 use crate::schema;
 use crate::snapshots::Snapshots;
 use crate::spec::{
@@ -378,16 +379,17 @@ impl GarageNode {
         self.status.as_ref().and_then(|s| s.node_id).or(self.spec.node_id)
     }
 
-    /// What shows that the member is in another operator's hands, by name.
+    /// The value of an annotation of a removal, if it counts as set.
+    pub(crate) fn request(&self, kind: RemovalRequestKind) -> Option<&str> {
+        self.annotation(kind.key()).filter(|value| RemovalRequestKind::is_set(value))
+    }
+
+    /// Names the first annotation of a removal that is set. Unless [`crate::removal::is_ours`], it means that another operator
+    /// is removing the member.
     pub fn in_other_hands(&self) -> Option<&'static str> {
-        let set = |key| self.annotation(key).is_some_and(|v| !v.is_empty() && v != "false");
-        if set(annotation::node::DRAIN) {
-            Some("annotation drain")
-        } else if set(annotation::node::ACKNOWLEDGE_LOST_SOURCE) {
-            Some("annotation acknowledge-lost-source")
-        } else {
-            None
-        }
+        RemovalRequestKind::all()
+            .find(|kind| self.request(*kind).is_some())
+            .map(|kind| kind.spec().description)
     }
 
     /// Whether work on this member is suspended.

@@ -10,7 +10,7 @@ use crate::conditions::ConditionType;
 use crate::crd::{self, CrdError};
 use crate::explain::{TABLE, condition_meaning};
 use crate::names::annotation::{cluster, node};
-use crate::requests::RequestKind;
+use crate::requests::{RemovalRequestKind, RequestKind};
 
 /// The annotations that are not in the table of requests: key, value, meaning.
 const ANNOTATIONS: &[(&str, &str, &str)] = &[
@@ -59,16 +59,6 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
         "GarageNode. The recovery pin: the only identity that this member may have. It changes only with an authorized replacement.",
     ),
     (node::KUBERNETES_NODE, "a name", "GarageNode. Set by the operator: the exact name of the Node."),
-    (
-        node::DRAIN,
-        "`true`",
-        "GarageNode. Requests the removal of the member. With `pools.manage=false`, or if it was set before this operator removed members, it means that another operator is draining the member, and this operator starts no operation.",
-    ),
-    (
-        node::ACKNOWLEDGE_LOST_SOURCE,
-        "an identity",
-        "GarageNode. Allows the requested removal of a dead member with exactly this identity. Without such a request, it means that another operator has the member, and this operator starts no operation.",
-    ),
     (
         node::OPERATOR_SUSPENDED,
         "any value except `false`",
@@ -126,6 +116,14 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     ),
 ];
 
+/// The key, value and meaning of every annotation, with the requests first.
+fn annotations() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
+    let requests = RequestKind::all().map(RequestKind::spec).map(|it| (it.key, it.syntax, it.meaning));
+    let removal =
+        RemovalRequestKind::all().map(RemovalRequestKind::spec).map(|it| (it.key, it.syntax, it.meaning));
+    requests.chain(removal).chain(ANNOTATIONS.iter().copied())
+}
+
 /// The chart's `files/validated-annotations.yaml`: the annotations whose changes the API server sends to the webhook.
 pub fn validated_annotations() -> String {
     let conversion = [
@@ -150,9 +148,7 @@ pub fn page() -> Result<String, CrdError> {
         "# Reference\n\n<!-- Generated from the code; a test fails when it is not up to date. -->\n\n## Annotations\n\n\
          | annotation | value | meaning |\n| --- | --- | --- |\n",
     );
-    let requests =
-        RequestKind::all().map(RequestKind::spec).map(|spec| (spec.key, spec.syntax, spec.meaning));
-    for (key, value, meaning) in requests.chain(ANNOTATIONS.iter().copied()) {
+    for (key, value, meaning) in annotations() {
         let _ = writeln!(out, "| `{key}` | {value} | {meaning} |");
     }
     out.push_str("\n## Conditions\n\n`kubectl holdfast explain REASON` prints the same text.\n");
@@ -226,8 +222,7 @@ mod tests {
     #[test]
     fn every_annotation_of_a_person_or_of_ours_is_in_the_reference() {
         for key in cluster::ALL.iter().chain(node::ALL) {
-            let is_request = RequestKind::all().any(|kind| kind.spec().key == *key);
-            assert!(is_request || ANNOTATIONS.iter().any(|(known, ..)| known == key), "{key}");
+            assert_eq!(annotations().filter(|(known, ..)| known == key).count(), 1, "{key}");
         }
     }
 }

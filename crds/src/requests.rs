@@ -7,7 +7,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::table::{Disruptive, RequestKind, RequestSpec, SyntaxCheck};
+pub use self::table::{Disruptive, RemovalRequestKind, RequestKind, RequestSpec, SyntaxCheck};
 use crate::ids::{InvalidId, KubernetesNodeName, NodeId, Pair, PoolName, Quoted, Whole};
 
 /// Longest `verify-redundancy` token, in characters.

@@ -33,8 +33,12 @@ fn the_chart_sends_every_annotation_that_a_rule_reads() {
     sent.sort_unstable();
     judged.sort_unstable();
     assert_eq!(sent, judged);
+    let removal = "files/removal-annotations.yaml";
+    assert!(text.contains(removal));
+    let removal =
+        std::fs::read_to_string(Path::new(ROOT).join("charts/garage-holdfast").join(removal)).unwrap();
     for key in node::ALL.iter().filter(|key| is_judged(key)) {
-        assert!(text.contains(&format!("'{key}'")), "{key}");
+        assert!(text.contains(&format!("'{key}'")) || removal.contains(&format!("- {key}\n")), "{key}");
     }
 }
 

@@ -1,6 +1,8 @@
 //! Checks that the generated reference page and the chart's list of annotations are up to date.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
+use holdfast_crds::requests::RemovalRequestKind;
+
 fn assert_up_to_date(file: &str, generated: &str) {
     let path = format!("{}/../{file}", env!("CARGO_MANIFEST_DIR"));
     if std::env::var_os("HOLDFAST_UPDATE").is_some() {
@@ -21,6 +23,13 @@ fn the_reference_page_is_up_to_date() {
 fn the_charts_list_of_annotations_is_up_to_date() {
     let list = holdfast_crds::reference::validated_annotations();
     assert_up_to_date("charts/garage-holdfast/files/validated-annotations.yaml", &list);
+}
+
+#[test]
+fn the_charts_list_of_removal_annotations_is_up_to_date() {
+    let keys: Vec<_> = RemovalRequestKind::all().map(|kind| format!("- {}\n", kind.key())).collect();
+    let list = format!("# Generated from crds/src/requests/table.rs. Do not edit.\n{}", keys.concat());
+    assert_up_to_date("charts/garage-holdfast/files/removal-annotations.yaml", &list);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::names::annotation::node::{ACKNOWLEDGE_LOST_SOURCE, DRAIN};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::removal::{self, RemovalPhase};
+use holdfast_crds::requests::RemovalRequestKind;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
@@ -150,13 +151,14 @@ fn withdraw(site: &Site, node: &GarageNode) -> Result<Plan, Failure> {
             format!("spec.storage.replicas requests the removal of {member}: raise it first{how}"),
         ));
     }
-    if node.annotation(DRAIN).or(node.annotation(ACKNOWLEDGE_LOST_SOURCE)).is_none() {
+    let keys = RemovalRequestKind::all().map(RemovalRequestKind::key);
+    if keys.clone().all(|key| node.annotation(key).is_none()) {
         return Err(Failure::with(code::NOTHING, format!("the removal of {member} is not requested")));
     }
     Ok(Plan {
         key: DRAIN,
         value: None,
-        also: vec![(ACKNOWLEDGE_LOST_SOURCE, None)],
+        also: keys.filter(|key| *key != DRAIN).map(|key| (key, None)).collect(),
         means: format!("the removal of {member} is withdrawn"),
         then: "when it has its role back, request a proof".to_owned(),
         warnings: Vec::new(),

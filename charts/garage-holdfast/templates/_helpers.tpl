@@ -40,3 +40,10 @@ matchExpressions:
 {{- $manage := (default dict .Values.buckets).manage -}}
 {{- if kindIs "bool" $manage | ternary $manage .Values.pools.manage -}}true{{- end -}}
 {{- end -}}
+
+{{- /* The annotation keys in a generated file, as a CEL list. Takes a list of the root context and the file's path. */}}
+{{- define "holdfast.annotationKeys" -}}
+{{- $path := last . -}}
+{{- $keys := (first .).Files.Get $path | required (printf "the chart is incomplete: %s is missing" $path) | fromYamlArray -}}
+['{{ join "', '" $keys }}']
+{{- end -}}

@@ -1,9 +1,7 @@
 {{- $name := include "holdfast.name" . }}
 {{- /* The changes that the webhooks validate. An outage of the operator cannot block any other request. */}}
-{{- $keys := .Files.Get "files/validated-annotations.yaml" | required "the chart is incomplete: files/validated-annotations.yaml is missing" | fromYamlArray }}
-{{- $list := list }}
-{{- range $keys }}{{- $list = append $list (squote .) }}{{- end }}
-{{- $ours := printf "[%s]" (join ", " $list) }}
+{{- $ours := include "holdfast.annotationKeys" (list . "files/validated-annotations.yaml") }}
+{{- $removal := include "holdfast.annotationKeys" (list . "files/removal-annotations.yaml") }}
 {{- $pools := "object.?spec.?storage.?nodeLocalPools" }}
 {{- $gateway := "object.?spec.?gateway" }}
 {{- $unversioned := "object.?spec.?image.hasValue() && !object.spec.image.matches(':v?[0-9]+[.][0-9]+([.+@-][^/]*)?$')" }}
@@ -92,7 +90,7 @@ webhooks:
           ? (object.metadata.?annotations[?{{ $pin }}].hasValue() || ({{ .Values.pools.manage }} && object.?spec.?storage.hasValue()))
           : (object.metadata.?annotations[?{{ $pin }}] != oldObject.metadata.?annotations[?{{ $pin }}]
           || ({{ .Values.pools.manage }} && object.?spec.?storage != oldObject.?spec.?storage)
-          || ({{ .Values.pools.manage }} && ['garage.rajsingh.info/drain', 'garage.rajsingh.info/acknowledge-lost-source'].exists(k,
+          || ({{ .Values.pools.manage }} && {{ $removal }}.exists(k,
           object.metadata.?annotations[?k].hasValue() && object.metadata.?annotations[?k] != oldObject.metadata.?annotations[?k]))
           || object.?status.?nodeId != oldObject.?status.?nodeId)
   {{- /* A disabled webhook stays, without rules. If another tool injects its caBundle by server-side apply, omitting the

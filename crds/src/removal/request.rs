@@ -5,9 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::claims;
 use crate::ids::NodeId;
-use crate::names::annotation::node::{ACKNOWLEDGE_LOST_SOURCE, DRAIN};
 use crate::names::label;
 use crate::node::GarageNode;
+use crate::requests::RemovalRequestKind::{AcknowledgeLostSource, Drain};
 use crate::spec::{ConsistencyMode, SiteRole};
 use crate::v1beta2::GarageCluster;
 
@@ -33,7 +33,8 @@ pub fn ordinal(cluster: &GarageCluster, node: &GarageNode) -> Option<usize> {
 pub fn written(cluster: &GarageCluster, node: &GarageNode) -> Vec<Request> {
     let (Some(name), Some(_)) = (&node.metadata.name, node.member()) else { return Vec::new() };
     let is_above = ordinal(cluster, node).is_some_and(|number| number >= claims::group_size(&cluster.spec));
-    let kinds = [(node.annotation(DRAIN) == Some("true")).then_some(false), is_above.then_some(true)];
+    let is_annotated = node.request(Drain).is_some_and(|value| Drain.check(value).is_ok());
+    let kinds = [is_annotated.then_some(false), is_above.then_some(true)];
     kinds
         .into_iter()
         .flatten()
@@ -68,13 +69,13 @@ pub fn is_ours(cluster: &GarageCluster, node: &GarageNode) -> bool {
     let is_ignored =
         |request: &Request| !request.by_replicas && node.metadata.name.as_ref() == Some(&request.garage_node);
     is_requested(cluster, node)
-        && matches!(node.annotation(DRAIN), None | Some("" | "false" | "true"))
+        && node.request(Drain).is_none_or(|value| Drain.check(value).is_ok())
         && cluster.member_removal().is_some_and(|record| !record.ignored_requests.iter().any(is_ignored))
 }
 
 /// The identity whose loss the administrator acknowledged on this GarageNode.
 pub fn acknowledged(node: &GarageNode) -> Option<NodeId> {
-    node.annotation(ACKNOWLEDGE_LOST_SOURCE)?.parse().ok()
+    node.request(AcknowledgeLostSource)?.parse().ok()
 }
 
 /// What shows that the site is federated.

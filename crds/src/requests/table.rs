@@ -1,10 +1,13 @@
 //! The table of requests: the annotations with which an administrator asks the operator to do something.
 //!
-//! Admission, lint, the protection from Flux, the reads before acting, the plugin's report, the reference page and the chart's
-//! webhook filter all derive from it.
+//! [`RequestKind`] has the rows for a GarageCluster. Admission, lint, the protection from Flux, the reads before acting, the
+//! plugin's report, the reference page and the chart's webhook filter all derive from them.
+//!
+//! [`RemovalRequestKind`] has the rows for a GarageNode. Admission, the detection of another operator's drain, the plugin's
+//! `remove --withdraw`, the reference page and the chart's webhook filter derive from them. They are not protected from Flux.
 
 use super::{Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestToken};
-use crate::names::annotation::cluster as key;
+use crate::names::annotation::{cluster as key, node as node_key};
 use crate::status::SpentRequests;
 
 /// Checks the syntax of a value.
@@ -67,22 +70,50 @@ impl RequestSpec {
     }
 }
 
-/// Declares the enum, its list and its rows together, so that none can be left out.
+/// How one annotation of a removal is handled.
+pub(crate) struct RemovalRequestSpec {
+    /// The annotation on the member's GarageNode.
+    pub(crate) key: &'static str,
+    /// What messages call it when it is meant for another operator.
+    pub(crate) description: &'static str,
+    /// The form of its value, for the reference page.
+    pub(crate) syntax: &'static str,
+    /// Its meaning, for the reference page.
+    pub(crate) meaning: &'static str,
+    /// Rule V1: the only value that admission accepts, apart from those that count as unset.
+    pub(crate) only_value: Option<&'static str>,
+}
+
+/// Declares an enum, its list and its rows together, so that none can be left out.
 macro_rules! requests {
-    ($($(#[$doc:meta])* $kind:ident => $spec:expr,)*) => {
-        /// A request annotation of a GarageCluster.
+    ($(#[$enum_doc:meta])* enum $name:ident: $row:ty; $($(#[$doc:meta])* $kind:ident => $spec:expr,)*) => {
+        $(#[$enum_doc])*
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[non_exhaustive]
-        pub enum RequestKind {
+        pub enum $name {
             $($(#[$doc])* $kind,)*
         }
 
-        const KINDS: &[RequestKind] = &[$(RequestKind::$kind),*];
-        const SPECS: &[RequestSpec] = &[$($spec),*];
+        impl $name {
+            const SPECS: &[$row] = &[$($spec),*];
+
+            /// All requests, in the order of the table. Admission reports the first malformed one.
+            pub fn all() -> impl Iterator<Item = Self> + Clone {
+                [$(Self::$kind),*].iter().copied()
+            }
+
+            /// Its annotation key.
+            pub const fn key(self) -> &'static str {
+                self.spec().key
+            }
+        }
     };
 }
 
 requests! {
+    /// A request annotation of a GarageCluster.
+    enum RequestKind: RequestSpec;
+
     /// `verify-redundancy`.
     Verify => RequestSpec {
         check: Some(|value| RequestToken::parse(value).map(drop)),
@@ -157,12 +188,47 @@ requests! {
     ),
 }
 
-impl RequestKind {
-    /// All requests, in the order of the table. Admission reports the first malformed one.
-    pub fn all() -> impl Iterator<Item = Self> + Clone {
-        KINDS.iter().copied()
+requests! {
+    /// An annotation of a GarageNode that is part of the request to remove its member.
+    enum RemovalRequestKind: RemovalRequestSpec;
+
+    /// `drain`.
+    Drain => RemovalRequestSpec {
+        key: node_key::DRAIN,
+        description: "annotation drain",
+        syntax: "`true`",
+        meaning: "GarageNode. Requests the removal of the member. With `pools.manage=false`, or if it was set before this operator removed members, it means that another operator is draining the member, and this operator starts no operation.",
+        only_value: Some("true"),
+    },
+    /// `acknowledge-lost-source`.
+    AcknowledgeLostSource => RemovalRequestSpec {
+        key: node_key::ACKNOWLEDGE_LOST_SOURCE,
+        description: "annotation acknowledge-lost-source",
+        syntax: "an identity",
+        meaning: "GarageNode. Allows the requested removal of a dead member with exactly this identity. Without such a request, it means that another operator has the member, and this operator starts no operation.",
+        // Admission compares the value with the member's identity instead, so that its refusal can name the correct one.
+        only_value: None,
+    },
+}
+
+impl RemovalRequestKind {
+    /// Its row of the table.
+    pub(crate) const fn spec(self) -> &'static RemovalRequestSpec {
+        &Self::SPECS[self as usize]
     }
 
+    /// Whether a value counts as set. An empty value and `false` are the same as no annotation.
+    pub(crate) fn is_set(value: &str) -> bool {
+        !matches!(value, "" | "false")
+    }
+
+    /// Checks the syntax of a value that is set. The error is the value to use instead.
+    pub(crate) fn check(self, value: &str) -> Result<(), &'static str> {
+        self.spec().only_value.filter(|only| *only != value).map_or(Ok(()), Err)
+    }
+}
+
+impl RequestKind {
     /// The requests that admission validates.
     pub fn validated() -> impl Iterator<Item = Self> + Clone {
         Self::all().filter(|kind| kind.spec().check.is_some())
@@ -175,12 +241,7 @@ impl RequestKind {
 
     /// Its row of the table.
     pub const fn spec(self) -> &'static RequestSpec {
-        &SPECS[self as usize]
-    }
-
-    /// Its annotation key.
-    pub const fn key(self) -> &'static str {
-        self.spec().key
+        &Self::SPECS[self as usize]
     }
 
     /// Its value, unless it is spent or the request that it requires has no effect.
@@ -199,7 +260,10 @@ impl RequestKind {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
     use super::*;
+    use crate::node::GarageNode;
+    use crate::validate::NodeView;
 
     #[test]
     fn every_row_is_consistent() {
@@ -214,6 +278,48 @@ mod tests {
                 assert!(spec.ignored_on_create.is_some(), "{kind:?} would act on a restored cluster");
                 assert!(spec.reread_before.contains(&Disruptive::Maintenance), "{kind:?}");
             }
+        }
+    }
+
+    #[test]
+    fn every_row_of_a_removal_is_consistent() {
+        for kind in RemovalRequestKind::all() {
+            assert!(node_key::ALL.contains(&kind.key()), "lint would not report a misspelling of {kind:?}");
+            assert_eq!(
+                RequestKind::of_key(kind.key()),
+                None,
+                "{kind:?} would be read from the GarageCluster"
+            );
+            assert_eq!(kind.spec().description, kind.key().replace(crate::names::PREFIX, "annotation "));
+        }
+    }
+
+    #[test]
+    fn admission_and_the_reconciler_read_every_annotation_of_a_removal() {
+        for kind in RemovalRequestKind::all() {
+            for (value, is_set) in [("true", true), ("False", true), ("false", false), ("", false)] {
+                let json = serde_json::json!({
+                    "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageNode",
+                    "metadata": {"name": "n1", "namespace": "objects", "annotations": {kind.key(): value}},
+                    "spec": {"clusterRef": {"name": "site-a"}, "zone": "a"},
+                })
+                .to_string();
+                let view = NodeView::from_json("object", &json).unwrap();
+                for other in RemovalRequestKind::all() {
+                    assert_eq!(view.request(other), (other == kind).then_some(value));
+                }
+                let node: GarageNode = serde_json::from_str(&json).unwrap();
+                assert_eq!(node.request(kind), is_set.then_some(value));
+                assert_eq!(node.in_other_hands(), is_set.then_some(kind.spec().description));
+            }
+        }
+    }
+
+    #[test]
+    fn only_the_exact_value_true_is_a_valid_drain() {
+        assert_eq!(RemovalRequestKind::Drain.check("true"), Ok(()));
+        for value in ["True", "yes", "1", " true"] {
+            assert_eq!(RemovalRequestKind::Drain.check(value), Err("true"));
         }
     }
 

@@ -11,6 +11,7 @@ use crate::names::annotation::cluster::OUT_OF_SERVICE;
 use crate::names::annotation::node::{ACKNOWLEDGE_LOST_SOURCE, DRAIN};
 use crate::node::GarageNode;
 use crate::removal::{self, fit};
+use crate::requests::RemovalRequestKind;
 use crate::status::ServicePhase;
 use crate::v1beta2::GarageCluster;
 
@@ -23,23 +24,21 @@ pub struct StoredSite {
     pub nodes: Vec<GarageNode>,
 }
 
-/// The value of an annotation that this update sets to something that has a meaning.
-fn set<'v>(old: Option<&str>, new: Option<&'v str>) -> Option<&'v str> {
-    new.filter(|value| old != new && !matches!(*value, "" | "false"))
+/// The value to which this update sets an annotation, unless it is unchanged or counts as unset.
+fn newly_set<'v>(change: &'v Change<NodeView<'_>>, kind: RemovalRequestKind) -> Option<&'v str> {
+    let (old, new) = (change.old.as_ref()?.request(kind), change.new.as_ref()?.request(kind));
+    new.filter(|value| old != new && RemovalRequestKind::is_set(value))
 }
 
-/// The values of `drain` and `acknowledge-lost-source` that an update sets.
-fn edits<'v>(change: &'v Change<NodeView<'_>>) -> Option<(Option<&'v str>, Option<&'v str>)> {
-    let (old, new) = (change.old.as_ref()?, change.new.as_ref()?);
-    let edits =
-        (set(old.drain.as_deref(), new.drain.as_deref()), set(old.lost.as_deref(), new.lost.as_deref()));
-    (edits != (None, None) && !new.foreign_namespace).then_some(edits)
+/// The new GarageNode, if this update sets an annotation of a removal and the cluster is in the same namespace.
+fn requesting<'v, 'a>(change: &'v Change<NodeView<'a>>) -> Option<&'v NodeView<'a>> {
+    let sets_any = RemovalRequestKind::all().any(|kind| newly_set(change, kind).is_some());
+    change.new.as_ref().filter(|new| sets_any && !new.foreign_namespace)
 }
 
 /// The site that the rules need for this change of a GarageNode.
 pub(super) fn needs_site<'r>(change: &'r Change<NodeView<'_>>) -> Option<(&'r str, &'r str)> {
-    let new = change.new.as_ref()?;
-    edits(change).map(|_| (&*new.namespace, &*new.cluster))
+    requesting(change).map(|new| (&*new.namespace, &*new.cluster))
 }
 
 /// The site, unless its removals are another operator's.
@@ -60,7 +59,7 @@ pub(super) fn is_accepted(old: &ClusterView<'_>, lookup: &Lookup) -> bool {
 
 /// Validates the annotations of a GarageNode.
 pub(super) fn of_node(change: &Change<NodeView<'_>>, lookup: &Lookup) -> Result<(), Refusal> {
-    let (Some((drain, lost)), Some(new)) = (edits(change), &change.new) else { return Ok(()) };
+    let Some(new) = requesting(change) else { return Ok(()) };
     let Some(site) = managed(lookup)? else { return Ok(()) };
     let Some(stored) = site.nodes.iter().find(|node| node.metadata.name.as_deref() == Some(&new.name)) else {
         return Err(Refusal::undecided(Rule::V30, "the operator has not seen this GarageNode yet"));
@@ -68,25 +67,27 @@ pub(super) fn of_node(change: &Change<NodeView<'_>>, lookup: &Lookup) -> Result<
     if stored.member().is_none() {
         return Ok(());
     }
-    if let Some(value) = drain.filter(|value| *value != "true") {
-        let value = Quoted(value);
-        return Err(Refusal::new(
-            Rule::V1,
-            format_args!("{DRAIN} is {value}; use \"true\", or remove the annotation"),
-        ));
+    for kind in RemovalRequestKind::all() {
+        let Some(value) = newly_set(change, kind) else { continue };
+        kind.check(value).map_err(|expected| {
+            let (key, value) = (kind.key(), Quoted(value));
+            Refusal::new(
+                Rule::V1,
+                format_args!("{key} is {value}; use \"{expected}\", or remove the annotation"),
+            )
+        })?;
     }
     let mut node = stored.clone();
-    let values = [(DRAIN, &new.drain), (ACKNOWLEDGE_LOST_SOURCE, &new.lost)];
-    let values =
-        values.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value.as_deref()?.to_owned())));
+    let values = RemovalRequestKind::all()
+        .filter_map(|kind| Some((kind.key().to_owned(), new.request(kind)?.to_owned())));
     node.metadata.annotations = Some(values.collect());
-    if drain.is_some() && !removal::is_ours(&site.cluster, &node) {
+    if newly_set(change, RemovalRequestKind::Drain).is_some() && !removal::is_ours(&site.cluster, &node) {
         return Err(Refusal::undecided(
             Rule::V31,
             "the operator has not yet seen that an earlier request was removed",
         ));
     }
-    if lost.is_some() {
+    if newly_set(change, RemovalRequestKind::AcknowledgeLostSource).is_some() {
         acknowledgement(&site.cluster, &node)?;
     }
     // A removal that has begun has passed these checks, and its member may no longer have a role.

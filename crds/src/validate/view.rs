@@ -6,7 +6,7 @@ use crate::convert::Version;
 use crate::json;
 use crate::names::annotation::{cluster as key, node as node_key};
 use crate::names::flux;
-use crate::requests::{ReplaceRequest, RequestKind};
+use crate::requests::{RemovalRequestKind, ReplaceRequest, RequestKind};
 use crate::running::RunningConfig;
 use crate::spec::DatabaseEngine;
 use crate::status::{NodeLocalService, ServiceOperation, ServicePhase, SpentRequests};
@@ -377,4 +377,14 @@ pub struct NodeView<'a> {
     pub node_id: Option<Cow<'a, str>>,
     /// `status.boundVolumes`.
     pub bound_volumes: crate::claims::BoundVolumes,
+}
+
+impl NodeView<'_> {
+    /// The value of an annotation of a removal, as it is written.
+    pub(crate) fn request(&self, kind: RemovalRequestKind) -> Option<&str> {
+        match kind {
+            RemovalRequestKind::Drain => self.drain.as_deref(),
+            RemovalRequestKind::AcknowledgeLostSource => self.lost.as_deref(),
+        }
+    }
 }
