@@ -83,7 +83,7 @@ pub struct ServeArgs {
     /// Namespace to watch (repeatable) [default: all namespaces]
     #[arg(long = "namespace", env = "HOLDFAST_NAMESPACES", value_delimiter = ',')]
     pub namespaces: Vec<String>,
-    /// Manage node-local pools. Set to false if another operator of this API group manages them.
+    /// Run the members, in node-local pools and on claims. Set to false if another operator of this API group runs them.
     #[arg(long, env = "HOLDFAST_POOLS_MANAGE", default_value_t = true, action = clap::ArgAction::Set)]
     pub pools_manage: bool,
     /// Manage GarageBuckets, GarageKeys, GarageReferenceGrants and handles [default: the value of --pools-manage]

@@ -27,18 +27,26 @@ crds:
   # Set to false if another operator owns them.
   install: true
 
-pools:
-  # Run the members, in node-local pools and on claims. Set to false if another operator runs them.
-  manage: true
+# A value that is null here takes the value of the same name in pools, below.
+members:
+  # Run the members, in node-local pools and on claims. Defaults to true. Set to false if another operator runs them.
+  manage: null
   # Garage image tag for new sites whose spec sets no image. Defaults to the newest version that this release was
   # tested with. Existing sites keep their version.
-  garageTag: ""
+  garageTag: null
   # Run the operator's image as an init container in each new Garage Pod. It keeps a member that was down from
-  # deleting data that was written in the meantime. Set to false if the storage Nodes cannot pull that image.
+  # deleting data that was written in the meantime. Defaults to true. Set to false if the storage Nodes cannot pull
+  # that image.
+  postponeLifecycle: null
+
+# The older name of members. If a value is set in both, members takes precedence.
+pools:
+  manage: true
+  garageTag: ""
   postponeLifecycle: true
 
 buckets:
-  # Reconcile GarageBuckets, GarageKeys, GarageReferenceGrants and handles: true or false. Defaults to pools.manage.
+  # Reconcile GarageBuckets, GarageKeys, GarageReferenceGrants and handles: true or false. Defaults to members.manage.
   manage: null
 
 watch:

@@ -367,7 +367,7 @@ table! {
             "Follow the message. Kubernetes then creates the Pod within a few minutes.";
         NotManaged False Act
             "The cluster has a gateway tier, which this operator does not run, or a site that ran only pools has not opted in to its members on claims. The other members are unaffected."
-            "Follow the message: opt in, or set storage.replicas to 0. Remove a gateway tier, or run another operator for it and set pools.manage to false.";
+            "Follow the message: opt in, or set storage.replicas to 0. Remove a gateway tier, or run another operator for it and set members.manage to false.";
         RemovalNotManaged False Act
             "A Node is gone, is no longer selected, or came back after its role moved to another Node. Or the spec leaves out a member whose removal is not requested, or the claims of a removed member are in the way."
             "Follow the message: select the Node again, give its role to the machine that replaces it, or request the removal of the member.";
@@ -405,7 +405,7 @@ table! {
     AnotherController {
         StatusContested True Act
             "Another controller changed status.redundancy or status.nodeLocalService. The operator has stopped acting on this cluster."
-            "Stop one of the two operators. Setting pools.manage to false is not enough, because this operator writes these fields in that mode too. To replace garage-operator, see 'Migrate from garage-operator'.";
+            "Stop one of the two operators. Setting members.manage to false is not enough, because this operator writes these fields in that mode too. To replace garage-operator, see 'Migrate from garage-operator'.";
     }
     UnsupportedFields {
         FeatureNotRun True Act

@@ -530,7 +530,7 @@ mod tests {
         for pools_managed in [true, false] {
             let kinds = watched(pools_managed);
             let (filled, asked) = fills(&kinds, &kinds).await;
-            assert_eq!(filled, Ok(()), "pools.manage={pools_managed}");
+            assert_eq!(filled, Ok(()), "members.manage={pools_managed}");
             let said: BTreeSet<String> =
                 kinds.iter().map(|k| format!("{}/{}", k.group, k.resource)).collect();
             assert_eq!(asked, said);

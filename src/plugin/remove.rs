@@ -88,7 +88,7 @@ fn ask(site: &Site, node: &GarageNode, lost: bool) -> Result<Plan, Failure> {
     let Some(record) = site.cluster.member_removal().filter(|record| record.accepts_requests) else {
         return Err(refuse(format!(
             "the operator does not remove members of {}: it is older than this plugin, has not reconciled the site yet, or runs \
-             with pools.manage=false",
+             with members.manage=false",
             site.name()
         )));
     };
@@ -236,7 +236,7 @@ mod tests {
     #[test]
     fn nothing_is_requested_from_an_operator_that_would_take_it_for_another_operators_work() {
         let site = Site::new(cluster(&json!({}), &json!({})), vec![member(1)]);
-        assert!(ask(&site, &site.nodes[0], false).unwrap_err().what.contains("pools.manage=false"));
+        assert!(ask(&site, &site.nodes[0], false).unwrap_err().what.contains("members.manage=false"));
     }
 
     #[test]

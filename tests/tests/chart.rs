@@ -547,3 +547,73 @@ fn a_disabled_webhook_stays_without_rules_and_the_one_that_warns_never_blocks() 
         assert_eq!(names(&hooks(set).unwrap()), names(&default), "{set:?}");
     }
 }
+
+/// Each value of `members`, with its default and another setting.
+const MEMBER_VALUES: [(&str, &str, &str); 3] = [
+    ("manage", "true", "false"),
+    ("garageTag", "\"\"", "\"v2.1.0\""),
+    ("postponeLifecycle", "true", "false"),
+];
+
+/// Checks that both names of each value render the same objects from this chart, and that `members` takes precedence.
+fn assert_members_override_pools(folder: &std::path::Path) {
+    let Some(defaults) = template(&["crds.install=false"]).unwrap() else { return };
+    let render =
+        |set: &[&str]| template_of(folder, &[set, &["crds.install=false"]].concat()).unwrap().unwrap();
+    assert_eq!(render(&[]), defaults);
+    assert_eq!(render(&["members=null"]), defaults);
+    for (key, default, other) in MEMBER_VALUES {
+        let (old, new) = (|value| format!("pools.{key}={value}"), |value| format!("members.{key}={value}"));
+        let changed = render(&[&old(other)]);
+        assert_ne!(changed, defaults, "{key}");
+        assert_eq!(render(&[&new(other)]), changed, "{key}");
+        assert_eq!(render(&[&old(other), &new("null")]), changed, "{key}");
+        assert_eq!(render(&[&old(default), &new(other)]), changed, "{key}");
+        assert_eq!(render(&[&old(other), &new(default)]), defaults, "{key}");
+    }
+    let mixed = render(&["pools.manage=false", "members.garageTag=\"v2.1.0\""]);
+    let container = &of_kind(&mixed, "Deployment")[0]["spec"]["template"]["spec"]["containers"][0];
+    for argument in ["--pools-manage=false", "--garage-tag=v2.1.0"] {
+        assert!(container["args"].as_array().unwrap().contains(&json!(argument)), "{container}");
+    }
+}
+
+#[test]
+fn each_members_value_overrides_its_older_name_in_pools() {
+    assert_members_override_pools(&chart());
+}
+
+/// `helm upgrade --reuse-values` replaces the chart's defaults with those of the installed release.
+#[test]
+fn both_names_work_with_the_reused_values_of_a_release_without_members() {
+    let folder = tempfile::tempdir().unwrap();
+    let copy = folder.path().join("chart");
+    assert!(std::process::Command::new("cp").arg("-R").arg(chart()).arg(&copy).status().unwrap().success());
+    let file = copy.join("values.yaml");
+    let mut values: Value = serde_norway::from_str(&std::fs::read_to_string(&file).unwrap()).unwrap();
+    values.as_object_mut().unwrap().remove("members").unwrap();
+    std::fs::write(file, values.to_string()).unwrap();
+    assert_members_override_pools(&copy);
+}
+
+#[test]
+fn an_empty_members_or_pools_section_keeps_the_defaults() {
+    let Some(defaults) = template(&[]).unwrap() else { return };
+    for empty in ["members=null", "pools=null"] {
+        assert!(template(&[empty]).unwrap().unwrap() == defaults, "{empty}");
+    }
+}
+
+#[test]
+fn the_schema_rejects_invalid_members_values() {
+    for set in [
+        "members.manage=\"false\"",
+        "members.managed=false",
+        "members.garageTag=\"a:b\"",
+        "members.postponeLifecycle=0",
+    ] {
+        let Some(rendered) = helm(&[set]) else { return };
+        let error = rendered.unwrap_err();
+        assert!(error.contains("members"), "{set}: {error}");
+    }
+}

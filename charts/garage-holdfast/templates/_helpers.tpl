@@ -35,10 +35,25 @@ matchExpressions:
   {{- end }}
 {{- end -}}
 
+{{- /* The defaults of `pools` in values.yaml. Helm drops those if a values file is left with an empty `pools:`. */}}
+{{- define "holdfast.memberDefaults" -}}
+{"manage": true, "garageTag": "", "postponeLifecycle": true}
+{{- end -}}
+
+{{- /* The effective `members` values, as JSON. Each one that is null or absent falls back to its older name in `pools`.
+`helm upgrade --reuse-values` may pass no `members` at all. `merge` would not do, because it treats false and "" as unset. */}}
+{{- define "holdfast.members" -}}
+{{- $effective := .Values.pools | default (include "holdfast.memberDefaults" . | fromJson) | deepCopy -}}
+{{- range $key, $value := .Values.members -}}
+{{- if not (kindIs "invalid" $value) -}}{{- $_ := set $effective $key $value -}}{{- end -}}
+{{- end -}}
+{{- toJson $effective -}}
+{{- end -}}
+
 {{- /* Non-empty if the operator manages buckets and keys. `helm upgrade --reuse-values` may pass no `buckets` at all. */}}
 {{- define "holdfast.buckets" -}}
 {{- $manage := (default dict .Values.buckets).manage -}}
-{{- if kindIs "bool" $manage | ternary $manage .Values.pools.manage -}}true{{- end -}}
+{{- if kindIs "bool" $manage | ternary $manage (include "holdfast.members" . | fromJson).manage -}}true{{- end -}}
 {{- end -}}
 
 {{- /* The annotation keys in a generated file, as a CEL list. Takes a list of the root context and the file's path. */}}

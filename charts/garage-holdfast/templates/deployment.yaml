@@ -1,3 +1,4 @@
+{{- $members := include "holdfast.members" . | fromJson -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -45,11 +46,11 @@ spec:
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
             - serve
-            - --pools-manage={{ .Values.pools.manage }}
-            {{- if ne (include "holdfast.buckets" . | empty | not) .Values.pools.manage }}
-            - --buckets-manage={{ not .Values.pools.manage }}
+            - --pools-manage={{ $members.manage }}
+            {{- if ne (include "holdfast.buckets" . | empty | not) $members.manage }}
+            - --buckets-manage={{ not $members.manage }}
             {{- end }}
-            {{- with .Values.pools.garageTag }}
+            {{- with $members.garageTag }}
             - --garage-tag={{ . }}
             {{- end }}
             - --webhook-listen=[::]:8443
@@ -73,7 +74,7 @@ spec:
           env:
             - name: HOLDFAST_LOG
               value: {{ .Values.log.level | quote }}
-            {{- if and .Values.pools.manage .Values.pools.postponeLifecycle }}
+            {{- if and $members.manage $members.postponeLifecycle }}
             - name: HOLDFAST_IMAGE
               value: {{ include "holdfast.image" . | quote }}
             {{- end }}

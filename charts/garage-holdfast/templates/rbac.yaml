@@ -1,3 +1,4 @@
+{{- $members := include "holdfast.members" . | fromJson }}
 {{- $name := include "holdfast.name" . }}
 {{- $labels := include "holdfast.labels" . }}
 {{- /* In the release's own namespace: the Lease and the Secret of the certificate authority. */}}
@@ -100,12 +101,12 @@ rules:
   # delete: the GarageNode of a removed machine, after another member has taken over its role.
   - apiGroups: [garage.rajsingh.info]
     resources: [garagenodes]
-    verbs: [list, watch, patch{{ if .Values.pools.manage }}, create, delete{{ end }}]
+    verbs: [list, watch, patch{{ if $members.manage }}, create, delete{{ end }}]
   # A replacement updates the identity, even with pools.manage=false.
   - apiGroups: [garage.rajsingh.info]
     resources: [garagenodes/status]
     verbs: [patch]
-  {{- if .Values.pools.manage }}
+  {{- if $members.manage }}
   # Needed to set owner references on the members' objects, if the API server enforces this permission.
   - apiGroups: [garage.rajsingh.info]
     resources: [garageclusters/finalizers, garagenodes/finalizers]
@@ -113,19 +114,19 @@ rules:
   {{- end }}
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, watch, delete{{ if .Values.pools.manage }}, patch{{ end }}]
+    verbs: [get, list, watch, delete{{ if $members.manage }}, patch{{ end }}]
   - apiGroups: [apps]
     resources: [daemonsets]
-    verbs: [list, watch{{ if .Values.pools.manage }}, create, update{{ end }}]
+    verbs: [list, watch{{ if $members.manage }}, create, update{{ end }}]
   # Read by name only: the admin token that the cluster names, and the copies that the Pods mount. update: the owners of a copy.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get{{ if .Values.pools.manage }}, create, update{{ end }}]
+    verbs: [get{{ if $members.manage }}, create, update{{ end }}]
   # The garage.toml that a Pod mounts determines its quorum. With pools.manage=false it is read by name only.
   - apiGroups: [""]
     resources: [configmaps]
-    verbs: [{{ if .Values.pools.manage }}list, watch, create, update, delete{{ else }}get{{ end }}]
-  {{- if .Values.pools.manage }}
+    verbs: [{{ if $members.manage }}list, watch, create, update, delete{{ else }}get{{ end }}]
+  {{- if $members.manage }}
   # Objects that the operator creates, and watches, only where it runs the members.
   - apiGroups: [apps]
     resources: [statefulsets]
@@ -168,7 +169,7 @@ rules:
   # list: when a member's Pod is missing, only an Event says why the API server rejected it.
   - apiGroups: [events.k8s.io]
     resources: [events]
-    verbs: [create{{ if .Values.pools.manage }}, list{{ end }}]
+    verbs: [create{{ if $members.manage }}, list{{ end }}]
 {{- if .Values.watch.namespaces }}
 {{- range .Values.watch.namespaces }}
 ---

@@ -1,3 +1,4 @@
+{{- $members := include "holdfast.members" . | fromJson }}
 {{- $name := include "holdfast.name" . }}
 {{- /* The changes that the webhooks validate. An outage of the operator cannot block any other request. */}}
 {{- $ours := include "holdfast.annotationKeys" (list . "files/validated-annotations.yaml") }}
@@ -37,29 +38,29 @@ webhooks:
         # Both versions, so that a request arrives in the version that its client wrote (V12).
         apiVersions: [v1beta1, v1beta2]
         operations: [CREATE, UPDATE]
-        resources: [garageclusters{{ if .Values.pools.manage }}, garageclusters/scale{{ end }}]
+        resources: [garageclusters{{ if $members.manage }}, garageclusters/scale{{ end }}]
         scope: Namespaced
     matchConditions:
       - name: touches-annotations-pools-or-transport
         expression: >-
           request.operation == 'CREATE'
           ? ({{ $ours }}.exists(k, object.metadata.?annotations[?k].hasValue())
-          {{- if .Values.pools.manage }}
+          {{- if $members.manage }}
           || object.?spec.?storage.?metadata.hasValue() || object.?spec.?storage.?data.hasValue() || ({{ $unversioned }})
           {{- end }}
           || {{ $pools }}.hasValue() || {{ $gateway }}.hasValue())
           : ({{ $ours }}.exists(k, object.metadata.?annotations[?k] != oldObject.metadata.?annotations[?k])
           || {{ $pools }} != oldObject.?spec.?storage.?nodeLocalPools
           || {{ $gateway }} != oldObject.?spec.?gateway
-          {{- if .Values.pools.manage }}
+          {{- if $members.manage }}
           || {{ $now }} < {{ $before }} || ({{ $now }} > 0 && {{ $before }} == 0)
           || object.?spec.?storage.?metadata != oldObject.?spec.?storage.?metadata
           || object.?spec.?storage.?data != oldObject.?spec.?storage.?data
           {{- end }}
-          || (({{ .Values.pools.manage }} || {{ $pools }}.hasValue()) && object.?spec.?image != oldObject.?spec.?image && {{ $unversioned }})
+          || (({{ $members.manage }} || {{ $pools }}.hasValue()) && object.?spec.?image != oldObject.?spec.?image && {{ $unversioned }})
           || (({{ $pools }}.hasValue() || {{ $gateway }}.hasValue())
           && object.metadata.?annotations != oldObject.metadata.?annotations)
-          || (({{ .Values.pools.manage }} || {{ $pools }}.hasValue() || object.metadata.?annotations[?'garage.rajsingh.info/v1beta2-node-local-pools'].hasValue())
+          || (({{ $members.manage }} || {{ $pools }}.hasValue() || object.metadata.?annotations[?'garage.rajsingh.info/v1beta2-node-local-pools'].hasValue())
           && (object.?spec.?database.?engine != oldObject.?spec.?database.?engine
           || object.?spec.?replication.?factor != oldObject.?spec.?replication.?factor
           || object.?spec.?updateStrategy != oldObject.?spec.?updateStrategy)))
@@ -87,10 +88,10 @@ webhooks:
       - name: touches-the-pin-the-identity-or-the-volumes
         expression: >-
           request.operation == 'CREATE'
-          ? (object.metadata.?annotations[?{{ $pin }}].hasValue() || ({{ .Values.pools.manage }} && object.?spec.?storage.hasValue()))
+          ? (object.metadata.?annotations[?{{ $pin }}].hasValue() || ({{ $members.manage }} && object.?spec.?storage.hasValue()))
           : (object.metadata.?annotations[?{{ $pin }}] != oldObject.metadata.?annotations[?{{ $pin }}]
-          || ({{ .Values.pools.manage }} && object.?spec.?storage != oldObject.?spec.?storage)
-          || ({{ .Values.pools.manage }} && {{ $removal }}.exists(k,
+          || ({{ $members.manage }} && object.?spec.?storage != oldObject.?spec.?storage)
+          || ({{ $members.manage }} && {{ $removal }}.exists(k,
           object.metadata.?annotations[?k].hasValue() && object.metadata.?annotations[?k] != oldObject.metadata.?annotations[?k]))
           || object.?status.?nodeId != oldObject.?status.?nodeId)
   {{- /* A disabled webhook stays, without rules. If another tool injects its caBundle by server-side apply, omitting the
@@ -133,7 +134,7 @@ webhooks:
         path: /warn-garage-rajsingh-info
         port: 443
     namespaceSelector: {{- include "holdfast.judged" . | nindent 6 }}
-    {{- if .Values.pools.manage }}
+    {{- if $members.manage }}
     rules:
       - apiGroups: [garage.rajsingh.info]
         apiVersions: [v1beta1, v1beta2]

@@ -197,7 +197,7 @@ requests! {
         key: node_key::DRAIN,
         description: "annotation drain",
         syntax: "`true`",
-        meaning: "GarageNode. Requests the removal of the member. With `pools.manage=false`, or if it was set before this operator removed members, it means that another operator is draining the member, and this operator starts no operation.",
+        meaning: "GarageNode. Requests the removal of the member. With `members.manage=false`, or if it was set before this operator removed members, it means that another operator is draining the member, and this operator starts no operation.",
         only_value: Some("true"),
     },
     /// `acknowledge-lost-source`.

@@ -14,7 +14,7 @@ use crate::garage::Version;
 /// What the process is told about pools (flags of `serve`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// `pools.manage`.
+    /// `members.manage`.
     pub manage: bool,
     /// Image repository where the spec names neither image nor repository.
     pub image_repository: String,

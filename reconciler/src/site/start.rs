@@ -82,7 +82,7 @@ fn without_own_image(pair: &Pair, node: &str, pod: &Pod) -> Option<Problem> {
             format!(
                 "Node {} cannot pull the image {} ({reason}), which Pod {} of {} runs before Garage. Load \
                  the image on the Node or add its pull secret to spec.imagePullSecrets, then delete the \
-                 Pod. With the chart value pools.postponeLifecycle=false, a new Pod does not need this image: delete the Pod after that too",
+                 Pod. With the chart value members.postponeLifecycle=false, a new Pod does not need this image: delete the Pod after that too",
                 node,
                 ours.image,
                 pod.name_any(),

@@ -213,7 +213,7 @@ fn confirm(inventory: &Inventory, cluster: &Value, site: &str, is_adopted: bool,
     let ready = condition(cluster, ConditionType::NodeLocalPoolsReady.as_str()).filter(|_| is_adopted);
     let Some(ready) = ready else {
         return found.pending.push(format!(
-            "{site}: the operator does not run it yet. If that lasts, check the chart values pools.manage and watch.namespaces"
+            "{site}: the operator does not run it yet. If that lasts, check the chart values members.manage and watch.namespaces"
         ));
     };
     if ready["status"] != "True" {

@@ -12,7 +12,7 @@ use super::steps::{Tools, word};
 const PULL_FAILURES: [&str; 4] =
     ["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"];
 const CURE: &str =
-    "set spec.imagePullSecrets of the GarageCluster, or the chart value pools.postponeLifecycle=false";
+    "set spec.imagePullSecrets of the GarageCluster, or the chart value members.postponeLifecycle=false";
 
 /// The image of the init container, and the Deployment that asks for it.
 fn init_image(inventory: &Inventory) -> Option<(&str, &Value)> {

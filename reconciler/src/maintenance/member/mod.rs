@@ -106,7 +106,7 @@ impl Seen<'_> {
             }
             None => Some(format!(
                 "another operator runs {pair} and would start it again: members on claims can be held and replaced only with \
-                 pools.manage=true"
+                 members.manage=true"
             )),
         }
     }

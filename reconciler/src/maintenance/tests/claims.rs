@@ -115,7 +115,7 @@ fn a_member_that_another_operator_runs_is_not_held() {
     let mut world = World::on(Backend::Claims);
     world.kube.settings.manage = false;
     let (_, message) = turns(&mut world, 8);
-    assert!(message.contains("pools.manage=true"), "{message}");
+    assert!(message.contains("members.manage=true"), "{message}");
     assert!(world.label(SERVICED).is_some());
 }
 

@@ -126,7 +126,7 @@ fn a_node_that_cannot_get_the_image_is_named_with_the_ways_out() {
         IMAGE,
         "ImagePullBackOff",
         "spec.imagePullSecrets",
-        "pools.postponeLifecycle=false",
+        "members.postponeLifecycle=false",
         "delete the Pod after that too",
     ] {
         assert!(said.message.contains(word), "{word}: {}", said.message);
