@@ -1,5 +1,5 @@
 //! The condition `DisruptionAllowed`: whether one more storage node may go down without clients losing reads or writes.
-//! Pure. Its rules, N30 and N31, are in `docs/src/rules/pools.md`.
+//! Pure. Its rules, N30 and N31, are in `docs/src/rules/members.md`.
 //!
 //! Rolling reboots and rollouts wait for it. It launches no repair: a node that was down catches up through the table
 //! comparison that Garage runs automatically.
