@@ -282,7 +282,7 @@ pub struct BlockError {
 impl GarageClusterStatus {
     /// What in here shows that the layout is in another operator's hands, by name. A drain or a rollout is active
     /// while it is present; a factor migration unless its phase says that it ended. A shape that is not known is active.
-    pub fn other_hand(&self) -> Option<&'static str> {
+    pub fn external_operation(&self) -> Option<&'static str> {
         let ended = |migration: &Value| {
             matches!(migration.get("phase").and_then(Value::as_str), Some("Completed" | "Failed"))
         };
@@ -316,18 +316,21 @@ mod tests {
 
     #[test]
     fn another_operators_work_is_seen_by_its_presence_whatever_its_shape() {
-        assert_eq!(status(json!({ "storageDrain": {} })).other_hand(), Some("status.storageDrain"));
-        assert_eq!(status(json!({ "storageRollout": "odd" })).other_hand(), Some("status.storageRollout"));
+        assert_eq!(status(json!({ "storageDrain": {} })).external_operation(), Some("status.storageDrain"));
+        assert_eq!(
+            status(json!({ "storageRollout": "odd" })).external_operation(),
+            Some("status.storageRollout")
+        );
         for migration in [json!({ "phase": "Purging" }), json!({ "phase": 7 }), json!([]), json!({})] {
             assert_eq!(
-                status(json!({ "factorMigration": migration })).other_hand(),
+                status(json!({ "factorMigration": migration })).external_operation(),
                 Some("status.factorMigration")
             );
         }
         for phase in ["Completed", "Failed"] {
-            assert_eq!(status(json!({ "factorMigration": { "phase": phase } })).other_hand(), None);
+            assert_eq!(status(json!({ "factorMigration": { "phase": phase } })).external_operation(), None);
         }
-        assert_eq!(status(json!({ "storageDrain": null })).other_hand(), None);
+        assert_eq!(status(json!({ "storageDrain": null })).external_operation(), None);
     }
 
     #[test]

@@ -3,8 +3,11 @@
 
 use std::borrow::Cow;
 
+use crate::cluster_status::GarageClusterStatus;
 use crate::names::{ClusterId, PREFIX, h16, sha256_hex};
-use crate::validate::Annotations;
+use crate::node::GarageNode;
+use crate::v1beta2::GarageCluster;
+use crate::validate::{Annotations, ClusterView, Request};
 
 /// The finalizers that garage-operator adds and removes.
 #[deprecated(note = "use `names::previous`")]
@@ -100,6 +103,42 @@ impl<'a> Annotations<'a> {
         }
         all
     }
+}
+
+impl GarageClusterStatus {
+    /// The earlier name of [`Self::external_operation`].
+    #[deprecated(note = "use `external_operation`")]
+    pub fn other_hand(&self) -> Option<&'static str> {
+        self.external_operation()
+    }
+}
+
+impl GarageCluster {
+    /// The earlier name of [`Self::external_layout_operation`].
+    #[deprecated(note = "use `external_layout_operation`")]
+    pub fn layout_in_other_hands(&self) -> Option<&'static str> {
+        self.external_layout_operation()
+    }
+}
+
+impl GarageNode {
+    /// The earlier name of [`Self::removal_annotation`].
+    #[deprecated(note = "use `removal_annotation`")]
+    pub fn in_other_hands(&self) -> Option<&'static str> {
+        self.removal_annotation()
+    }
+}
+
+/// The earlier name of [`crate::node::is_suspended_by`].
+#[deprecated(note = "use `is_suspended_by`")]
+pub fn says_suspended(maintenance: Option<bool>, annotation: Option<&str>) -> bool {
+    crate::node::is_suspended_by(maintenance, annotation)
+}
+
+/// The earlier name of [`crate::validate::stored_requests`].
+#[deprecated(note = "use `stored_requests`")]
+pub fn standing<'a>(cluster: &ClusterView<'a>) -> Request<'a> {
+    crate::validate::stored_requests(cluster)
 }
 
 #[cfg(test)]

@@ -163,7 +163,7 @@ mod tests {
         layout(&json!({"hostPath": "/m"}), &paths.collect())
     }
 
-    fn said(old: &DiskLayout, new: &DiskLayout) -> Vec<String> {
+    fn described_moves(old: &DiskLayout, new: &DiskLayout) -> Vec<String> {
         moves(old, new).into_iter().map(|one| one.what).collect()
     }
 
@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn another_metadata_directory_is_another_disk() {
         assert_eq!(
-            said(&one("/m", "/d"), &one("/n", "/d")),
+            described_moves(&one("/m", "/d"), &one("/n", "/d")),
             [r#"the metadata would move from "/m" to "/n""#]
         );
     }
@@ -197,11 +197,11 @@ mod tests {
     fn a_data_directory_neither_goes_nor_moves() {
         let old = several(&[("/a", "/srv/a"), ("/b", "/srv/b")]);
         assert_eq!(
-            said(&old, &several(&[("/a", "/srv/a")])),
+            described_moves(&old, &several(&[("/a", "/srv/a")])),
             [r#"the data directory "/srv/b" would be removed with its blocks"#]
         );
         assert_eq!(
-            said(&old, &several(&[("/a", "/srv/b"), ("/b", "/srv/a")])).len(),
+            described_moves(&old, &several(&[("/a", "/srv/b"), ("/b", "/srv/a")])).len(),
             2,
             "two that are swapped"
         );

@@ -740,7 +740,7 @@ mod tests {
     }
 
     #[test]
-    fn every_explanation_is_of_a_reason_that_exists_and_stands_once() {
+    fn every_explanation_is_unique_and_belongs_to_an_existing_reason() {
         let known = all();
         for (index, e) in TABLE.iter().enumerate() {
             assert!(

@@ -94,7 +94,7 @@ mod tests {
 
     use super::*;
 
-    fn said(pod: Value) -> Result<(), String> {
+    fn check_pod(pod: Value) -> Result<(), String> {
         check(&serde_json::from_value(pod).unwrap())
     }
 
@@ -106,8 +106,8 @@ mod tests {
             "extraContainers": [{"name": "ddns", "image": "b", "env": [{"name": "A", "value": ""}], "resources": {"limits": {"cpu": 1}}}],
             "extraVolumes": [{"name": "keys", "secret": {"secretName": "keys"}}, {"name": "data-x", "emptyDir": {}}],
         });
-        assert_eq!(said(pod), Ok(()));
-        assert_eq!(said(json!({})), Ok(()));
+        assert_eq!(check_pod(pod), Ok(()));
+        assert_eq!(check_pod(json!({})), Ok(()));
     }
 
     #[test]
@@ -143,7 +143,7 @@ mod tests {
                 "which another container uses",
             ),
         ] {
-            let error = said(pod).unwrap_err();
+            let error = check_pod(pod).unwrap_err();
             assert!(error.contains(words), "{words}: {error}");
         }
     }

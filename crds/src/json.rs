@@ -146,7 +146,7 @@ impl<'de: 'a, 'a, T: Deserialize<'de>> Deserialize<'de> for Ahead<'a, T> {
 /// # Errors
 /// The text is no JSON, or not that of a `T`.
 pub fn from_str<'a, T: Deserialize<'a>>(text: &'a str) -> Result<T, Error> {
-    let mut reader = Reader { scanner: Scanner::new(text.as_bytes()), text, room: MAX_DEPTH };
+    let mut reader = Reader { scanner: Scanner::new(text.as_bytes()), text, remaining_depth: MAX_DEPTH };
     reader.scanner.space();
     let value = T::deserialize(&mut reader)?;
     if reader.scanner.at_end() {
@@ -169,7 +169,7 @@ struct Reader<'a> {
     scanner: Scanner<'a>,
     text: &'a str,
     /// Levels that are left.
-    room: usize,
+    remaining_depth: usize,
 }
 
 impl<'a> Reader<'a> {
@@ -201,10 +201,11 @@ impl<'a> Reader<'a> {
 
     /// Reads what is one level deeper.
     fn deeper<T>(&mut self, read: impl FnOnce(Within<'_, 'a>) -> Result<T, Error>) -> Result<T, Error> {
-        let room = self.room;
-        self.room = room.checked_sub(1).ok_or(Error { at: Some(self.scanner.pos), syntax: true })?;
+        let remaining_depth = self.remaining_depth;
+        self.remaining_depth =
+            remaining_depth.checked_sub(1).ok_or(Error { at: Some(self.scanner.pos), syntax: true })?;
         let value = read(Within { reader: self, begun: false });
-        self.room = room;
+        self.remaining_depth = remaining_depth;
         value
     }
 
@@ -555,7 +556,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_damage_is_judged_as_serde_json_does(
+        fn the_parser_agrees_with_serde_json_on_any_damaged_text(
             at in any::<prop::sample::Index>(), with in "[\\[\\]{}:,\"\\\\u0-9a-d \n.é-]{0,3}", cut in 0usize..4,
         ) {
             let mut text = r#"{"text":"a\"b","number":-12,"flag":false,"anything":{"k":[1,{"x":null}]},"list":[true,"s"],"inner":{"number":7,"map":{"a":"é","b":null}}}"#.to_owned();

@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::claims::BoundVolumes;
+#[allow(deprecated)]
+pub use crate::compat::says_suspended;
 use crate::ids::{KubernetesNodeName, NodeId, Pair, PoolName};
 use crate::names::annotation;
 use crate::requests::RemovalRequestKind;
@@ -386,7 +388,7 @@ impl GarageNode {
 
     /// Names the first annotation of a removal that is set. Unless [`crate::removal::is_ours`], it means that another operator
     /// is removing the member.
-    pub fn in_other_hands(&self) -> Option<&'static str> {
+    pub fn removal_annotation(&self) -> Option<&'static str> {
         RemovalRequestKind::all()
             .find(|kind| self.request(*kind).is_some())
             .map(|kind| kind.spec().description)
@@ -395,13 +397,13 @@ impl GarageNode {
     /// Whether work on this member is suspended.
     pub fn is_suspended(&self) -> bool {
         let maintenance = self.spec.maintenance.as_ref().and_then(|m| m.suspended);
-        says_suspended(maintenance, self.annotation(annotation::node::OPERATOR_SUSPENDED))
+        is_suspended_by(maintenance, self.annotation(annotation::node::OPERATOR_SUSPENDED))
     }
 }
 
 /// Whether `spec.maintenance.suspended` or the annotation `operator-suspended` suspends a member: the one reading
 /// of the two, for whoever holds a GarageNode in another form. The annotation is another operator's, and its value may
 /// be the name of an operation: only `false` is understood as no, and for anything else nothing is launched.
-pub fn says_suspended(maintenance: Option<bool>, annotation: Option<&str>) -> bool {
+pub fn is_suspended_by(maintenance: Option<bool>, annotation: Option<&str>) -> bool {
     maintenance.unwrap_or(false) || annotation.is_some_and(|value| value != "false")
 }

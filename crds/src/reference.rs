@@ -206,9 +206,13 @@ fn fields(out: &mut String, path: &str, schema: &Value, depth: usize) {
             .map(|w| format!("`{w}`"))
             .collect();
         let kind = if words.is_empty() { kind } else { words.join(", ") };
-        let said =
+        let description =
             field["description"].as_str().unwrap_or("").split_whitespace().collect::<Vec<_>>().join(" ");
-        let _ = writeln!(out, "| `{here}` | {kind} | {} |", said.replace('|', "\\|").replace(['[', ']'], ""));
+        let _ = writeln!(
+            out,
+            "| `{here}` | {kind} | {} |",
+            description.replace('|', "\\|").replace(['[', ']'], "")
+        );
         if depth > 1 && name != "conditions" {
             fields(out, &here, if items.is_object() { items } else { field }, depth - 1);
         }
@@ -220,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_annotation_of_a_person_or_of_ours_is_in_the_reference() {
+    fn every_annotation_is_in_the_reference_once() {
         for key in cluster::ALL.iter().chain(node::ALL) {
             assert_eq!(annotations().filter(|(known, ..)| known == key).count(), 1, "{key}");
         }

@@ -437,8 +437,8 @@ impl GarageCluster {
 
     /// What shows that the layout is in somebody else's hands, by name: a drain, a rollout or a factor migration that
     /// is written in status, or the annotation that asks for a migration. A shape that is not known counts.
-    pub fn layout_in_other_hands(&self) -> Option<&'static str> {
-        self.status.as_ref().and_then(GarageClusterStatus::other_hand).or_else(|| {
+    pub fn external_layout_operation(&self) -> Option<&'static str> {
+        self.status.as_ref().and_then(GarageClusterStatus::external_operation).or_else(|| {
             self.annotation(annotation::cluster::PURGE_CLUSTER_LAYOUT)
                 .map(|_| "annotation purge-cluster-layout")
         })

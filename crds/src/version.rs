@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repository_is_told_from_tag_digest_and_port() {
+    fn a_repository_is_distinguished_from_tag_digest_and_port() {
         assert_eq!(
             repository("registry.example:5000/garage:v2.5.0@sha256:00ff"),
             "registry.example:5000/garage"

@@ -21,7 +21,7 @@ fn report(failures: &[String]) {
 }
 
 /// What differs from what the case expects.
-fn judge(case: &Case, seen_as: Option<Version>) -> Option<String> {
+fn mismatch(case: &Case, seen_as: Option<Version>) -> Option<String> {
     let verdict = verdict(case, seen_as, None);
     let undecided = verdict.refusal.as_ref().is_some_and(|r| r.undecided);
     if undecided != case.expect.undecided {
@@ -40,7 +40,7 @@ fn judge(case: &Case, seen_as: Option<Version>) -> Option<String> {
 fn every_case_gets_its_verdict() {
     let cases = load().unwrap();
     assert!(cases.len() >= 60, "{} cases", cases.len());
-    report(&cases.iter().filter_map(|c| judge(c, None)).collect::<Vec<_>>());
+    report(&cases.iter().filter_map(|c| mismatch(c, None)).collect::<Vec<_>>());
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn a_v1beta1_request_gets_the_same_verdict_when_the_webhook_sees_it_as_v1beta2()
             // The message speaks of tiers then, not of annotations.
             let mut case = c.clone();
             case.expect.message = None;
-            judge(&case, Some(Version::V1beta2))
+            mismatch(&case, Some(Version::V1beta2))
         })
         .collect();
     report(&failures);
@@ -66,7 +66,7 @@ fn a_v1beta2_request_gets_the_same_verdict_when_the_webhook_sees_it_as_v1beta1()
         .filter(|c| c.version == "v1beta2" && !c.is_node())
         // Which carriers a v1beta2 object has can no longer be seen in its converted view.
         .filter(|c| !c.name.starts_with("v12"))
-        .filter_map(|c| judge(c, Some(Version::V1beta1)))
+        .filter_map(|c| mismatch(c, Some(Version::V1beta1)))
         .collect();
     report(&failures);
 }

@@ -42,7 +42,7 @@ fn a_site_written_for_the_full_operator_is_read() {
     assert_eq!(pool.metadata.effective_type(), HostPathType::Directory);
     assert_eq!(pool.data_paths[1].capacity.as_ref().unwrap().bytes(), Ok(4096));
     assert_eq!(site.id().unwrap().uid, "2b7c9e10-4d3f-4a6b-8c21-0f5e6d7a8b9c");
-    assert_eq!(site.layout_in_other_hands(), Some("annotation purge-cluster-layout"));
+    assert_eq!(site.external_layout_operation(), Some("annotation purge-cluster-layout"));
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn a_pools_member_knows_its_pair_and_its_identities() {
             .is_err()
     );
     assert_eq!(
-        member(json!({ "garage.rajsingh.info/drain": "true" }), json!({})).in_other_hands(),
+        member(json!({ "garage.rajsingh.info/drain": "true" }), json!({})).removal_annotation(),
         Some("annotation drain")
     );
     assert_eq!(Backing::default(), Backing::StatefulSet);

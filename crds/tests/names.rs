@@ -13,7 +13,7 @@ use holdfast_crds::validate::Annotations;
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 /// Whether a rule reads this annotation: the view refuses it a second time.
-fn is_judged(key: &str) -> bool {
+fn is_validated(key: &str) -> bool {
     let mut seen = Annotations::default();
     seen.insert(key, "one".into());
     !seen.insert(key, "two".into())
@@ -26,18 +26,18 @@ fn the_chart_sends_every_annotation_that_a_rule_reads() {
     let text = std::fs::read_to_string(chart).unwrap();
     let list = holdfast_crds::reference::validated_annotations();
     let mut sent: Vec<&str> = list.lines().filter_map(|line| line.strip_prefix("- ")).collect();
-    let mut judged: Vec<&str> = cluster::ALL.iter().copied().filter(|key| is_judged(key)).collect();
+    let mut validated: Vec<&str> = cluster::ALL.iter().copied().filter(|key| is_validated(key)).collect();
     // V24 reads this one only to permit a change of the factor, and the chart sends that change.
-    judged.retain(|key| *key != cluster::PURGE_CLUSTER_LAYOUT);
-    judged.retain(|key| RequestKind::of_key(key).is_none_or(|kind| kind.spec().check.is_some()));
+    validated.retain(|key| *key != cluster::PURGE_CLUSTER_LAYOUT);
+    validated.retain(|key| RequestKind::of_key(key).is_none_or(|kind| kind.spec().check.is_some()));
     sent.sort_unstable();
-    judged.sort_unstable();
-    assert_eq!(sent, judged);
+    validated.sort_unstable();
+    assert_eq!(sent, validated);
     let removal = "files/removal-annotations.yaml";
     assert!(text.contains(removal));
     let removal =
         std::fs::read_to_string(Path::new(ROOT).join("charts/garage-holdfast").join(removal)).unwrap();
-    for key in node::ALL.iter().filter(|key| is_judged(key)) {
+    for key in node::ALL.iter().filter(|key| is_validated(key)) {
         assert!(text.contains(&format!("'{key}'")) || removal.contains(&format!("- {key}\n")), "{key}");
     }
 }
@@ -62,7 +62,7 @@ fn sources(directory: &Path, out: &mut Vec<PathBuf>) {
 }
 
 /// The text before the tests that stand at a file's end.
-fn product(text: &str) -> &str {
+fn without_tests(text: &str) -> &str {
     let tests = text.match_indices("#[cfg(test)]").find(|(at, _)| {
         let next = text[at + "#[cfg(test)]".len()..].trim_start().lines().next().unwrap_or_default();
         next.contains("mod ") && next.ends_with('{')
@@ -92,7 +92,7 @@ fn every_name_is_written_once() {
     let mut found = String::new();
     for file in files {
         let text = std::fs::read_to_string(&file).unwrap();
-        for (number, line) in product(&text).lines().enumerate() {
+        for (number, line) in without_tests(&text).lines().enumerate() {
             if line.trim_start().starts_with("//") {
                 continue;
             }

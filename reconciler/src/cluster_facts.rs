@@ -182,7 +182,7 @@ pub(crate) fn outside_hands(view: &KubernetesView) -> Option<Busy> {
     if let Some(renewed) = being_renewed(view) {
         return Some(stays(format!("a rollout is restarting {renewed}")));
     }
-    if let Some(what) = cluster.layout_in_other_hands() {
+    if let Some(what) = cluster.external_layout_operation() {
         let moves_data = what != "status.storageRollout";
         return Some(Busy {
             what: format!("another operator is working on the layout ({what})"),
@@ -190,7 +190,7 @@ pub(crate) fn outside_hands(view: &KubernetesView) -> Option<Busy> {
         });
     }
     for node in view.garage_nodes.iter().flat_map(|nodes| nodes.values()) {
-        if let Some(what) = node.in_other_hands().filter(|_| !removal::is_ours(cluster, node)) {
+        if let Some(what) = node.removal_annotation().filter(|_| !removal::is_ours(cluster, node)) {
             return Some(stays(format!("GarageNode {} has the {what}", node.name_any())));
         }
         if node.is_suspended() {

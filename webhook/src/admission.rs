@@ -96,7 +96,7 @@ impl BadReview {
 
 /// An answered review, for logs and metrics.
 #[derive(Debug)]
-pub(crate) struct Judged {
+pub(crate) struct Decision {
     /// `allowed`, `refused`, `undecided` or `unreadable`.
     pub verdict: &'static str,
     /// The rule that refused, else empty.
@@ -120,7 +120,7 @@ pub(crate) async fn answer(
     out: &mut Vec<u8>,
     span: &Span,
     lines: &Lines,
-) -> Option<Judged> {
+) -> Option<Decision> {
     match kind {
         Kind::GarageCluster => answer_for::<SentCluster<'_>>(kind, body, lookups, out, span, lines).await,
         Kind::GarageNode => answer_for::<SentNode<'_>>(kind, body, lookups, out, span, lines).await,
@@ -134,7 +134,7 @@ async fn answer_for<'a, Object: Sent<'a>>(
     out: &mut Vec<u8>,
     span: &Span,
     lines: &Lines,
-) -> Option<Judged> {
+) -> Option<Decision> {
     let review = std::str::from_utf8(body).ok().and_then(|text| {
         json::from_str::<Review<'_, Object>>(text)
             .map_err(|e| Unreadable::from_json("the review", text, e))
@@ -157,15 +157,15 @@ async fn answer_for<'a, Object: Sent<'a>>(
     let (old, new) = (request.old_object.take(), request.object.take());
     let uid = request.uid.as_deref().filter(|uid| !uid.is_empty())?;
     let cluster = (kind == Kind::GarageCluster).then_some(request.name.as_deref()).flatten();
-    spans::whose(span, request.namespace.as_deref(), cluster);
-    let judged = if typed { read(kind, &request, old, new) } else { Err(BadReview::Version) };
-    let judged = match judged {
-        Ok(judged) => judged,
+    spans::record_object(span, request.namespace.as_deref(), cluster);
+    let parsed_request = if typed { read(kind, &request, old, new) } else { Err(BadReview::Version) };
+    let parsed_request = match parsed_request {
+        Ok(parsed_request) => parsed_request,
         Err(error) => return Some(refuse_unread(kind, uid, &error, out, lines)),
     };
-    let verdict = validate::validate(&judged, &look_up(&judged, lookups).await);
+    let verdict = validate::validate(&parsed_request, &look_up(&parsed_request, lookups).await);
     write(uid, &verdict, out);
-    let judged = Judged {
+    let decision = Decision {
         verdict: match &verdict.refusal {
             None => "allowed",
             Some(refusal) if refusal.undecided => "undecided",
@@ -173,11 +173,17 @@ async fn answer_for<'a, Object: Sent<'a>>(
         },
         rule: verdict.rule().map_or("", Rule::id),
     };
-    log(kind, uid, &request, &judged, lines);
-    Some(judged)
+    log(kind, uid, &request, &decision, lines);
+    Some(decision)
 }
 
-fn log<Object>(kind: Kind, uid: &str, request: &ReviewRequest<'_, Object>, judged: &Judged, lines: &Lines) {
+fn log<Object>(
+    kind: Kind,
+    uid: &str,
+    request: &ReviewRequest<'_, Object>,
+    decision: &Decision,
+    lines: &Lines,
+) {
     macro_rules! line {
         ($level:ident, $times:expr) => {
             tracing::$level!(
@@ -187,25 +193,26 @@ fn log<Object>(kind: Kind, uid: &str, request: &ReviewRequest<'_, Object>, judge
                 namespace = shown(request.namespace.as_deref().unwrap_or_default()),
                 name = shown(request.name.as_deref().unwrap_or_default()),
                 dry_run = request.dry_run.unwrap_or_default(),
-                verdict = judged.verdict,
-                rule = judged.rule,
+                verdict = decision.verdict,
+                rule = decision.rule,
                 times = $times,
                 "admission"
             )
         };
     }
-    if judged.verdict == "allowed" {
+    if decision.verdict == "allowed" {
         line!(debug, 1);
         return;
     }
     // Junk, which anybody can send, hides none of what a person looks for here.
-    let seldom = if judged.verdict == "refused" { &lines.refused_reviews } else { &lines.undecided_reviews };
-    if let Some(times) = seldom.due(Instant::now()) {
+    let limiter =
+        if decision.verdict == "refused" { &lines.refused_reviews } else { &lines.undecided_reviews };
+    if let Some(times) = limiter.due(Instant::now()) {
         line!(info, times);
     }
 }
 
-fn refuse_unread(kind: Kind, uid: &str, error: &BadReview, out: &mut Vec<u8>, lines: &Lines) -> Judged {
+fn refuse_unread(kind: Kind, uid: &str, error: &BadReview, out: &mut Vec<u8>, lines: &Lines) -> Decision {
     if let Some(times) = lines.unread_reviews.due(Instant::now()) {
         tracing::warn!(
             kind = kind_name(kind),
@@ -216,7 +223,7 @@ fn refuse_unread(kind: Kind, uid: &str, error: &BadReview, out: &mut Vec<u8>, li
         );
     }
     write_denied(uid, 400, "BadRequest", &error.to_string(), None, out);
-    Judged { verdict: "unreadable", rule: "" }
+    Decision { verdict: "unreadable", rule: "" }
 }
 
 /// The request inside a review. Which version is meant goes by `requestKind` (V12).
@@ -352,18 +359,19 @@ mod tests {
         )
     }
 
-    fn judge(body: &[u8]) -> Option<Value> {
+    fn response_to(body: &[u8]) -> Option<Value> {
         let mut out = Vec::new();
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let (span, lines) = (Span::none(), Lines::default());
-        let judged = runtime.block_on(answer(Kind::GarageCluster, body, &NoLookups, &mut out, &span, &lines));
-        assert_eq!(judged.is_none(), out.is_empty());
-        judged.map(|_| serde_json::from_slice(&out).expect("the answer is JSON"))
+        let decision =
+            runtime.block_on(answer(Kind::GarageCluster, body, &NoLookups, &mut out, &span, &lines));
+        assert_eq!(decision.is_none(), out.is_empty());
+        decision.map(|_| serde_json::from_slice(&out).expect("the answer is JSON"))
     }
 
     #[test]
     fn the_review_of_these_tests_is_allowed() {
-        assert_eq!(judge(review().as_bytes()).unwrap()["response"]["allowed"], true);
+        assert_eq!(response_to(review().as_bytes()).unwrap()["response"]["allowed"], true);
     }
 
     proptest! {
@@ -381,7 +389,7 @@ mod tests {
             } else {
                 body[at] = byte;
             }
-            if let Some(answer) = judge(&body) {
+            if let Some(answer) = response_to(&body) {
                 let response = &answer["response"];
                 prop_assert!(response["allowed"].is_boolean());
                 prop_assert!(response["uid"].is_string());
@@ -394,14 +402,14 @@ mod tests {
             let whole = review();
             let from = whole.find("u-1").unwrap() + 4;
             let body = &whole.as_bytes()[..from + keep.index(whole.len() - from)];
-            let answer = judge(body).unwrap();
+            let answer = response_to(body).unwrap();
             prop_assert_eq!(&answer["response"]["uid"], "u-1");
             prop_assert_eq!(&answer["response"]["allowed"], false);
         }
 
         #[test]
         fn any_bytes_at_all_do_no_harm(body in prop::collection::vec(any::<u8>(), 0..200)) {
-            prop_assert!(judge(&body).is_none());
+            prop_assert!(response_to(&body).is_none());
         }
     }
 }

@@ -5,7 +5,7 @@ use holdfast_crds::convert::review::{self, Answered};
 use tokio::time::Instant;
 
 use crate::limits::Share;
-use crate::log_limit::Seldom;
+use crate::log_limit::LogLimiter;
 use crate::spans::shown;
 use crate::uid;
 
@@ -29,7 +29,7 @@ pub(crate) struct Converted {
 
 impl Converted {
     /// Its line in the log.
-    pub fn log(&self, failed: &Seldom) {
+    pub fn log(&self, failed: &LogLimiter) {
         let Self { result, objects, .. } = self;
         let (uid, desired) = (shown(&self.uid), shown(&self.desired));
         if *result == "success" {
@@ -46,7 +46,7 @@ pub(crate) enum Unanswered {
     /// There is no `uid` to answer to.
     NoUid,
     /// The budget has not enough left for the answer.
-    NoRoom,
+    OverBudget,
 }
 
 /// Answers the review in `body`, which holds `share` of the budget; the answer gets as much of it.
@@ -69,7 +69,7 @@ fn convert(body: &[u8], mut share: Share) -> Result<Converted, Unanswered> {
         !full
     });
     if full {
-        return Err(Unanswered::NoRoom);
+        return Err(Unanswered::OverBudget);
     }
     let Ok(answered) = answered else {
         // The parser's own words may quote the payload.
@@ -102,8 +102,8 @@ mod tests {
             r#"{{"kind":"ConversionReview","apiVersion":"apiextensions.k8s.io/v1","request":{{"uid":"u","desiredAPIVersion":"garage.rajsingh.info/v1beta1","objects":[{object},{object}]}}}}"#
         );
         // Each quote and backslash is escaped once more.
-        for (room, expected) in [(body.len(), Some(Unanswered::NoRoom)), (3 * body.len(), None)] {
-            let mut share = Budget::new(room).share();
+        for (budget_bytes, expected) in [(body.len(), Some(Unanswered::OverBudget)), (3 * body.len(), None)] {
+            let mut share = Budget::new(budget_bytes).share();
             assert!(share.grow_to(body.len()));
             assert_eq!(convert(body.as_bytes(), share).err(), expected);
         }

@@ -15,7 +15,7 @@ use holdfast_crds::validate::{ClusterView, Fact, Member, Parent, StoredSite};
 use tokio::time::Instant;
 
 use crate::buckets::{Lists, read_with};
-use crate::log_limit::Seldom;
+use crate::log_limit::LogLimiter;
 
 /// Where the server gets facts. Whatever it cannot get it reports as [`Fact::Unknown`]: the rule then refuses.
 pub trait Lookups: Send + Sync + 'static {
@@ -72,7 +72,7 @@ pub struct KubeLookups {
     namespaces: Vec<String>,
     unmanaged: bool,
     deadline: Duration,
-    failed: Seldom,
+    failed: LogLimiter,
     lists: Arc<Lists>,
 }
 
@@ -103,7 +103,7 @@ impl KubeLookups {
             namespaces: Vec::new(),
             unmanaged: false,
             deadline,
-            failed: Seldom::default(),
+            failed: LogLimiter::default(),
             lists: Arc::default(),
         }
     }
@@ -311,7 +311,7 @@ mod tests {
 
     /// They were known to be without members, and their pins were refused as if the API server had failed.
     #[tokio::test]
-    async fn of_a_namespace_that_is_not_watched_nothing_is_known_and_it_is_said_why() {
+    async fn facts_of_an_unwatched_namespace_are_unknown_with_a_reason() {
         let (store, mut writer) = kube::runtime::reflector::store::<DeserializeGuard<GarageNode>>();
         writer.apply_watcher_event(&kube::runtime::watcher::Event::Init);
         writer.apply_watcher_event(&kube::runtime::watcher::Event::InitDone);

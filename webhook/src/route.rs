@@ -270,19 +270,19 @@ async fn validate(
     span: &Span,
 ) -> Result<(Vec<u8>, &'static str), Refused> {
     let mut out = Vec::with_capacity(512);
-    let judged = admission::answer(kind, body, &*shared.lookups, &mut out, span, &shared.lines).await;
-    let judged = judged.ok_or(Refused::NoUid)?;
-    span.record("verdict", judged.verdict).record("rule", judged.rule);
+    let decision = admission::answer(kind, body, &*shared.lookups, &mut out, span, &shared.lines).await;
+    let decision = decision.ok_or(Refused::NoUid)?;
+    span.record("verdict", decision.verdict).record("rule", decision.rule);
     let labels =
-        VerdictLabels { kind: admission::kind_name(kind), verdict: judged.verdict, rule: judged.rule };
+        VerdictLabels { kind: admission::kind_name(kind), verdict: decision.verdict, rule: decision.rule };
     shared.metrics.verdicts.get_or_create(&labels).inc();
-    Ok((out, judged.verdict))
+    Ok((out, decision.verdict))
 }
 
 async fn convert(body: Bytes, share: Share, shared: &Shared, span: &Span) -> Result<Answer, Refused> {
     let converted = conversion::answer(body, share).await.map_err(|why| match why {
         Unanswered::NoUid => Refused::NoUid,
-        Unanswered::NoRoom => Refused::Overload("bytes"),
+        Unanswered::OverBudget => Refused::Overload("bytes"),
     })?;
     converted.log(&shared.lines.failed_conversions);
     span.record("objects", converted.objects);

@@ -170,7 +170,7 @@ impl Server {
         tracing::info!(%address, "the webhook server is listening");
         let connections = TaskTracker::new();
         let closing = CancellationToken::new();
-        let room = Places::halves(shared.config.max_connections);
+        let connection_slots = Places::halves(shared.config.max_connections);
 
         let drained = async {
             shutdown.cancelled().await;
@@ -202,7 +202,7 @@ impl Server {
                     continue;
                 }
             };
-            let Some(place) = room.take(peer.ip()) else {
+            let Some(place) = connection_slots.take(peer.ip()) else {
                 shared.metrics.connection("no_room");
                 shared.metrics.overloaded("connections");
                 continue;

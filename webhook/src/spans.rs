@@ -28,7 +28,7 @@ pub(crate) fn request(route: &'static str) -> Span {
 }
 
 /// Says whose request it is. Of a GarageNode only the namespace: its name has the Node's in it.
-pub(crate) fn whose(span: &Span, namespace: Option<&str>, cluster: Option<&str>) {
+pub(crate) fn record_object(span: &Span, namespace: Option<&str>, cluster: Option<&str>) {
     if span.is_disabled() {
         return;
     }

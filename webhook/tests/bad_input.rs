@@ -157,7 +157,7 @@ async fn the_budget_of_bytes_answers_429_and_recovers() {
 }
 
 #[tokio::test]
-async fn too_many_requests_at_once_are_told_when_to_come_back() {
+async fn requests_over_the_concurrency_limit_get_a_retry_time() {
     let bed = Bed::with(|c| c.max_requests = 1);
     let mut holding = bed.connect(&["http/1.1"]).await;
     let head = format!(
@@ -378,7 +378,7 @@ async fn connections_that_finish_the_handshake_and_say_nothing_end_too() {
 }
 
 #[tokio::test]
-async fn more_connections_than_allowed_are_closed_at_once_and_room_returns() {
+async fn connections_over_the_limit_are_closed_until_a_slot_is_free() {
     let bed = Bed::with(|c| {
         c.max_connections = 5;
         // Longer than the test: no connection is closed for its silence.

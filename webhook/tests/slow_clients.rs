@@ -84,8 +84,8 @@ async fn a_head_that_drips_ends_with_the_time_for_the_first_request_however_ofte
     let bed = limited(|c| c.first_request_timeout = MOMENT);
     let mut stream = bed.connect(&["http/1.1"]).await;
     let name = format!("POST {CLUSTER} HTTP/1.1\r\nX-Long: {}", "a".repeat(10_000));
-    let said = drips(&mut stream, name.as_bytes()).await;
-    assert!(!said.contains("200"), "{said}");
+    let response_text = drips(&mut stream, name.as_bytes()).await;
+    assert!(!response_text.contains("200"), "{response_text}");
     everything_is_given_back(&bed).await;
 }
 
@@ -97,8 +97,8 @@ async fn the_head_of_a_second_request_has_no_more_time_than_an_idle_connection()
     stream.write_all(format!("{}{body}", head(CLUSTER, body.len())).as_bytes()).await.unwrap();
     let mut answer = [0; 4096];
     assert!(stream.read(&mut answer).await.unwrap() > 0);
-    let said = drips(&mut stream, head(CLUSTER, 7).trim_end().as_bytes()).await;
-    assert!(!said.contains(" 200 "), "{said}");
+    let response_text = drips(&mut stream, head(CLUSTER, 7).trim_end().as_bytes()).await;
+    assert!(!response_text.contains(" 200 "), "{response_text}");
     everything_is_given_back(&bed).await;
 }
 
@@ -111,8 +111,8 @@ async fn a_body_that_drips_ends_at_the_deadline_of_its_route() {
     for path in [CLUSTER, CONVERT] {
         let mut stream = bed.connect(&["http/1.1"]).await;
         stream.write_all(head(path, 1_000_000).as_bytes()).await.unwrap();
-        let said = drips(&mut stream, b" ").await;
-        assert!(said.starts_with("HTTP/1.1 408"), "{path}: {said}");
+        let response_text = drips(&mut stream, b" ").await;
+        assert!(response_text.starts_with("HTTP/1.1 408"), "{path}: {response_text}");
     }
     everything_is_given_back(&bed).await;
 }
@@ -310,8 +310,7 @@ async fn five_hundred_clients_that_stop_in_the_midst_of_a_request_end_and_good_r
 }
 
 #[tokio::test]
-async fn when_every_place_for_an_address_is_taken_by_the_slow_the_others_are_told_and_served_as_soon_as_one_is_free()
- {
+async fn requests_are_rejected_only_while_slow_ones_fill_the_slots_of_their_address() {
     let bed = limited(|c| c.max_requests = 20);
     let mut slow = Vec::new();
     for _ in 0..20 {

@@ -23,7 +23,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 
 {{- /* The namespaces whose requests the webhooks validate. The operator has no watches or permissions in the others, and
 another release may manage them. */}}
-{{- define "holdfast.judged" -}}
+{{- define "holdfast.namespaceSelector" -}}
 matchExpressions:
   - key: kubernetes.io/metadata.name
     operator: NotIn

@@ -1,7 +1,7 @@
 {{- $members := include "holdfast.members" . | fromJson }}
 {{- $name := include "holdfast.name" . }}
 {{- /* The changes that the webhooks validate. An outage of the operator cannot block any other request. */}}
-{{- $ours := include "holdfast.annotationKeys" (list . "files/validated-annotations.yaml") }}
+{{- $validated := include "holdfast.annotationKeys" (list . "files/validated-annotations.yaml") }}
 {{- $removal := include "holdfast.annotationKeys" (list . "files/removal-annotations.yaml") }}
 {{- $pools := "object.?spec.?storage.?nodeLocalPools" }}
 {{- $gateway := "object.?spec.?gateway" }}
@@ -32,7 +32,7 @@ webhooks:
         namespace: {{ .Release.Namespace }}
         path: /validate-garage-rajsingh-info-v1beta2-garagecluster
         port: 443
-    namespaceSelector: {{- include "holdfast.judged" . | nindent 6 }}
+    namespaceSelector: {{- include "holdfast.namespaceSelector" . | nindent 6 }}
     rules:
       - apiGroups: [garage.rajsingh.info]
         # Both versions, so that a request arrives in the version that its client wrote (V12).
@@ -44,12 +44,12 @@ webhooks:
       - name: touches-annotations-pools-or-transport
         expression: >-
           request.operation == 'CREATE'
-          ? ({{ $ours }}.exists(k, object.metadata.?annotations[?k].hasValue())
+          ? ({{ $validated }}.exists(k, object.metadata.?annotations[?k].hasValue())
           {{- if $members.manage }}
           || object.?spec.?storage.?metadata.hasValue() || object.?spec.?storage.?data.hasValue() || ({{ $unversioned }})
           {{- end }}
           || {{ $pools }}.hasValue() || {{ $gateway }}.hasValue())
-          : ({{ $ours }}.exists(k, object.metadata.?annotations[?k] != oldObject.metadata.?annotations[?k])
+          : ({{ $validated }}.exists(k, object.metadata.?annotations[?k] != oldObject.metadata.?annotations[?k])
           || {{ $pools }} != oldObject.?spec.?storage.?nodeLocalPools
           || {{ $gateway }} != oldObject.?spec.?gateway
           {{- if $members.manage }}
@@ -76,7 +76,7 @@ webhooks:
         namespace: {{ .Release.Namespace }}
         path: /validate-garage-rajsingh-info-v1beta1-garagenode
         port: 443
-    namespaceSelector: {{- include "holdfast.judged" . | nindent 6 }}
+    namespaceSelector: {{- include "holdfast.namespaceSelector" . | nindent 6 }}
     rules:
       - apiGroups: [garage.rajsingh.info]
         apiVersions: [v1beta1]
@@ -108,7 +108,7 @@ webhooks:
         namespace: {{ .Release.Namespace }}
         path: /validate-garage-rajsingh-info-v1beta1-buckets
         port: 443
-    namespaceSelector: {{- include "holdfast.judged" . | nindent 6 }}
+    namespaceSelector: {{- include "holdfast.namespaceSelector" . | nindent 6 }}
     {{- if include "holdfast.buckets" . }}
     rules:
       - apiGroups: [garage.rajsingh.info]
@@ -133,7 +133,7 @@ webhooks:
         namespace: {{ .Release.Namespace }}
         path: /warn-garage-rajsingh-info
         port: 443
-    namespaceSelector: {{- include "holdfast.judged" . | nindent 6 }}
+    namespaceSelector: {{- include "holdfast.namespaceSelector" . | nindent 6 }}
     {{- if $members.manage }}
     rules:
       - apiGroups: [garage.rajsingh.info]

@@ -98,7 +98,7 @@ impl Object {
     ///
     /// A problem that `old` has too is left out, so that an existing object can always be corrected step by step.
     pub fn problems(&self, old: Option<&Self>, catalog: Option<&Catalog>) -> Vec<Problem> {
-        let standing = |object: &Self| {
+        let problems_of = |object: &Self| {
             let mut all = match object {
                 Self::Bucket(bucket) => check_bucket(bucket),
                 Self::Key(key) => check_key(key),
@@ -107,10 +107,10 @@ impl Object {
             all.extend(catalog.into_iter().flat_map(|catalog| object.forbidden(catalog)));
             all
         };
-        let before = old.map(standing).unwrap_or_default();
+        let before = old.map(problems_of).unwrap_or_default();
         let mut all = old.map(|old| changes(old, self)).unwrap_or_default();
         all.extend(old.zip(catalog).and_then(|(old, catalog)| check_unpinning(old, self, catalog).err()));
-        all.extend(standing(self).into_iter().filter(|problem| !before.contains(problem)));
+        all.extend(problems_of(self).into_iter().filter(|problem| !before.contains(problem)));
         all
     }
 

@@ -485,7 +485,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(500))]
 
     #[test]
-    fn a_string_is_unescaped_as_serde_does_it_wherever_its_escapes_stand(
+    fn a_string_is_unescaped_like_serde_with_escapes_at_any_position(
         pieces in vec(select(vec!["a", "é", "a longer run of bytes", r#"\""#, r"\\"]), 0..40),
         rare in select(vec!["", r"\n", r"\/", r"\u00e9", r"\ud800", r"\x", "\\", "\"", "\t"]),
     ) {

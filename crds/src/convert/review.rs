@@ -50,15 +50,15 @@ pub fn answer(body: &[u8], out: &mut Vec<u8>) -> Result<Answered, ReviewError> {
     answer_within(body, out, &mut |_| true)
 }
 
-/// C6. The same, as long as `room` says of the length that `out` has after each object that there is room for it.
+/// C6. The same, as long as `reserve_bytes` says of the length that `out` has after each object that there is room for it.
 pub fn answer_within(
     body: &[u8],
     out: &mut Vec<u8>,
-    room: &mut dyn FnMut(usize) -> bool,
+    reserve_bytes: &mut dyn FnMut(usize) -> bool,
 ) -> Result<Answered, ReviewError> {
     let start = out.len();
     let result = check_text(body).map_err(|p| ReviewError(p.to_string())).and_then(|()| {
-        let mut review = Review { room: Some(room), ..Review::default() };
+        let mut review = Review { reserve_bytes: Some(reserve_bytes), ..Review::default() };
         let mut scanner = Scanner::new(body);
         scanner.space();
         review.read(&mut scanner, out)?;
@@ -93,7 +93,7 @@ fn begin(uid: &str, out: &mut Vec<u8>) {
 #[derive(Default)]
 struct Review<'r> {
     /// Whether there is room for an answer of this length.
-    room: Option<&'r mut dyn FnMut(usize) -> bool>,
+    reserve_bytes: Option<&'r mut dyn FnMut(usize) -> bool>,
     kind: String,
     api_version: String,
     uid: String,
@@ -186,7 +186,9 @@ impl Review<'_> {
                 out.push(b',');
             }
             match alias::convert_next(&mut converter, s, to, out) {
-                Ok(()) if self.room.as_mut().is_some_and(|room| !room(out.len())) => {
+                Ok(())
+                    if self.reserve_bytes.as_mut().is_some_and(|reserve_bytes| !reserve_bytes(out.len())) =>
+                {
                     Err(ReviewError("its response exceeds the memory budget".to_owned()))
                 }
                 Ok(()) => Ok(()),
@@ -389,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn the_version_may_stand_after_the_objects() {
+    fn the_version_may_follow_the_objects() {
         let body = format!(
             r#"{{"request":{{"objects":[{}],"desiredAPIVersion":"{V1}","uid":"u\"1"}},"kind":"ConversionReview","apiVersion":"apiextensions.k8s.io/v1"}}"#,
             object(7)

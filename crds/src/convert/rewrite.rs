@@ -293,8 +293,11 @@ spec:
     fn comments_without_a_place_are_counted() {
         let pools = "apiVersion: garage.rajsingh.info/v1beta2\nkind: GarageCluster\nmetadata: {name: a} # short\nspec:\n  storage:\n    replicas: 0 # none\n    nodeLocalPools:\n    # The fast ones.\n    - name: fast # so far\n";
         let down = convert_stream(pools, Version::V1beta1).unwrap();
-        let said: Vec<String> = down.left_out.iter().map(|(at, what)| format!("{at}: {what}")).collect();
-        assert_eq!(said, ["1:1: 3 comments left out: v1beta1 expresses the commented fields differently"]);
+        let messages: Vec<String> = down.left_out.iter().map(|(at, what)| format!("{at}: {what}")).collect();
+        assert_eq!(
+            messages,
+            ["1:1: 3 comments left out: v1beta1 expresses the commented fields differently"]
+        );
         assert!(down.text.contains("replicas: 0 # none"), "{}", down.text);
     }
 

@@ -484,13 +484,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_judged_as_serde_json_does(text in "[\\[\\]{}:,\"\\\\ub0-9eE.+\\- tfnrlasé\n]{0,24}") {
+        fn the_scanner_agrees_with_serde_json_on_any_text(text in "[\\[\\]{}:,\"\\\\ub0-9eE.+\\- tfnrlasé\n]{0,24}") {
             let serde: Result<serde::de::IgnoredAny, _> = serde_json::from_str(&text);
             prop_assert_eq!(valid(text.as_bytes()), serde.is_ok());
         }
 
         #[test]
-        fn any_broken_document_is_judged_as_serde_json_does(cut in 0usize..200, byte in any::<u8>()) {
+        fn the_scanner_agrees_with_serde_json_on_any_broken_document(cut in 0usize..200, byte in any::<u8>()) {
             let mut text = br#"{"a":[1,-2.5e3,{"b\"c":null}],"long key of many bytes":"and a long value \u00e9 of many bytes","t":true,"f":[false,{}]}"#.to_vec();
             let at = cut % text.len();
             text[at] = byte;

@@ -98,7 +98,7 @@ fn convert_document(
     match (text("kind"), value.get("items").and_then(Value::as_array)) {
         ("GarageCluster", _) if ours => {
             let mut converted = convert_value(value, to)?;
-            say_gateways(value, &mut converted);
+            preserve_gateway_replicas(value, &mut converted);
             if to == Version::V1beta2 && text("apiVersion") != to.api_version() {
                 leave_out_carried(&mut converted, left_out);
             }
@@ -133,7 +133,7 @@ fn convert_document(
 
 /// A gateway alone has three replicas in v1beta1 and two in v1beta2 where nothing is said. In the API server's own
 /// conversion something always is; a manifest that was never applied must not change its number by it.
-fn say_gateways(before: &Value, after: &mut Value) {
+fn preserve_gateway_replicas(before: &Value, after: &mut Value) {
     let is_old = |object: &Value| object["spec"]["gateway"] == true;
     let (was, is) = (is_old(before), is_old(after));
     if was == is {
@@ -157,14 +157,14 @@ fn leave_out_carried(object: &mut Value, left_out: &mut Vec<String>) {
     let carried: Value =
         carried.as_str().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
     for (pointer, value) in carried.as_object().into_iter().flatten() {
-        let says_nothing = match value {
+        let is_blank = match value {
             Value::Null => true,
             Value::Bool(on) => !on && pointer == "/spec/gateway",
             Value::Array(list) => list.is_empty(),
             Value::Object(members) => members.is_empty(),
             _ => false,
         };
-        if !says_nothing {
+        if !is_blank {
             let field =
                 pointer.trim_start_matches('/').replace('/', ".").replace("~1", "/").replace("~0", "~");
             left_out.push(format!(

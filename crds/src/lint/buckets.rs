@@ -7,13 +7,15 @@ use crate::buckets::{Object, Rule};
 use crate::manifest::has_placeholder;
 use crate::validate::Fact;
 
-pub(super) fn judge(subject: &mut Subject<'_>, kind: &str) {
+pub(super) fn check_object(subject: &mut Subject<'_>, kind: &str) {
     let value = subject.value();
     let Some(object) = Object::parse(kind, &value) else {
         // A partial manifest has a warning already, and a placeholder is listed as unchecked.
         let required = if kind == "GarageReferenceGrant" { "from" } else { "clusterRef" };
         if subject.unfilled.is_empty() && !value["spec"][required].is_null() {
-            subject.misshapen(&format!("the object is not a valid {kind}; compare it with the reference"));
+            subject.report_unparsable(&format!(
+                "the object is not a valid {kind}; compare it with the reference"
+            ));
         }
         return;
     };

@@ -10,12 +10,12 @@ use crate::manifest::{Data, Node, has_placeholder};
 pub(super) enum Holds {
     Yes,
     /// Something is missing that another manifest of the same object may have.
-    NotAlone,
+    Incomplete,
     No,
 }
 
 /// Judges one rule; `None` if it is not known here.
-pub(super) fn judge(rule: &str, node: &Node) -> Option<Holds> {
+pub(super) fn evaluate(rule: &str, node: &Node) -> Option<Holds> {
     let holds = holds(rule, node)?;
     // A tier, a flag or a list that is filled in later can be anything.
     let is_open = node.members().iter().any(|(name, value)| {
@@ -29,7 +29,7 @@ fn holds(rule: &str, node: &Node) -> Option<Holds> {
     let has = |name: &str| value(name).is_some();
     let is_true = |name: &str| value(name).is_some_and(|v| matches!(v.data, Data::Scalar(Value::Bool(true))));
     let unless = |wrong: bool| if wrong { Holds::No } else { Holds::Yes };
-    let needs = |there: bool| if there { Holds::Yes } else { Holds::NotAlone };
+    let needs = |there: bool| if there { Holds::Yes } else { Holds::Incomplete };
     Some(match rule {
         "has(self.storage) || has(self.gateway) || has(self.connectTo)" => {
             needs(has("storage") || has("gateway") || has("connectTo"))

@@ -15,19 +15,19 @@ use crate::requests::{Acknowledgement, HoldRequest, ReplaceRequest, RequestKind}
 use crate::spec::PodFields;
 use crate::validate::{
     About, Change, ClusterView, Fact, Findings, Kind, Lookup, Member, Operation, Refused, Request, Rule,
-    Subject as Judged, findings, standing,
+    Subject as AdmissionSubject, findings, stored_requests,
 };
 
 const RESERVED: [&str; 4] =
     [key::V1BETA2_NODE_LOCAL_POOLS, key::V1BETA2_GATEWAY_TIER, key::HOLDFAST_CARRIED, key::V1BETA2_ONLY];
 
-pub(super) fn judge(subject: &mut Subject<'_>) {
+pub(super) fn check_object(subject: &mut Subject<'_>) {
     let value = subject.value();
     let json = value.to_string();
     let view = match ClusterView::from_json("object", &json) {
         Ok(view) => view,
         Err(error) => {
-            subject.misshapen(&error);
+            subject.report_unparsable(&error);
             return;
         }
     };
@@ -195,7 +195,7 @@ fn live(subject: &mut Subject<'_>, mut new: Value, old: Option<&str>, version: V
                 findings(&request, &Lookup { members, site: Fact::Known(None), ..Lookup::default() }),
             );
         }
-        Err(error) => subject.misshapen(&error),
+        Err(error) => subject.report_unparsable(&error),
     }
 }
 
@@ -214,7 +214,7 @@ fn offline(subject: &mut Subject<'_>, view: &ClusterView<'_>, convertible: bool)
     let create = Request {
         operation: Operation::Create,
         addressed: view.version,
-        subject: Judged::Cluster(Box::new(Change { old: None, new: Some(plain) })),
+        subject: AdmissionSubject::Cluster(Box::new(Change { old: None, new: Some(plain) })),
     };
     report(subject, findings(&create, &Lookup::default()));
     if let (Some(hold), Some(replace)) = (&view.annotations.hold, &view.annotations.replace)
@@ -254,9 +254,9 @@ fn as_if_known(view: &ClusterView<'_>) -> Findings {
         .chain(hold.iter().map(|h| member(&h.0, acknowledged.map(|id| id.0.to_string()))))
         .filter(|member| !member.pool.is_empty() || view.declares_claims())
         .collect();
-    let mut standing = standing(view);
+    let mut stored_request = stored_requests(view);
     // Reserved transport and its size are judged apart.
-    if let Judged::Cluster(change) = &mut standing.subject {
+    if let AdmissionSubject::Cluster(change) = &mut stored_request.subject {
         for side in [&mut change.old, &mut change.new].into_iter().flatten() {
             side.raw = None;
         }
@@ -265,5 +265,5 @@ fn as_if_known(view: &ClusterView<'_>) -> Findings {
             old.annotations.verify = verify;
         }
     }
-    findings(&standing, &Lookup { members: Fact::Known(members), ..Lookup::default() })
+    findings(&stored_request, &Lookup { members: Fact::Known(members), ..Lookup::default() })
 }

@@ -72,7 +72,7 @@ pub fn lint(file: &str, text: &str, live: &dyn Live) -> Report {
         match document.content {
             Ok(root) => {
                 for object in objects(&root) {
-                    Subject { file, object, live, report: &mut report, unfilled: Vec::new() }.judge();
+                    Subject { file, object, live, report: &mut report, unfilled: Vec::new() }.check_object();
                 }
             }
             Err(error) => report.findings.push(Finding {
@@ -101,7 +101,7 @@ struct Subject<'s> {
 }
 
 /// Fields that the rules of requests look at.
-const JUDGED: [&str; 6] = [
+const VALIDATED_FIELDS: [&str; 6] = [
     "spec.connectTo",
     "spec.layoutManagement",
     "spec.remoteClusters",
@@ -193,7 +193,8 @@ impl<'s> Subject<'s> {
             self.object.get(&["metadata", "annotations"]).map(Node::members).unwrap_or_default();
         let value = annotations.iter().find(|(name, _)| name.at == at).and_then(|(_, value)| value.as_str());
         let is_about = |path: &str| {
-            matches!(path, "spec" | "spec.storage") || JUDGED.iter().any(|judged| path.starts_with(judged))
+            matches!(path, "spec" | "spec.storage")
+                || VALIDATED_FIELDS.iter().any(|validated| path.starts_with(validated))
         };
         let is_of_itself = matches!(refusal.rule, Rule::V1 | Rule::V2);
         let is_about_volumes = matches!(refusal.rule, Rule::V25 | Rule::V26 | Rule::V27 | Rule::V28);
@@ -214,14 +215,14 @@ impl<'s> Subject<'s> {
     }
 
     /// The object is not what the rules read; said only when the schema did not say where already.
-    fn misshapen(&mut self, error: &impl std::fmt::Display) {
+    fn report_unparsable(&mut self, error: &impl std::fmt::Display) {
         let object = self.title();
-        let said = |f: &Finding| {
+        let is_schema_error = |f: &Finding| {
             (f.rule == "schema" || f.rule == nulls::RULE && f.severity == Severity::Error)
                 && f.file == self.file
                 && f.object == object
         };
-        if !self.report.findings.iter().any(said) {
+        if !self.report.findings.iter().any(is_schema_error) {
             self.error(self.object.at, "shape", error.to_string());
         }
     }
@@ -249,7 +250,7 @@ impl<'s> Subject<'s> {
         self.object.get(&["metadata", "annotations", key]).is_some()
     }
 
-    fn judge(mut self) {
+    fn check_object(mut self) {
         buckets::warn_if_unsupported(&mut self);
         let api_version = self.text(&["apiVersion"]);
         let at = self.object.get(&["apiVersion"]).map_or(self.object.at, |n| n.at);
@@ -290,17 +291,17 @@ impl<'s> Subject<'s> {
         }
         let kind = self.text(&["kind"]);
         nulls::metadata(&mut self);
-        schema::judge(&mut self, kind, version);
+        schema::check_object(&mut self, kind, version);
         support::warn(&mut self);
         if kind == "GarageCluster" {
             let requests: Vec<_> = RequestKind::validated().map(RequestKind::key).collect();
             self.misspelled(crate::names::annotation::cluster::ALL, &requests);
-            cluster::judge(&mut self);
+            cluster::check_object(&mut self);
         } else if Object::KINDS.contains(&kind) {
-            buckets::judge(&mut self, kind);
+            buckets::check_object(&mut self, kind);
         } else {
             self.misspelled(crate::names::annotation::node::ALL, crate::names::annotation::node::ALL);
-            node::judge(&mut self);
+            node::check_object(&mut self);
         }
     }
 

@@ -5,16 +5,16 @@ use super::cluster::report;
 use crate::convert::Version;
 use crate::names::annotation::node::RECOVERY_PIN;
 use crate::validate::{
-    About, Change, Fact, Findings, Kind, Lookup, NodeView, Operation, Parent, Request, Subject as Judged,
-    findings,
+    About, Change, Fact, Findings, Kind, Lookup, NodeView, Operation, Parent, Request,
+    Subject as AdmissionSubject, findings,
 };
 
-pub(super) fn judge(subject: &mut Subject<'_>) {
+pub(super) fn check_object(subject: &mut Subject<'_>) {
     let json = subject.value().to_string();
     let view = match NodeView::from_json("object", &json) {
         Ok(view) => view,
         Err(error) => {
-            subject.misshapen(&error);
+            subject.report_unparsable(&error);
             return;
         }
     };
@@ -25,7 +25,7 @@ pub(super) fn judge(subject: &mut Subject<'_>) {
             let request = Request {
                 operation: Operation::Create,
                 addressed: Version::V1beta1,
-                subject: Judged::Node(Box::new(Change { old: None, new: Some(view) })),
+                subject: AdmissionSubject::Node(Box::new(Change { old: None, new: Some(view) })),
             };
             let found = findings(&request, &Lookup::default());
             let is_allowed = found.is_ok();
@@ -51,7 +51,7 @@ pub(super) fn judge(subject: &mut Subject<'_>) {
             let request = match request {
                 Ok(request) => request,
                 Err(error) => {
-                    subject.misshapen(&error);
+                    subject.report_unparsable(&error);
                     return;
                 }
             };

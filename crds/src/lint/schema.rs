@@ -41,7 +41,7 @@ static SCHEMAS: LazyLock<Vec<Known>> = LazyLock::new(|| {
 });
 
 /// Judges `spec` of the object by the schema of its kind and version.
-pub(super) fn judge(subject: &mut Subject<'_>, kind: &str, version: &str) {
+pub(super) fn check_object(subject: &mut Subject<'_>, kind: &str, version: &str) {
     let known = SCHEMAS.iter().find(|known| known.kind == kind && known.version == version);
     let schema = known.and_then(|known| known.schema.properties.as_ref()).and_then(|all| all.get("spec"));
     let (Some(schema), Some((name, spec))) = (schema, subject.object.member("spec")) else { return };
@@ -139,10 +139,10 @@ fn members(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSche
     }
     for rule in schema.x_kubernetes_validations.iter().flatten() {
         let what = rule.message.as_deref().unwrap_or(&rule.rule);
-        match cel::judge(&rule.rule, node) {
+        match cel::evaluate(&rule.rule, node) {
             Some(Holds::No) => subject.error(node.at, "schema", format!("{path}: {what}")),
             // As with a field that is required.
-            Some(Holds::NotAlone) => {
+            Some(Holds::Incomplete) => {
                 let message =
                     format!("{path}: {what}; the API server refuses a new object that breaks this rule");
                 subject.add(node.at, Severity::Warning, "schema", message);
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn every_rule_of_a_spec_in_cel_is_judged() {
+    fn every_cel_rule_of_a_spec_is_evaluated() {
         let mut rules = 0;
         for known in SCHEMAS.iter() {
             let Some(spec) = known.schema.properties.as_ref().and_then(|all| all.get("spec")) else {
@@ -266,7 +266,7 @@ mod tests {
                 for rule in schema.x_kubernetes_validations.iter().flatten() {
                     rules += 1;
                     let nothing = Node { at: Position { line: 1, column: 1 }, data: Data::Map(vec![]) };
-                    assert!(cel::judge(&rule.rule, &nothing).is_some(), "{}", rule.rule);
+                    assert!(cel::evaluate(&rule.rule, &nothing).is_some(), "{}", rule.rule);
                 }
             });
         }

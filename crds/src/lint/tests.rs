@@ -21,12 +21,12 @@ fn fixtures() -> Vec<(String, String)> {
 }
 
 #[test]
-fn every_fixture_is_found_to_be_what_it_says() {
+fn every_fixture_yields_its_expected_findings() {
     let fixtures = fixtures();
     assert!(fixtures.len() >= 20, "only {} fixtures", fixtures.len());
     let mut wrong = String::new();
     for (file, text) in fixtures {
-        let said = |prefix: &str| -> Vec<String> {
+        let directives = |prefix: &str| -> Vec<String> {
             text.lines().filter_map(|l| l.strip_prefix(prefix)).map(|l| l.trim().to_owned()).collect()
         };
         let report = lint(&file, &text, &Offline);
@@ -44,7 +44,7 @@ fn every_fixture_is_found_to_be_what_it_says() {
             .collect();
         let unchecked: Vec<String> =
             report.unchecked.iter().map(|u| format!("{} {}", u.at, u.rules)).collect();
-        if found != said("# expect:") || unchecked != said("# unchecked:") {
+        if found != directives("# expect:") || unchecked != directives("# unchecked:") {
             wrong.extend([format!("{file}: found {found:?}, unchecked {unchecked:?}\n"), report.to_text()]);
         }
     }
@@ -181,13 +181,13 @@ fn with_a_cluster_a_moved_pin_is_refused() {
 }
 
 /// A cluster in which everything stands in one namespace, and the context that leads to it.
-struct Stands {
+struct SingleNamespace {
     namespace: &'static str,
     context: &'static str,
     stored: Stored,
 }
 
-impl Live for Stands {
+impl Live for SingleNamespace {
     fn cluster(&self, namespace: &str, name: &str) -> Fact<Option<String>> {
         assert!(!namespace.is_empty(), "asked for in no namespace");
         if namespace == self.namespace { self.stored.cluster(namespace, name) } else { Fact::Known(None) }
@@ -224,7 +224,7 @@ fn what_names_no_namespace_is_looked_for_where_kubectl_would_apply_it() {
         )
     };
     let in_o = "  namespace: o\n";
-    let live = |context| Stands {
+    let live = |context| SingleNamespace {
         namespace: "o",
         context,
         stored: Stored { cluster: json(&cluster(in_o)), node: json(&node(in_o)), members: vec![] },

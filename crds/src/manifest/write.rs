@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_document_reads_as_a_person_would_write_it() {
+    fn a_document_is_written_in_conventional_block_style() {
         let value = json!({
             "kind": "GarageCluster",
             "spec": {"storage": {"replicas": 3, "env": [{"name": "A", "value": "1"}, [1, []]], "data": {}}, "pools": []},
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn sentences_and_texts_of_several_lines_stand_as_they_are() {
+    fn sentences_and_multiline_strings_are_written_verbatim() {
         let value = json!({"a": "It's one, or [two]: see `c`.", "b": "Garage's own.", "c": ["x\n\n  y # z", "x\n"], "d": " x\ny"});
         assert_eq!(
             to_yaml(&value),
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn merged_mappings_give_way_to_what_is_said() {
+    fn explicit_keys_override_merged_mappings() {
         let (_, documents) = read("base: &b {x: 1, y: 2}\nuse:\n  <<: *b\n  y: 3\n");
         assert_eq!(documents[0].content.as_ref().unwrap().to_value()["use"], json!({"x": 1, "y": 3}));
     }

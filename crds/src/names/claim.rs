@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn overlap_is_judged_by_whole_path_segments() {
+    fn overlap_compares_whole_path_segments() {
         let claim = HostPathClaim::new(&cluster(), &pool(), ["/srv/garage/data"]);
         assert_eq!(claim.overlap(&["/srv/garage"]), Some("/srv/garage/data"));
         assert_eq!(claim.overlap(&["/srv/garage/data/x/"]), Some("/srv/garage/data"));

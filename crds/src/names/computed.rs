@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn the_role_tags_stand_in_the_full_operators_order() {
+    fn the_role_tags_are_in_the_order_of_garage_operator() {
         let tags =
             site_a().role_tags(&pool(), &node("kn-1"), ["row:7", "tier:mine"], Some("10.20.1.11:3901"));
         assert_eq!(

@@ -310,7 +310,7 @@ mod tests {
                 }
                 let node: GarageNode = serde_json::from_str(&json).unwrap();
                 assert_eq!(node.request(kind), is_set.then_some(value));
-                assert_eq!(node.in_other_hands(), is_set.then_some(kind.spec().description));
+                assert_eq!(node.removal_annotation(), is_set.then_some(kind.spec().description));
             }
         }
     }

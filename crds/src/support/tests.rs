@@ -202,9 +202,12 @@ fn a_memory_size_without_its_unit_gets_a_warning_once() {
         site(&json!({"storage": {"resources": {"limits": {"cpu": "500m", "memory": memory}}}}))
     };
     for typo in [json!("512m"), json!(512)] {
-        let said = warnings(None, &with(typo.clone()));
-        assert!(said.len() == 1 && said[0].starts_with("spec.storage.resources.limits.memory"), "{said:?}");
-        assert!(said[0].contains("512Mi"), "{said:?}");
+        let messages = warnings(None, &with(typo.clone()));
+        assert!(
+            messages.len() == 1 && messages[0].starts_with("spec.storage.resources.limits.memory"),
+            "{messages:?}"
+        );
+        assert!(messages[0].contains("512Mi"), "{messages:?}");
         assert_eq!(warnings(Some(&with(typo.clone())), &with(typo)), [""; 0]);
     }
     for meant in ["512Mi", "512M", "0", "1288490188800m"] {

@@ -17,9 +17,9 @@ pub(super) fn validate(
     lookup: &Lookup,
 ) -> Result<Option<Warning>, Refused> {
     let refused = |what: std::fmt::Arguments<'_>| edit.about().refuse(Rule::V17, what);
-    let standing = hold.new.filter(|value| !cluster.spent.is_spent_hold(value));
+    let active_hold = hold.new.filter(|value| !cluster.spent.is_spent_hold(value));
     let Some(Acknowledgement(asked)) = asked else {
-        return match (edit.new, standing) {
+        return match (edit.new, active_hold) {
             (Some(_), Some(_)) if hold.changed() => Err(refused(format_args!(
                 "{} is left over from an earlier hold; remove it, and set it again only if this member may be stopped without \
                  a proof",
@@ -31,7 +31,7 @@ pub(super) fn validate(
             _ => Ok(None),
         };
     };
-    let Some(pair) = standing.and_then(|value| value.parse::<HoldRequest>().ok()) else {
+    let Some(pair) = active_hold.and_then(|value| value.parse::<HoldRequest>().ok()) else {
         return Err(refused(format_args!(
             "{} is set to {}, but no hold is requested; also set {OUT_OF_SERVICE} to the member's name, or \
              remove the acknowledgement",

@@ -125,15 +125,15 @@ fn requests(
         pair.map_or(Ok(()), |pair| claim_members::form_fits(new, edit, pair, lookup))?;
     }
     let mut warnings: Vec<Warning> =
-        proof_asked_for(old, new, edits.of(RequestKind::Verify)).into_iter().collect();
+        proof_warnings(old, new, edits.of(RequestKind::Verify)).into_iter().collect();
     let Some(old) = old else {
-        warnings.extend(spent_from_the_start(new, edits));
+        warnings.extend(ignored_on_create_warnings(new, edits));
         return Ok(warnings);
     };
 
     let service = old.service.as_ref();
-    warnings.extend(service_asked_for(new, edits));
-    if restores_own(service, edits) {
+    warnings.extend(maintenance_warnings(new, edits));
+    if restores_active_request(service, edits) {
         return Ok(warnings);
     }
     let completed = |value: &str| is_completed(service, &old.spent, value);
@@ -162,7 +162,7 @@ fn requests(
     removal_was_seen(Rule::V5, edits.replace, old.spent.replace_identity.as_deref())?;
     removal::none_under_way(old, edits.replace)?;
     who_may(new, edits.replace)?;
-    if is_left_of_a_member(new, &request, lookup) {
+    if may_be_deleted_member(new, &request, lookup) {
         warnings.push(edits.replace.about().warn(format!(
             "{}: {} no longer has a GarageNode; the role of its identity {} goes to the only member of the pool that has no role",
             edits.replace.key,
@@ -177,7 +177,7 @@ fn requests(
 }
 
 /// What a manifest asks for that creates the cluster: it is an old one, as after a disaster, and nobody is there yet.
-fn spent_from_the_start(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<Warning> {
+fn ignored_on_create_warnings(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<Warning> {
     let spent = edits.set().filter_map(|(spec, edit, value)| {
         let what = spec.ignored_on_create?;
         Some(edit.about().warn(format!(
@@ -226,7 +226,7 @@ fn syntax(edits: &Edits<'_>) -> Result<(), Refused> {
 
 /// Whether this gives a running replacement its own request back, after it was removed or changed while the webhook was down. Without
 /// the request V10 refuses the records that the replacement still has to write. The identity on record may be the new one by then.
-fn restores_own(service: Option<&Service>, edits: &Edits<'_>) -> bool {
+fn restores_active_request(service: Option<&Service>, edits: &Edits<'_>) -> bool {
     let Some(service) = service.filter(|service| service.is_mid_way()) else { return false };
     let own = |value: &str| {
         value.parse::<ReplaceRequest>().is_ok_and(|request| {
@@ -425,7 +425,7 @@ pub(super) fn known_pair<'l>(
 
 /// V4: the GarageNode of a machine that is gone may have been deleted as well. Then no member has the identity, and whether the
 /// layout knows it as the pair's is the reconciler's to judge. One that a member has is a mistyped Node.
-fn is_left_of_a_member(new: &ClusterView<'_>, request: &ReplaceRequest, lookup: &Lookup) -> bool {
+fn may_be_deleted_member(new: &ClusterView<'_>, request: &ReplaceRequest, lookup: &Lookup) -> bool {
     let Fact::Known(members) = &lookup.members else { return false };
     let Pair { pool, node } = &request.pair;
     let old = request.old_node_id.to_string();
@@ -494,11 +494,7 @@ fn exact_identity(request: &ReplaceRequest, member: &Member, edit: Edit<'_>) -> 
 }
 
 /// What deserves notice where a proof is asked for.
-fn proof_asked_for(
-    old: Option<&ClusterView<'_>>,
-    new: &ClusterView<'_>,
-    verify: Edit<'_>,
-) -> Option<Warning> {
+fn proof_warnings(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>, verify: Edit<'_>) -> Option<Warning> {
     let token = verify.set().filter(|token| !token.is_empty())?;
     if old.is_some_and(|old| old.proven_token.as_deref() == Some(token)) {
         return Some(verify.about().warn(format!(
@@ -517,7 +513,7 @@ fn proof_asked_for(
 }
 
 /// What deserves notice where a hold or a replacement is asked for.
-fn service_asked_for(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<Warning> {
+fn maintenance_warnings(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<Warning> {
     let mut warnings = Vec::new();
     if let Some(pair) = edits.hold.set() {
         let drains = if new.pools.is_empty() {

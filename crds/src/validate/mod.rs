@@ -3,7 +3,7 @@
 //! The webhook runs them at apply time. The reconciler runs them again before it acts, so a bad request has no effect even
 //! if the webhook was down. A caller takes these steps:
 //!
-//! 1. build a [`Request`] ([`Request::from_json`], or [`standing`] for what is already stored);
+//! 1. build a [`Request`] ([`Request::from_json`], or [`stored_requests`] for what is already stored);
 //! 2. ask [`needs`] which facts the rules want, and fetch them;
 //! 3. call [`validate`] with a [`Lookup`].
 //!
@@ -37,6 +37,8 @@ pub(crate) use resources::unit_slips;
 pub use sent::{Sent, SentCluster, SentNode};
 pub use view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadable};
 
+#[allow(deprecated)]
+pub use crate::compat::standing;
 pub use crate::convert::Version;
 use crate::ids::Pair;
 use crate::names::annotation::node::RECOVERY_PIN;
@@ -359,9 +361,9 @@ impl<'a> Request<'a> {
             }
             objects => objects,
         };
-        let judged = matches!(operation, Operation::Create | Operation::Update)
+        let is_validated = matches!(operation, Operation::Create | Operation::Update)
             && matches!(subresource, "" | "status");
-        if !judged {
+        if !is_validated {
             return Ok(Self { operation, addressed, subject: Subject::Nothing });
         }
         let new = new.ok_or(Unreadable::Missing { what: "object" })?;
@@ -377,7 +379,7 @@ impl<'a> Request<'a> {
 ///
 /// For the reconciler, before it acts: [`validate`] on the result runs V1, V2, V4 to V9 and V17 on the annotations
 /// that are there, whether or not they changed. A spent request is no request.
-pub fn standing<'a>(cluster: &ClusterView<'a>) -> Request<'a> {
+pub fn stored_requests<'a>(cluster: &ClusterView<'a>) -> Request<'a> {
     let mut old = cluster.clone();
     old.annotations.remove_requests(|kind| kind.spec().names_member);
     let mut new = cluster.clone();

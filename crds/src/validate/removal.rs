@@ -113,8 +113,8 @@ pub(super) fn of_cluster(
     new: &ClusterView<'_>,
     lookup: &Lookup,
 ) -> Result<(), Refused> {
-    let judged = lowered(old, new).map_or(Ok(()), |replicas| of_replicas(replicas, lookup));
-    judged.map_err(|refusal| Refused { about: About::Field(&["spec", "storage", "replicas"]), refusal })
+    let result = lowered(old, new).map_or(Ok(()), |replicas| of_replicas(replicas, lookup));
+    result.map_err(|refusal| Refused { about: About::Field(&["spec", "storage", "replicas"]), refusal })
 }
 
 /// V31 for a hold or a replacement that is being requested.

@@ -30,7 +30,7 @@ fn members() -> Lookup {
     Lookup { members: Fact::Known((1..=3).map(member).collect()), ..Lookup::default() }
 }
 
-fn judge(old: &str, new: &str, lookup: &Lookup) -> Verdict {
+fn validate_update(old: &str, new: &str, lookup: &Lookup) -> Verdict {
     let request = Request::from_json(
         Kind::GarageCluster,
         Operation::Update,
@@ -44,21 +44,24 @@ fn judge(old: &str, new: &str, lookup: &Lookup) -> Verdict {
 }
 
 #[test]
-fn the_reconciler_judges_what_stands_as_if_it_were_set_now() {
+fn stored_requests_are_validated_as_if_they_were_set_now() {
     let text = cluster(&json!({HOLD: "fast/kn-9"}), &Value::Null);
     let view = ClusterView::from_json("object", &text).unwrap();
-    let request = standing(&view);
+    let request = stored_requests(&view);
     assert_eq!(needs(&request).members, Some(("objects", "site-a")));
     assert_eq!(validate(&request, &members()).rule(), Some(Rule::V4));
 
     let text = cluster(&json!({HOLD: "fast/kn-2"}), &Value::Null);
     let view = ClusterView::from_json("object", &text).unwrap();
-    assert!(validate(&standing(&view), &members()).allowed());
-    assert!(validate(&standing(&ClusterView::default()), &Lookup::default()).allowed(), "nothing stands");
+    assert!(validate(&stored_requests(&view), &members()).allowed());
+    assert!(
+        validate(&stored_requests(&ClusterView::default()), &Lookup::default()).allowed(),
+        "nothing stands"
+    );
 
     let text = cluster(&json!({HOLD: "fast/kn-2", REPLACE: "fast/kn-2/x"}), &Value::Null);
     let view = ClusterView::from_json("object", &text).unwrap();
-    assert_eq!(validate(&standing(&view), &members()).rule(), Some(Rule::V1));
+    assert_eq!(validate(&stored_requests(&view), &members()).rule(), Some(Rule::V1));
 }
 
 #[test]
@@ -88,14 +91,14 @@ fn words_of_a_status_that_are_not_known_count_as_unfinished(#[case] operation: &
     let service = json!({"nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-1", "operation": operation, "phase": phase}});
     let old = cluster(&json!({}), &service);
     let new = cluster(&json!({HOLD: "fast/kn-2"}), &service);
-    assert_eq!(judge(&old, &new, &members()).rule(), Some(Rule::V6));
+    assert_eq!(validate_update(&old, &new, &members()).rule(), Some(Rule::V6));
 }
 
 #[test]
 fn an_unknown_phase_of_a_replacement_counts_as_mid_way() {
     let service = json!({"nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-1", "operation": "ReplaceIdentity", "phase": "Polishing"}});
     let request = json!({REPLACE: format!("fast/kn-1/{}", "11".repeat(32))});
-    let verdict = judge(&cluster(&request, &service), &cluster(&json!({}), &service), &members());
+    let verdict = validate_update(&cluster(&request, &service), &cluster(&json!({}), &service), &members());
     assert_eq!(verdict.rule(), Some(Rule::V7));
 }
 
@@ -133,7 +136,7 @@ fn an_escaped_annotation_name_is_still_that_annotation() {
     let text =
         cluster(&json!({HOLD: "fast/kn-9"}), &Value::Null).replace("node-local-out", r"node\u002dlocal-out");
     let old = cluster(&json!({}), &Value::Null);
-    assert_eq!(judge(&old, &text, &members()).rule(), Some(Rule::V4));
+    assert_eq!(validate_update(&old, &text, &members()).rule(), Some(Rule::V4));
 }
 
 #[test]
@@ -148,7 +151,7 @@ fn the_longest_values_make_no_message_longer_than_allowed() {
         (json!({HOLD: "x".repeat(4000)}), &Value::Null),
         (json!({HOLD: format!("{pool}/{}", "N".repeat(4000))}), &Value::Null),
     ] {
-        let verdict = judge(&old, &cluster(&new, status), &members());
+        let verdict = validate_update(&old, &cluster(&new, status), &members());
         let message = verdict.message();
         assert!(!message.is_empty() && message.chars().count() <= MAX_MESSAGE, "{message}");
     }
@@ -196,20 +199,23 @@ fn applied(applied_by: &str, set_by: &[&str], label: Option<&str>) -> String {
 #[case::a_chart("helm-controller", &["kubectl-annotate"], None, Some("--override-manager"))]
 #[case::our_plugin("kustomize-controller", &["holdfast"], None, None)]
 #[case::kept_by_another_owner("kustomize-controller", &["kubectl-annotate", "garage-holdfast"], None, None)]
-#[case::told_to_merge("kustomize-controller", &["kubectl-annotate"], Some("Merge"), None)]
+#[case::configured_to_merge("kustomize-controller", &["kubectl-annotate"], Some("Merge"), None)]
 #[case::no_flux("argocd-controller", &["kubectl-annotate"], None, None)]
 #[case::nobody("kustomize-controller", &[], None, None)]
 fn a_hold_that_flux_takes_back_deserves_a_warning(
     #[case] applied_by: &str,
     #[case] set_by: &[&str],
     #[case] label: Option<&str>,
-    #[case] said: Option<&str>,
+    #[case] expected_warning: Option<&str>,
 ) {
-    let verdict = judge(&cluster(&json!({}), &Value::Null), &applied(applied_by, set_by, label), &members());
+    let verdict =
+        validate_update(&cluster(&json!({}), &Value::Null), &applied(applied_by, set_by, label), &members());
     assert!(verdict.allowed(), "{verdict:?}");
     let warning = verdict.warnings.iter().find(|warning| warning.contains("Flux"));
-    assert_eq!(warning.is_some(), said.is_some(), "{verdict:?}");
-    for part in said.into_iter().chain(said.map(|_| "if Flux removes it first, set it again")) {
+    assert_eq!(warning.is_some(), expected_warning.is_some(), "{verdict:?}");
+    for part in
+        expected_warning.into_iter().chain(expected_warning.map(|_| "if Flux removes it first, set it again"))
+    {
         assert!(warning.unwrap().contains(part), "{warning:?}");
     }
 }
@@ -219,8 +225,8 @@ fn the_reconciler_takes_a_spent_request_for_none() {
     let status = json!({"spentRequests": {"outOfService": "fast/kn-9", "replaceIdentity": "fast/kn-9/x"}});
     let text = cluster(&json!({HOLD: "fast/kn-9", REPLACE: "fast/kn-9/x"}), &status);
     let view = ClusterView::from_json("object", &text).unwrap();
-    assert_eq!(needs(&standing(&view)), Needs::default());
-    assert!(validate(&standing(&view), &Lookup::default()).allowed());
+    assert_eq!(needs(&stored_requests(&view)), Needs::default());
+    assert!(validate(&stored_requests(&view), &Lookup::default()).allowed());
 }
 
 #[test]

@@ -203,7 +203,7 @@ pub(super) fn allowed(input: &Input<'_>) -> Judged {
         Some(nodes) => Fact::Known(nodes.values().filter_map(|node| validate::Member::of(node)).collect()),
     };
     let lookup = Lookup { members, ..Lookup::default() };
-    let verdict = validate::validate(&validate::standing(&view), &lookup);
+    let verdict = validate::validate(&validate::stored_requests(&view), &lookup);
     verdict.refusal.map_or(Ok(()), |refusal| Err(refusal.message))
 }
 

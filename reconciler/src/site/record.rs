@@ -137,7 +137,7 @@ impl Record {
     /// Whether its maintenance is suspended.
     pub fn is_suspended(&self) -> bool {
         let maintenance = self.value["spec"]["maintenance"]["suspended"].as_bool();
-        node::says_suspended(maintenance, self.annotation(annotation::node::OPERATOR_SUSPENDED))
+        node::is_suspended_by(maintenance, self.annotation(annotation::node::OPERATOR_SUSPENDED))
     }
 
     /// `spec.nodeId`.

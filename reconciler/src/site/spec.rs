@@ -86,7 +86,7 @@ impl<'a> ClusterView<'a> {
 
     /// What another operator is doing with the layout.
     pub(crate) fn other_operations(&self) -> Vec<&'static str> {
-        self.cluster.layout_in_other_hands().into_iter().collect()
+        self.cluster.external_layout_operation().into_iter().collect()
     }
 
     /// A hold or a refill that is not finished.

@@ -133,7 +133,7 @@ fn site(inventory: &Inventory, cluster: &Value, found: &mut Findings) {
 
     // Once this operator runs the site, holds and deletions are its own.
     let is_adopted = inventory.is_switched() && !cluster["status"]["memberRollout"].is_null();
-    let mut open: Vec<String> = typed.layout_in_other_hands().map(str::to_owned).into_iter().collect();
+    let mut open: Vec<String> = typed.external_layout_operation().map(str::to_owned).into_iter().collect();
     if !is_adopted {
         open.extend(unfinished(cluster, &typed));
         let deleted = [cluster].into_iter().chain(&nodes).chain(&claims).filter(|it| is_deleted(it));
@@ -195,7 +195,7 @@ fn unfinished(cluster: &Value, typed: &GarageCluster) -> Vec<String> {
 fn member(node: &Value, open: &mut Vec<String>, found: &mut Findings) {
     let title = title(node);
     match GarageNode::deserialize(node) {
-        Ok(typed) => open.extend(typed.in_other_hands().map(|what| format!("the {what} of {title}"))),
+        Ok(typed) => open.extend(typed.removal_annotation().map(|what| format!("the {what} of {title}"))),
         Err(error) => found.blockers.push(format!("{title}: this release cannot read it: {error}")),
     }
     let status = &node["status"];

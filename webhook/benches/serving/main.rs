@@ -42,7 +42,7 @@ const SERVER: &str = "--as-server";
 const RATE: u32 = 500;
 
 /// A figure of a round: its name in JSON, what it is, its unit, whether more is better, and the peer's.
-struct Figure {
+struct Measurement {
     name: String,
     what: String,
     unit: &'static str,
@@ -107,54 +107,61 @@ fn what((count, large, to): List) -> String {
     format!("list of {count} of {} to {to}", if large { "20 KB" } else { "1.4 KB" })
 }
 
-fn said(program: &str, args: &[&str]) -> String {
+fn output_of(program: &str, args: &[&str]) -> String {
     let output = Command::new(program).args(args).output();
     output.map(|o| String::from_utf8_lossy(&o.stdout).trim().to_owned()).unwrap_or_default()
 }
 
-fn median(rounds: &[Vec<Figure>], i: usize) -> f64 {
+fn median(rounds: &[Vec<Measurement>], i: usize) -> f64 {
     let mut values: Vec<f64> = rounds.iter().map(|round| round[i].value).collect();
     values.sort_by(f64::total_cmp);
     values[values.len() / 2]
 }
 
 /// Medians and how many times better than the other they are.
-fn print(rounds: &[Vec<Figure>], other: Option<&[Vec<Figure>]>, seconds: u32, json_file: Option<&String>) {
+fn print(
+    rounds: &[Vec<Measurement>],
+    other: Option<&[Vec<Measurement>]>,
+    seconds: u32,
+    json_file: Option<&String>,
+) {
     let cpu = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = cpu.lines().find_map(|l| l.strip_prefix("model name")).unwrap_or_default();
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
-    let machine =
-        format!("{cores} x {}, Linux {}", model.trim_start_matches(['\t', ' ', ':']), said("uname", &["-r"]));
+    let machine = format!(
+        "{cores} x {}, Linux {}",
+        model.trim_start_matches(['\t', ' ', ':']),
+        output_of("uname", &["-r"])
+    );
     let versions =
-        format!("garage-holdfast {}, {}", env!("CARGO_PKG_VERSION"), said("rustc", &["--version"]));
+        format!("garage-holdfast {}, {}", env!("CARGO_PKG_VERSION"), output_of("rustc", &["--version"]));
     println!("{machine}\n{versions}\nmedians of {} rounds, {seconds} s of load each\n", rounds.len());
     println!("{:<44} {:>10} {:<20} {:>8} {:>9} {:>7}", "", "median", "", "MB/CPU-s", "peer", "better");
-    let mut figures = serde_json::Map::new();
-    for (i, figure) in rounds[0].iter().enumerate() {
+    let mut measurements = serde_json::Map::new();
+    for (i, measurement) in rounds[0].iter().enumerate() {
         let ours = median(rounds, i);
         let peer = match other {
             Some(other) => Some(median(other, i)).filter(|theirs| !theirs.is_nan()),
-            None => figure.peer,
+            None => measurement.peer,
         };
-        let ratio = peer.map(|peer| if figure.more_is_better { ours / peer } else { peer / ours });
+        let ratio = peer.map(|peer| if measurement.more_is_better { ours / peer } else { peer / ours });
         let digits = usize::from(ours < 1000.0) * 3;
-        let (what, unit) = (&figure.what, figure.unit);
+        let (what, unit) = (&measurement.what, measurement.unit);
         let peer_text = peer.map_or_else(String::new, |p| format!("{:.*}", usize::from(p < 1000.0) * 2, p));
         let ratio_text = ratio.map_or_else(String::new, |r| format!("{r:.1} x"));
-        let megabytes = figure.bytes.map(|bytes| ours * bytes / 1e6);
+        let megabytes = measurement.bytes.map(|bytes| ours * bytes / 1e6);
         let megabytes_text = megabytes.map_or_else(String::new, |m| format!("{m:.0}"));
         println!(
             "{what:<44} {ours:>10.digits$} {unit:<20} {megabytes_text:>8} {peer_text:>9} {ratio_text:>7}"
         );
-        figures.insert(
-            figure.name.clone(),
+        measurements.insert(
+            measurement.name.clone(),
             json!({"unit": unit, "median": ours, "megabytesPerCpuSecond": megabytes, "peer": peer, "ratio": ratio,
                 "rounds": rounds.iter().map(|r| r[i].value).collect::<Vec<_>>()}),
         );
     }
     if let Some(file) = json_file {
-        let all =
-            json!({"machine": machine, "versions": versions, "secondsOfLoad": seconds, "figures": figures});
+        let all = json!({"machine": machine, "versions": versions, "secondsOfLoad": seconds, "figures": measurements});
         std::fs::write(file, serde_json::to_string_pretty(&all).unwrap() + "\n").unwrap();
     }
 }
@@ -182,7 +189,7 @@ fn server() {
 }
 
 /// One round.
-async fn measure(target: &Target, seconds: u32, lists: &[List]) -> Vec<Figure> {
+async fn measure(target: &Target, seconds: u32, lists: &[List]) -> Vec<Measurement> {
     let sender = target.http1().await;
     let review = payload::admission();
     let first = target.admit(&sender, review.clone()).await;
@@ -192,7 +199,7 @@ async fn measure(target: &Target, seconds: u32, lists: &[List]) -> Vec<Figure> {
 
     let (admission, took) = load(target, &sender, &review, seconds).await;
     let (http2, _) = load(target, &target.http2().await, &review, seconds).await;
-    let figure = |name: &str, what: &str, unit, more_is_better, peer, value| Figure {
+    let measurement = |name: &str, what: &str, unit, more_is_better, peer, value| Measurement {
         name: name.to_owned(),
         what: what.to_owned(),
         unit,
@@ -201,8 +208,8 @@ async fn measure(target: &Target, seconds: u32, lists: &[List]) -> Vec<Figure> {
         value,
         bytes: None,
     };
-    let mut figures = vec![
-        figure(
+    let mut measurements = vec![
+        measurement(
             "admissionCpuMilliseconds",
             "admission, CPU of the server",
             "ms a request",
@@ -210,7 +217,7 @@ async fn measure(target: &Target, seconds: u32, lists: &[List]) -> Vec<Figure> {
             Some(0.68),
             admission,
         ),
-        figure(
+        measurement(
             "admissionHttp2CpuMilliseconds",
             "the same by HTTP/2",
             "ms a request",
@@ -218,7 +225,7 @@ async fn measure(target: &Target, seconds: u32, lists: &[List]) -> Vec<Figure> {
             Some(0.68),
             http2,
         ),
-        figure(
+        measurement(
             "admissionP99Milliseconds",
             "admission at 500/s over TLS, p99",
             "ms",
@@ -226,7 +233,7 @@ async fn measure(target: &Target, seconds: u32, lists: &[List]) -> Vec<Figure> {
             Some(1.7),
             quantile(&took, 0.99),
         ),
-        figure(
+        measurement(
             "admissionP50Milliseconds",
             "admission at 500/s over TLS, p50",
             "ms",
@@ -234,7 +241,7 @@ async fn measure(target: &Target, seconds: u32, lists: &[List]) -> Vec<Figure> {
             None,
             quantile(&took, 0.5),
         ),
-        figure(
+        measurement(
             "firstAnswerMilliseconds",
             "from exec to the first answer",
             "ms",
@@ -242,7 +249,7 @@ async fn measure(target: &Target, seconds: u32, lists: &[List]) -> Vec<Figure> {
             Some(40.0),
             first_answer,
         ),
-        figure("idleMegabytes", "resident memory after the first answer", "MB", false, Some(32.0), idle),
+        measurement("idleMegabytes", "resident memory after the first answer", "MB", false, Some(32.0), idle),
     ];
     for list in lists {
         let (per_cpu_second, bytes) =
@@ -250,15 +257,15 @@ async fn measure(target: &Target, seconds: u32, lists: &[List]) -> Vec<Figure> {
         let peer = (*list == LISTS[0]).then_some(8_700.0);
         let what = what(*list);
         let name = format!("convertedPerCpuSecond/{what}");
-        let converted = figure(&name, &what, "objects a CPU-second", true, peer, per_cpu_second);
-        figures.push(Figure { bytes: Some(bytes), ..converted });
+        let converted = measurement(&name, &what, "objects a CPU-second", true, peer, per_cpu_second);
+        measurements.push(Measurement { bytes: Some(bytes), ..converted });
         if *list == LISTS[0] {
             let resident = target.resident();
             let what = "resident memory after lists of 500";
-            figures.push(figure("residentMegabytes", what, "MB", false, Some(32.0), resident));
+            measurements.push(measurement("residentMegabytes", what, "MB", false, Some(32.0), resident));
         }
     }
-    figures
+    measurements
 }
 
 /// Sends admission reviews at the rate: processor time of the server for each in milliseconds, and what each took, in order.

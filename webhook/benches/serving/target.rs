@@ -193,10 +193,10 @@ async fn answered(response: http::Response<hyper::body::Incoming>, path: &str) -
     let status = response.status();
     let body = response.into_body().collect().await.unwrap().to_bytes();
     if status != 200 {
-        let said = String::from_utf8_lossy(&body);
+        let response_text = String::from_utf8_lossy(&body);
         eprintln!(
             "{path} was answered with {status}: {}\n--convert-path and --admit-path (make: CONVERT_PATH, ADMIT_PATH) say where a server converts and judges",
-            said.chars().take(200).collect::<String>().trim()
+            response_text.chars().take(200).collect::<String>().trim()
         );
         std::process::exit(1);
     }

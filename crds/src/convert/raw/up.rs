@@ -154,8 +154,9 @@ impl Tiers {
         let whole = if self.gateway {
             index.storage.entries.is_empty()
         } else if self.storage {
-            let said = spec.has(FLAT_BITS) || carriers.gateway.is_some() || carriers.pools.is_some();
-            !index.storage.present || (index.storage.entries.is_empty() && said)
+            let is_tier_implied =
+                spec.has(FLAT_BITS) || carriers.gateway.is_some() || carriers.pools.is_some();
+            !index.storage.present || (index.storage.entries.is_empty() && is_tier_implied)
         } else {
             index.storage.present
         };
