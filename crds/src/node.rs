@@ -10,8 +10,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::claims::BoundVolumes;
+#[allow(deprecated)]
+pub use crate::compat::says_suspended;
 use crate::ids::{KubernetesNodeName, NodeId, Pair, PoolName};
 use crate::names::annotation;
+use crate::requests::RemovalRequestKind;
 use crate::schema;
 use crate::snapshots::Snapshots;
 use crate::spec::{
@@ -378,28 +381,29 @@ impl GarageNode {
         self.status.as_ref().and_then(|s| s.node_id).or(self.spec.node_id)
     }
 
-    /// What shows that the member is in another operator's hands, by name.
-    pub fn in_other_hands(&self) -> Option<&'static str> {
-        let set = |key| self.annotation(key).is_some_and(|v| !v.is_empty() && v != "false");
-        if set(annotation::node::DRAIN) {
-            Some("annotation drain")
-        } else if set(annotation::node::ACKNOWLEDGE_LOST_SOURCE) {
-            Some("annotation acknowledge-lost-source")
-        } else {
-            None
-        }
+    /// The value of an annotation of a removal, if it counts as set.
+    pub(crate) fn request(&self, kind: RemovalRequestKind) -> Option<&str> {
+        self.annotation(kind.key()).filter(|value| RemovalRequestKind::is_set(value))
+    }
+
+    /// Names the first annotation of a removal that is set. Unless [`crate::removal::is_ours`], it means that another operator
+    /// is removing the member.
+    pub fn removal_annotation(&self) -> Option<&'static str> {
+        RemovalRequestKind::all()
+            .find(|kind| self.request(*kind).is_some())
+            .map(|kind| kind.spec().description)
     }
 
     /// Whether work on this member is suspended.
     pub fn is_suspended(&self) -> bool {
         let maintenance = self.spec.maintenance.as_ref().and_then(|m| m.suspended);
-        says_suspended(maintenance, self.annotation(annotation::node::OPERATOR_SUSPENDED))
+        is_suspended_by(maintenance, self.annotation(annotation::node::OPERATOR_SUSPENDED))
     }
 }
 
 /// Whether `spec.maintenance.suspended` or the annotation `operator-suspended` suspends a member: the one reading
 /// of the two, for whoever holds a GarageNode in another form. The annotation is another operator's, and its value may
 /// be the name of an operation: only `false` is understood as no, and for anything else nothing is launched.
-pub fn says_suspended(maintenance: Option<bool>, annotation: Option<&str>) -> bool {
+pub fn is_suspended_by(maintenance: Option<bool>, annotation: Option<&str>) -> bool {
     maintenance.unwrap_or(false) || annotation.is_some_and(|value| value != "false")
 }

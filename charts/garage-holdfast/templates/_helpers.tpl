@@ -23,7 +23,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 
 {{- /* The namespaces whose requests the webhooks validate. The operator has no watches or permissions in the others, and
 another release may manage them. */}}
-{{- define "holdfast.judged" -}}
+{{- define "holdfast.namespaceSelector" -}}
 matchExpressions:
   - key: kubernetes.io/metadata.name
     operator: NotIn
@@ -35,8 +35,30 @@ matchExpressions:
   {{- end }}
 {{- end -}}
 
+{{- /* The defaults of `pools` in values.yaml. Helm drops those if a values file is left with an empty `pools:`. */}}
+{{- define "holdfast.memberDefaults" -}}
+{"manage": true, "garageTag": "", "postponeLifecycle": true}
+{{- end -}}
+
+{{- /* The effective `members` values, as JSON. Each one that is null or absent falls back to its older name in `pools`.
+`helm upgrade --reuse-values` may pass no `members` at all. `merge` would not do, because it treats false and "" as unset. */}}
+{{- define "holdfast.members" -}}
+{{- $effective := .Values.pools | default (include "holdfast.memberDefaults" . | fromJson) | deepCopy -}}
+{{- range $key, $value := .Values.members -}}
+{{- if not (kindIs "invalid" $value) -}}{{- $_ := set $effective $key $value -}}{{- end -}}
+{{- end -}}
+{{- toJson $effective -}}
+{{- end -}}
+
 {{- /* Non-empty if the operator manages buckets and keys. `helm upgrade --reuse-values` may pass no `buckets` at all. */}}
 {{- define "holdfast.buckets" -}}
 {{- $manage := (default dict .Values.buckets).manage -}}
-{{- if kindIs "bool" $manage | ternary $manage .Values.pools.manage -}}true{{- end -}}
+{{- if kindIs "bool" $manage | ternary $manage (include "holdfast.members" . | fromJson).manage -}}true{{- end -}}
+{{- end -}}
+
+{{- /* The annotation keys in a generated file, as a CEL list. Takes a list of the root context and the file's path. */}}
+{{- define "holdfast.annotationKeys" -}}
+{{- $path := last . -}}
+{{- $keys := (first .).Files.Get $path | required (printf "the chart is incomplete: %s is missing" $path) | fromYamlArray -}}
+['{{ join "', '" $keys }}']
 {{- end -}}

@@ -99,7 +99,7 @@ impl MemberBackend for ClaimsMember<'_> {
             }
             None => Some(format!(
                 "another operator runs {name} and would start it again: members on claims can be held and replaced only with \
-                 pools.manage=true"
+                 members.manage=true"
             )),
         }
     }
