@@ -43,7 +43,7 @@ test: ## Run everything that CI runs (PART=lint, unit or cluster runs one part)
 # Builds the binaries too, because a suite runs the operator that was built last.
 .PHONY: suite
 suite: ## Run one cluster suite, or its tests that match TEST: make suite NAME=service TEST=a_disk_is
-	@: $(or $(NAME),$(error NAME is missing: one of $(sort $(patsubst tests/tests/%.rs,%,$(wildcard tests/tests/*.rs)) access buckets proof)))
+	@: $(or $(NAME),$(error NAME is missing: one of $(sort $(basename $(notdir $(wildcard tests/suites/*))))))
 ifneq ($(filter kubelet%,$(NAME)),)
 	@tests/needs.sh kubelet
 	@if tests/cluster/run --check-host >/dev/null; then tests/cluster/programs && tests/assets.sh garage; fi

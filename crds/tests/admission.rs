@@ -10,7 +10,7 @@ use holdfast_crds::validate::{MAX_MESSAGE, Rule};
 #[allow(dead_code, reason = "the other half talks to an API server")]
 mod admission_cases;
 
-#[path = "../../tests/tests/admission/verdict.rs"]
+#[path = "../../tests/suites/admission/verdict.rs"]
 mod verdict;
 
 use admission_cases::{Case, Outcome, load};

@@ -35,7 +35,7 @@
 //!
 //! Buckets, keys, grants and handles are reconciled by `controllers/buckets`, whose decisions are in `buckets`.
 //!
-//! `LAYERS` in `tests/tests/architecture/layers.rs` lists which module may use which. `testing` holds the simulation, the models
+//! `LAYERS` in `tests/checks/architecture/layers.rs` lists which module may use which. `testing` holds the simulation, the models
 //! and the fixtures. `compat` keeps the paths of earlier releases, such as [`pool`] and [`service`].
 
 pub mod act;

@@ -1,4 +1,4 @@
-# Cases for `promtool test rules` on the chart's alerts, rendered by helm (tests/tests/alerts.rs): each alert
+# Cases for `promtool test rules` on the chart's alerts, rendered by helm (tests/checks/alerts.rs): each alert
 # must fire when it should, with the expected text, and must not fire otherwise.
 rule_files: [rules.yaml]
 evaluation_interval: 1m

@@ -2,13 +2,9 @@
 //! of them, and every page is in the table of contents.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
-#[path = "docs/argo.rs"]
 mod argo;
-#[path = "docs/procedures.rs"]
 mod procedures;
-#[path = "docs/reasons.rs"]
 mod reasons;
-#[path = "docs/rules.rs"]
 mod rules;
 
 use std::collections::BTreeSet;

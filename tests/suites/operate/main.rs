@@ -2,7 +2,6 @@
 //! checks the operator's requests to the API server.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "operate/fields.rs"]
 mod fields;
 
 use std::collections::BTreeSet;

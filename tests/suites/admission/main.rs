@@ -1,21 +1,13 @@
 //! Admission, conversion and certificates, called by a real API server through the Service of the chart.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "admission/cases.rs"]
 mod cases;
-#[path = "admission/certificates.rs"]
 mod certificates;
-#[path = "admission/conversion.rs"]
 mod conversion;
-#[path = "admission/flux.rs"]
 mod flux;
-#[path = "admission/nulls.rs"]
 mod nulls;
-#[path = "admission/support.rs"]
 mod support;
-#[path = "admission/unserved.rs"]
 mod unserved;
-#[path = "admission/verdict.rs"]
 mod verdict;
 
 use std::process::ExitCode;

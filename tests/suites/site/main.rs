@@ -21,9 +21,7 @@ use serde_json::{Value, json};
 use template::an_edit_that_would_harm_the_members_never_reaches_them;
 use tokio::time::{Instant, timeout};
 
-#[path = "site/examples.rs"]
 mod examples;
-#[path = "site/template.rs"]
 mod template;
 
 const MINUTE: Duration = Duration::from_secs(60);

@@ -3,7 +3,6 @@
 //! The tests of the default group continue where the one before ended. The last one has a site of its own.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "claims/steps.rs"]
 mod steps;
 
 use std::process::ExitCode;

@@ -4,25 +4,16 @@
 //! released program does not offer.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
-#[path = "alone/access.rs"]
 mod access;
-#[path = "alone/calls.rs"]
 mod calls;
-#[path = "../../standalone/src/bin/holdfast-try/garages.rs"]
+#[path = "../../../standalone/src/bin/holdfast-try/garages.rs"]
 mod garages;
-#[path = "alone/growth.rs"]
 mod growth;
-#[path = "alone/long_queue.rs"]
 mod long_queue;
-#[path = "alone/lost_metadata.rs"]
 mod lost_metadata;
-#[path = "alone/refused.rs"]
 mod refused;
-#[path = "alone/replacing.rs"]
 mod replacing;
-#[path = "alone/sizes.rs"]
 mod sizes;
-#[path = "alone/stopping.rs"]
 mod stopping;
 
 use std::path::{Path, PathBuf};

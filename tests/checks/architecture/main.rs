@@ -2,9 +2,7 @@
 //! middle never import each other, and `crds` does no I/O. `layers` checks the modules within the crates.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
-#[path = "architecture/imports.rs"]
 mod imports;
-#[path = "architecture/layers.rs"]
 mod layers;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -202,7 +202,7 @@ fn what_the_sources_cite_has_its_rule_and_what_a_rule_names_exists() {
     let mut files = Files::new();
     read(&super::root(), "", &mut files);
     // It breaks books on purpose.
-    files.remove("tests/tests/docs/rules.rs").unwrap();
+    files.remove("tests/checks/docs/rules.rs").unwrap();
     let rules = rules(&files);
     assert!(rules.len() > 80, "{} rules", rules.len());
     let problems = problems(&files);

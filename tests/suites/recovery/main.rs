@@ -2,9 +2,8 @@
 //! suite NAME=recovery` prints the results. No duration is asserted.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "recovery/clients.rs"]
 mod clients;
-#[path = "../../crds/benches/common/processors.rs"]
+#[path = "../../../crds/benches/common/processors.rs"]
 mod processors;
 
 use std::fmt;

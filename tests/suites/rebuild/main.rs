@@ -2,11 +2,9 @@
 //! "Back up and restore", and read every object back with the credentials from before.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "rebuild/losses.rs"]
 mod losses;
-#[path = "rebuild/scene.rs"]
 mod scene;
-#[path = "claims/steps.rs"]
+#[path = "../claims/steps.rs"]
 #[allow(dead_code, reason = "other suites use the rest")]
 mod steps;
 

@@ -3,9 +3,8 @@
 //! Each test continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-#[path = "migration/previous.rs"]
 mod previous;
-#[path = "claims/steps.rs"]
+#[path = "../claims/steps.rs"]
 #[allow(dead_code, reason = "the suites for claims use the rest")]
 mod steps;
 
