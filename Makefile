@@ -147,10 +147,10 @@ soak-memory:
 
 # The next five parts include every suite on the simulated kubelet of which tests/run.sh runs only some tests.
 soak-rollouts:
-	$(SUITES) --test rolls
+	$(SUITES) --test rollouts
 
 soak-disks:
-	$(SUITES) --test night --test broken
+	$(SUITES) --test unverified_hold --test disk_failures
 
 soak-removals:
 	$(SUITES) --test removal --test federation
@@ -162,11 +162,11 @@ soak-clients:
 	$(SUITES) --test traffic --test clients --test claims --test snapshots
 
 soak-standalone:
-	$(SUITES) --test alone -- --include-ignored --skip a_queue_of_millions --skip three_sizes
-	$(SUITES) --test alone -- --ignored a_queue_of_millions
+	$(SUITES) --test standalone -- --include-ignored --skip a_queue_of_millions --skip three_sizes
+	$(SUITES) --test standalone -- --ignored a_queue_of_millions
 
 soak-sizes:
-	$(SUITES) --test alone -- --ignored three_sizes
+	$(SUITES) --test standalone -- --ignored three_sizes
 
 soak-proofs:
 	$(SUITES) --test proof
@@ -189,4 +189,4 @@ soak-compatibility:
 	@tests/assets.sh cert-manager
 	$(SUITES) --test cert_manager
 	tests/oldest-rust.sh
-	$(SUITES) --test outside -- --ignored
+	$(SUITES) --test install -- --ignored

@@ -16,8 +16,8 @@ trap '[ -z "$aside" ] || kill -- "-$aside" 2>/dev/null; rm -rf "$logs"' EXIT
 # `service:1/2` is the first half of that suite's tests.
 # Suites that are joined by `+` share one place and run one after the other. Those on real kubelets must: the Nodes of each are in
 # a cgroup that weighs as much as all other suites together, so two of them would starve the rest.
-suites=(kubelet_claims+kubelet+kubelet_migrate service_faults site service:2/2 operate alone rolls:1/5 buckets access protection
-  rebuild:1/4 writes removal:2/8 ordinary refill:1/2 flux traffic service:1/2 agent)
+suites=(kubelet_claims+kubelet+kubelet_migrate service_faults site service:2/2 operate standalone rollouts:1/5 buckets access
+  protection rebuild:1/4 writes removal:2/8 ordinary refill:1/2 flux traffic service:1/2 agent)
 # These run after all others. `admission` keeps more than one processor busy, and allows no failed request while it rotates
 # certificates that live for a minute.
 apart=(admission)

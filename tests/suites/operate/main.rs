@@ -500,7 +500,7 @@ const NOT_SEEN: &[(&str, &str, &str)] = &[
     ("", "pods", "delete"),
     // Why a DaemonSet makes no Pod, asked where one is missing.
     ("events.k8s.io", "events", "list"),
-    // What is left of a machine whose successor has another name; the suite `night` has one.
+    // What is left of a machine whose successor has another name; the suite `unverified_hold` has one.
     ("garage.rajsingh.info", "garagenodes", "delete"),
 ];
 

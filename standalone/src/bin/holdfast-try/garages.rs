@@ -1,4 +1,4 @@
-//! Plain Garage processes on this machine, with directories as their disks. The `alone` suite uses them too.
+//! Plain Garage processes on this machine, with directories as their disks. The `standalone` suite uses them too.
 
 use std::fs::{self, File};
 use std::io;

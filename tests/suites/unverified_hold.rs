@@ -26,7 +26,7 @@ const REPLICATED: &str = "FullyReplicated";
 
 fn main() -> ExitCode {
     suite::run(
-        "night",
+        "unverified_hold",
         &bed::Options::default(),
         vec![
             test!(a_damaged_database_is_serviced_at_night_and_every_object_reads_back),

@@ -64,7 +64,7 @@ fn main() -> ExitCode {
     let mut arguments = Arguments::from_args();
     let times = Arc::new(Times::default());
     if std::env::var_os("HOLDFAST_NO_BED").is_some() && !arguments.list {
-        println!("alone: not run, HOLDFAST_NO_BED is set");
+        println!("standalone: not run, HOLDFAST_NO_BED is set");
         return ExitCode::SUCCESS;
     }
     // Each has a cluster of its own and mostly waits; the beds beside it need the processors too.
@@ -114,7 +114,7 @@ fn main() -> ExitCode {
     ];
     trials.extend(long.into_iter().map(|trial| trial.with_ignored_flag(true)));
     let conclusion = libtest_mimic::run(&arguments, trials);
-    print!("{}", times.lines("alone"));
+    print!("{}", times.lines("standalone"));
     conclusion.exit_code()
 }
 

@@ -34,7 +34,7 @@ const OLD_TOKEN: &str = "OldTokenAccepted";
 
 fn main() -> ExitCode {
     suite::run(
-        "rolls",
+        "rollouts",
         &bed::Options::default(),
         vec![
             test!(members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost),

@@ -29,7 +29,7 @@ const REPLICATED: &str = "FullyReplicated";
 
 fn main() -> ExitCode {
     suite::run_side_by_side(
-        "broken",
+        "disk_failures",
         &bed::Options::default(),
         3,
         vec![
