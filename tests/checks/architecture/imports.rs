@@ -3,6 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use proc_macro2::TokenTree;
+use syn::parse::{ParseStream, Parser as _};
+use syn::visit::{self, Visit};
+use syn::{Attribute, Ident, ItemMod, ItemUse, LitStr, Macro, MetaList, UseTree};
+
 /// A path from the root of its crate, such as `["maintenance", "hold"]`.
 pub type Module = Vec<String>;
 
@@ -67,47 +72,97 @@ pub fn in_cycles<'a>(mut uses: BTreeMap<&'a str, BTreeSet<&'a str>>) -> BTreeMap
 
 /// Every path that starts with `crate::` or `super::` in the source of `module`.
 fn paths_in(module: &[String], source: &str) -> BTreeSet<Module> {
-    let code = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
-    let code: Vec<_> = code.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
-    let code = code.join("\n");
-    let mut paths = BTreeSet::new();
-    for start in ["crate::", "super::"] {
-        for (at, _) in code.match_indices(start).filter(|(at, _)| !code[..*at].ends_with("::")) {
-            expand(&code[at..], module.to_vec(), &mut paths);
-        }
-    }
-    paths
+    let file = syn::parse_file(source).unwrap_or_else(|error| panic!("{}: {error}", module.join("::")));
+    let mut collector = PathCollector { module: module.to_vec(), paths: BTreeSet::new() };
+    collector.visit_file(&file);
+    collector.paths
 }
 
-/// Reads one path or group from the start of `text`, and returns what follows it.
-fn expand<'a>(text: &'a str, mut path: Module, out: &mut BTreeSet<Module>) -> &'a str {
-    let text = text.trim_start();
-    if let Some(mut rest) = text.strip_prefix('{') {
-        loop {
-            rest = expand(rest, path.clone(), out);
-            // This skips `as name`.
-            let end = rest.find([',', '}']).unwrap();
-            if rest[end..].starts_with('}') {
-                return &rest[end + 1..];
+struct PathCollector {
+    /// The module that is being visited, which may be an inline one.
+    module: Module,
+    paths: BTreeSet<Module>,
+}
+
+impl PathCollector {
+    fn record(&mut self, segments: &[&Ident]) {
+        // A single segment is a visibility, such as `pub(super)`.
+        if !matches!(segments, [first, _, ..] if *first == "crate" || *first == "super") {
+            return;
+        }
+        let mut path = self.module.clone();
+        for segment in segments {
+            match segment.to_string().as_str() {
+                "crate" => path.clear(),
+                "super" => drop(path.pop()),
+                "self" => {}
+                name => path.push(name.to_owned()),
             }
-            rest = &rest[end + 1..];
+        }
+        self.paths.insert(path);
+    }
+
+    fn record_use(&mut self, prefix: &[&Ident], tree: &UseTree) {
+        let with = |segment| [prefix, &[segment]].concat();
+        match tree {
+            UseTree::Path(path) => self.record_use(&with(&path.ident), &path.tree),
+            UseTree::Name(name) => self.record(&with(&name.ident)),
+            UseTree::Rename(rename) => self.record(&with(&rename.ident)),
+            UseTree::Glob(_) => self.record(prefix),
+            UseTree::Group(group) => group.items.iter().for_each(|item| self.record_use(prefix, item)),
         }
     }
-    let (word, rest) =
-        text.split_at(text.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(text.len()));
-    match word {
-        "crate" => path.clear(),
-        "super" => drop(path.pop()),
-        "self" | "" => {}
-        name => path.push(name.to_owned()),
+
+    /// Searches the arguments of a macro or an attribute, which have no fixed syntax.
+    fn scan(&mut self, input: ParseStream) -> syn::Result<()> {
+        while !input.is_empty() {
+            if input.fork().parse::<ItemUse>().is_ok() {
+                self.visit_item_use(&input.parse()?);
+            } else if input.fork().parse::<syn::ExprPath>().is_ok() {
+                self.visit_expr_path(&input.parse()?);
+            } else if input.peek(LitStr) {
+                // Such as `#[serde(with = "crate::clock")]`.
+                if let Ok(path) = input.parse::<LitStr>()?.parse() {
+                    self.visit_path(&path);
+                }
+            } else if let TokenTree::Group(group) = input.parse()? {
+                (|inner: ParseStream| self.scan(inner)).parse2(group.stream())?;
+            }
+        }
+        Ok(())
     }
-    if let Some(rest) = rest.strip_prefix("::") {
-        return expand(rest, path, out);
+}
+
+impl Visit<'_> for PathCollector {
+    fn visit_item_mod(&mut self, item: &ItemMod) {
+        if !item.attrs.iter().any(is_cfg_test) {
+            self.module.push(item.ident.to_string());
+            visit::visit_item_mod(self, item);
+            self.module.pop();
+        }
     }
-    if !word.is_empty() {
-        out.insert(path);
+
+    fn visit_item_use(&mut self, item: &ItemUse) {
+        self.record_use(&[], &item.tree);
     }
-    rest
+
+    fn visit_path(&mut self, path: &syn::Path) {
+        self.record(&path.segments.iter().map(|segment| &segment.ident).collect::<Vec<_>>());
+        visit::visit_path(self, path);
+    }
+
+    fn visit_macro(&mut self, invocation: &Macro) {
+        self.visit_path(&invocation.path);
+        invocation.parse_body_with(|input: ParseStream| self.scan(input)).unwrap();
+    }
+
+    fn visit_meta_list(&mut self, list: &MetaList) {
+        list.parse_args_with(|input: ParseStream| self.scan(input)).unwrap();
+    }
+}
+
+fn is_cfg_test(attribute: &Attribute) -> bool {
+    attribute.path().is_ident("cfg") && attribute.parse_args::<Ident>().is_ok_and(|option| option == "test")
 }
 
 #[test]
@@ -117,6 +172,26 @@ fn a_path_is_found_however_it_is_written() {
     let module = ["maintenance", "hold", "end"].map(str::to_owned);
     let found: Vec<_> = paths_in(&module, source).iter().map(|path| path.join("::")).collect();
     assert_eq!(found, ["maintenance::hold::facts::read", "maintenance::keep", "proof", "site", "site::gate"]);
+}
+
+#[test]
+fn a_path_is_found_in_macros_attributes_and_inline_modules() {
+    for (source, expected) in [
+        (r#"fn f() { json!({ "a": [crate::site::read::<u8>()] }) }"#, "site::read"),
+        ("fn f() { assert!(crate::site::MAX < 3) }", "site::MAX"),
+        ("macro_rules! m { () => { $crate::site::read() } }", "site::read"),
+        ("m! { use crate::{site::gate}; }", "site::gate"),
+        ("crate::site::m!();", "site::m"),
+        (r#"struct S(#[serde(with = "crate::clock")] u8);"#, "clock"),
+        ("pub(super) type T = Vec<crate::site::Member>;", "site::Member"),
+        ("use crate::site::*;", "site"),
+        ("mod inner { use super::facts; }", "proof::facts"),
+        ("#[cfg(test)]\nmod tests {}\nuse crate::site;", "site"),
+    ] {
+        let found: Vec<_> =
+            paths_in(&["proof".to_owned()], source).iter().map(|path| path.join("::")).collect();
+        assert_eq!(found, [expected], "{source}");
+    }
 }
 
 #[test]

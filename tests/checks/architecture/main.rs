@@ -4,6 +4,7 @@
 
 mod imports;
 mod layers;
+mod targets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -118,11 +119,16 @@ fn the_tests_of_every_crate_select_the_same_features() {
 
 /// Collects the sources below a folder, except test files, which may read their fixtures.
 fn sources(directory: &Path, out: &mut Vec<PathBuf>) {
+    rust_files(directory, out);
+    out.retain(|path| !path.ends_with("tests.rs"));
+}
+
+fn rust_files(directory: &Path, out: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            sources(&path, out);
-        } else if path.extension().is_some_and(|e| e == "rs") && !path.ends_with("tests.rs") {
+            rust_files(&path, out);
+        } else if path.extension().is_some_and(|e| e == "rs") {
             out.push(path);
         }
     }

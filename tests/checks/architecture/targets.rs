@@ -1,0 +1,63 @@
+//! Checks that every check and suite is built. Cargo does not discover them, so an undeclared file would be ignored silently.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use syn::{Expr, ExprLit, Item, ItemMod, Lit};
+
+/// The name and root file of each test target of this package.
+fn test_targets() -> Vec<(String, PathBuf)> {
+    let metadata = crate::metadata();
+    let package =
+        metadata["packages"].as_array().unwrap().iter().find(|p| p["name"] == env!("CARGO_PKG_NAME"));
+    let targets = package.unwrap()["targets"].as_array().unwrap().iter().filter(|t| t["kind"][0] == "test");
+    targets.map(|t| (t["name"].as_str().unwrap().into(), t["src_path"].as_str().unwrap().into())).collect()
+}
+
+fn path_attribute(module: &ItemMod) -> Option<String> {
+    let attribute = module.attrs.iter().find(|attribute| attribute.path().is_ident("path"))?;
+    match &attribute.meta.require_name_value().ok()?.value {
+        Expr::Lit(ExprLit { lit: Lit::Str(path), .. }) => Some(path.value()),
+        _ => None,
+    }
+}
+
+/// Collects `file` and the files of its modules, which are in `folder` unless they have a `path` attribute.
+fn module_files(file: &Path, folder: &Path, out: &mut BTreeSet<PathBuf>) {
+    out.insert(file.canonicalize().unwrap());
+    for item in syn::parse_file(&std::fs::read_to_string(file).unwrap()).unwrap().items {
+        let Item::Mod(module @ ItemMod { content: None, .. }) = item else { continue };
+        if let Some(path) = path_attribute(&module) {
+            let child = file.parent().unwrap().join(path);
+            module_files(&child, child.parent().unwrap(), out);
+        } else {
+            let folder = folder.join(module.ident.to_string());
+            let child = [folder.with_extension("rs"), folder.join("mod.rs")].into_iter().find(|c| c.exists());
+            module_files(&child.unwrap(), &folder, out);
+        }
+    }
+}
+
+#[test]
+fn every_file_of_a_check_or_a_suite_belongs_to_a_test_target() {
+    let mut built = BTreeSet::new();
+    for (_, root) in test_targets() {
+        module_files(&root, root.parent().unwrap(), &mut built);
+    }
+    let mut files = Vec::new();
+    for folder in ["checks", "suites"] {
+        crate::rust_files(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder), &mut files);
+    }
+    assert!(files.len() > 50);
+    files.retain(|file| !built.contains(&file.canonicalize().unwrap()));
+    assert!(files.is_empty(), "declare {files:?} with `mod`, or as a [[test]] in tests/Cargo.toml");
+}
+
+/// Cargo cannot exclude a target, so `tests/run.sh` uses globs to select all except `model`.
+#[test]
+fn the_globs_of_the_test_script_exclude_only_the_model_suite() {
+    assert!(include_str!("../../run.sh").contains("--test '[!m]*' --test 'me*')"));
+    let names = test_targets().into_iter().map(|(name, _)| name);
+    let excluded: Vec<_> = names.filter(|name| name.starts_with('m') && !name.starts_with("me")).collect();
+    assert_eq!(excluded, ["model"]);
+}
