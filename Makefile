@@ -91,9 +91,9 @@ bench: ## Measure admission, conversion, proofs, reconciles, refills and buckets
 	    $(if $(AGAINST),--against $(AGAINST),--peer "$$out/peer") \
 	    $(if $(CONVERT_PATH),--convert-path $(CONVERT_PATH)) $(if $(ADMIT_PATH),--admit-path $(ADMIT_PATH))
 	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench; export HOLDFAST_PROGRAM=$$out/garage-holdfast; \
-	  said=$$(cargo test --locked --workspace --test startup -- --nocapture | grep medians) && echo "$$said" && \
+	  medians=$$(cargo test --locked --workspace --test startup -- --nocapture | grep medians) && echo "$$medians" && \
 	  sed -E 's/.* ([0-9]+) starts: ready after (.*), (.*) MB idle/{"starts": \1, "readyAfter": "\2", "idleMegabytes": \3}/' \
-	    <<<"$$said" >"$$out/startup.json"
+	    <<<"$$medians" >"$$out/startup.json"
 	@$(BENCH) --bench conversion --bench proof --bench passes --no-run
 	@$(BENCH) --bench conversion --bench proof -- --quiet
 	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench && \

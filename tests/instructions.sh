@@ -38,6 +38,6 @@ if [ "${1:-}" = update ]; then printf '%s\n' "$lines" >"$kept"; exit 0; fi
 if [ "$(head -1 "$kept")" != "$here" ]; then
   echo "counted with $here, kept with $(head -1 "$kept"): not judged"
 elif [ "$worse" = 1 ]; then
-  echo "a path takes over 3 % more instructions than tests/instructions.txt says: mend it, or say why and run tests/instructions.sh update"
+  echo "a path takes over 3 % more instructions than tests/instructions.txt records: fix it, or say why and run tests/instructions.sh update"
   exit 1
 fi

@@ -139,7 +139,7 @@ if runs lint; then
 fi
 if [ "$only" = lint ]; then
   lints
-elif step 'the product' cargo build --locked --workspace "${all[@]}"; then
+elif step 'the build' cargo build --locked --workspace "${all[@]}"; then
   while read -r name program; do
     programs[$name]=$program
   done < <(cargo test --workspace --locked --no-run --message-format=json "${all[@]}" 2>/dev/null |

@@ -29,9 +29,9 @@ fn alerts(rules: &Value) -> Vec<&Value> {
 
 fn promtool(promtool: &Path, arguments: &[&str], folder: &Path) {
     let output = Command::new(promtool).args(arguments).current_dir(folder).output().unwrap();
-    let said =
+    let printed =
         [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
-    assert!(output.status.success(), "promtool {}: {said}", arguments.join(" "));
+    assert!(output.status.success(), "promtool {}: {printed}", arguments.join(" "));
 }
 
 #[test]
@@ -62,9 +62,9 @@ fn a_missing_helm_or_promtool_fails_a_test_unless_skipping_was_requested() {
             test.env("HOLDFAST_NO_BED", "1").env_remove(SKIP_MISSING_TOOLS);
             test.env("XDG_CACHE_HOME", empty.path()).env("HOLDFAST_PROGRAMS", programs);
             let output = test.envs(may_skip.then_some((SKIP_MISSING_TOOLS, "1"))).output().unwrap();
-            let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-            assert_eq!(output.status.success(), may_skip, "without {missing}: {said}");
-            assert!(said.contains(&format!("/{missing}")), "{missing} is not named: {said}");
+            let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+            assert_eq!(output.status.success(), may_skip, "without {missing}: {printed}");
+            assert!(printed.contains(&format!("/{missing}")), "{missing} is not named: {printed}");
         }
     }
 }
@@ -75,16 +75,16 @@ fn every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_does_not() {
     let named: BTreeSet<&str> = alerts(&rules).iter().map(|rule| rule["alert"].as_str().unwrap()).collect();
     assert_eq!(named.len(), 20, "{named:?}");
     let cases: Value = serde_norway::from_str(&cases()).unwrap();
-    let mut told: BTreeMap<&str, [bool; 2]> = BTreeMap::new();
+    let mut covered: BTreeMap<&str, [bool; 2]> = BTreeMap::new();
     for case in cases["tests"].as_array().unwrap() {
-        for said in case["alert_rule_test"].as_array().unwrap() {
-            let fires = !said["exp_alerts"].as_array().unwrap().is_empty();
-            told.entry(said["alertname"].as_str().unwrap()).or_default()[usize::from(fires)] = true;
+        for expectation in case["alert_rule_test"].as_array().unwrap() {
+            let fires = !expectation["exp_alerts"].as_array().unwrap().is_empty();
+            covered.entry(expectation["alertname"].as_str().unwrap()).or_default()[usize::from(fires)] = true;
         }
     }
-    assert_eq!(told.keys().copied().collect::<BTreeSet<&str>>(), named);
-    for (alert, told) in told {
-        assert_eq!(told, [true, true], "{alert}: [does not fire, fires]");
+    assert_eq!(covered.keys().copied().collect::<BTreeSet<&str>>(), named);
+    for (alert, covered) in covered {
+        assert_eq!(covered, [true, true], "{alert}: [does not fire, fires]");
     }
 }
 
@@ -98,7 +98,7 @@ fn asked(expression: &str, label: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_words_that_alerts_look_for_are_words_that_the_product_writes() {
+fn alerts_select_only_label_values_that_the_operator_writes() {
     let Some(rules) = rules() else { return };
     let mut seen = 0;
     for rule in alerts(&rules) {

@@ -82,8 +82,8 @@ fn the_webhooks_see_nothing_of_the_control_planes_own_and_never_hold_it_up() {
 /// Elsewhere nothing is watched and no role permits a read: a pin's change was refused for good, and two releases with
 /// namespaces of their own blocked each other's holds.
 #[test]
-fn with_namespaces_of_its_own_the_webhooks_judge_what_is_in_them_and_nothing_else() {
-    let judged = |set: &[&str]| -> Option<Vec<Vec<(Value, Value)>>> {
+fn the_webhooks_validate_only_the_watched_namespaces() {
+    let selectors = |set: &[&str]| -> Option<Vec<Vec<(Value, Value)>>> {
         let documents = helm(set)?.unwrap();
         let hooks =
             of_kind(&documents, "ValidatingWebhookConfiguration")[0]["webhooks"].as_array().unwrap().clone();
@@ -97,9 +97,9 @@ fn with_namespaces_of_its_own_the_webhooks_judge_what_is_in_them_and_nothing_els
         Some(hooks.iter().map(of).collect())
     };
     let never = (json!("NotIn"), json!(["kube-system", "holdfast-system"]));
-    let Some(everywhere) = judged(&[]) else { return };
+    let Some(everywhere) = selectors(&[]) else { return };
     assert_eq!(everywhere, vec![vec![never.clone()]; 4]);
-    let own = judged(&["watch.namespaces=[\"a\", \"b\"]"]).unwrap();
+    let own = selectors(&["watch.namespaces=[\"a\", \"b\"]"]).unwrap();
     assert_eq!(own, vec![vec![never, (json!("In"), json!(["a", "b"]))]; 4]);
 }
 
@@ -176,7 +176,7 @@ fn a_copy_of_the_chart_without_its_links_is_whole_and_one_without_definitions_is
 }
 
 #[test]
-fn a_packed_chart_has_its_definitions_and_says_what_it_is() {
+fn a_packaged_chart_has_its_crds_and_metadata() {
     let folder = tempfile::tempdir().unwrap();
     let Some(archive) = package(folder.path()).unwrap() else { return };
     let documents = template_of(&archive, &[]).unwrap().unwrap();
@@ -315,7 +315,7 @@ fn buckets_are_managed_with_the_pools_unless_their_own_value_says_otherwise() {
 }
 
 #[test]
-fn alerts_have_what_a_person_needs_at_night() {
+fn alerts_have_what_an_administrator_needs_in_an_incident() {
     let Some(rendered) = helm(EVERYTHING) else { return };
     let documents = rendered.unwrap();
     let rules = of_kind(&documents, "PrometheusRule")[0]["spec"]["groups"][0]["rules"].as_array().unwrap();
@@ -325,8 +325,8 @@ fn alerts_have_what_a_person_needs_at_night() {
         assert!(rule["expr"].as_str().unwrap().contains("garage_holdfast_"), "{name}");
         assert!(rule["for"].is_string() && rule["labels"]["severity"].is_string(), "{name}");
         for text in ["summary", "description"] {
-            let said = rule["annotations"][text].as_str().unwrap();
-            assert!(said.ends_with('.') && !said.contains("{{ `"), "{name}: {said}");
+            let message = rule["annotations"][text].as_str().unwrap();
+            assert!(message.ends_with('.') && !message.contains("{{ `"), "{name}: {message}");
         }
     }
     let off = helm(&["metrics.prometheusRule.enabled=true", "metrics.prometheusRule.notVerifiedDays=0"]);
@@ -361,8 +361,8 @@ fn what_is_opt_in_is_absent_by_default() {
 }
 
 #[test]
-fn a_collector_of_traces_is_told_to_the_pods_and_nothing_keeps_them_from_it() {
-    for (endpoint, told) in [
+fn the_pods_get_the_trace_collector_and_no_policy_blocks_it() {
+    for (endpoint, expected) in [
         ("", None),
         ("http://collector.monitoring:4318", Some("http://collector.monitoring:4318")),
         ("https://collector.example/otlp", Some("https://collector.example/otlp")),
@@ -373,7 +373,7 @@ fn a_collector_of_traces_is_told_to_the_pods_and_nothing_keeps_them_from_it() {
         let deployment = of_kind(&documents, "Deployment")[0];
         let environment = deployment["spec"]["template"]["spec"]["containers"][0]["env"].as_array().unwrap();
         let named = environment.iter().find(|env| env["name"] == "OTEL_EXPORTER_OTLP_ENDPOINT");
-        assert_eq!(named.and_then(|env| env["value"].as_str()), told);
+        assert_eq!(named.and_then(|env| env["value"].as_str()), expected);
         // A policy that limited egress would have to let them through.
         let policy = &of_kind(&documents, "NetworkPolicy")[0]["spec"];
         assert_eq!(policy["policyTypes"], serde_json::json!(["Ingress"]));
@@ -441,7 +441,7 @@ fn a_collector_gets_its_token_from_a_secret() {
 fn values_that_do_not_go_together_are_refused_with_what_to_write() {
     let issuer = |value: &str| format!("certs.certManager.issuerRef={value}");
     let manager = "certs.source=\"cert-manager\"".to_owned();
-    for (set, told) in [
+    for (set, expected) in [
         (vec!["podDisruptionBudget.minAvailable=2".to_owned()], "minAvailable is 2"),
         (vec!["podDisruptionBudget.minAvailable=\"51%\"".to_owned()], "minAvailable is 51%"),
         (
@@ -457,8 +457,8 @@ fn values_that_do_not_go_together_are_refused_with_what_to_write() {
     ] {
         let set: Vec<&str> = set.iter().map(String::as_str).collect();
         let Some(rendered) = helm(&set) else { return };
-        let error = rendered.expect_err(told);
-        assert!(error.contains(told), "{set:?}: {error}");
+        let error = rendered.expect_err(expected);
+        assert!(error.contains(expected), "{set:?}: {error}");
     }
     for set in [
         vec!["podDisruptionBudget.minAvailable=\"50%\"".to_owned()],

@@ -17,9 +17,9 @@ fn run(args: &[&str], input: &str) -> Output {
 
 /// The same, with a kubeconfig.
 fn run_with(args: &[&str], input: &str, kubeconfig: Option<&Path>) -> Output {
-    let product = beside_the_program("garage-holdfast");
-    assert!(product.exists(), "{} is not built: cargo build --workspace --bins", product.display());
-    let mut command = Command::new(product);
+    let operator = beside_the_program("garage-holdfast");
+    assert!(operator.exists(), "{} is not built: cargo build --workspace --bins", operator.display());
+    let mut command = Command::new(operator);
     match kubeconfig {
         Some(file) => command.env("KUBECONFIG", file),
         None => command.env_remove("KUBECONFIG"),
@@ -80,20 +80,20 @@ fn findings(report: &Value) -> Vec<String> {
 }
 
 #[test]
-fn lint_judges_each_manifest_by_its_exit_code_in_words_and_in_json() {
+fn lint_reports_on_each_manifest_by_exit_code_text_and_json() {
     let mut wrong = Vec::new();
     let (mut good, mut bad) = (0, 0);
     for (path, expected, unchecked) in manifests() {
         let file = path.display().to_string();
         let fails = expected.iter().any(|finding| finding.contains(" error "));
-        let said = run(&["lint", &file], "");
+        let output = run(&["lint", &file], "");
         let machine = run(&["lint", "-o", "json", &file], "");
         let code = i32::from(fails);
-        if said.status.code() != Some(code) || machine.status.code() != Some(code) {
-            wrong.push(format!("{file}: exit {:?} and {:?}, not {code}", said.status, machine.status));
+        if output.status.code() != Some(code) || machine.status.code() != Some(code) {
+            wrong.push(format!("{file}: exit {:?} and {:?}, not {code}", output.status, machine.status));
         }
-        if !said.stderr.is_empty() || !machine.stderr.is_empty() {
-            wrong.push(format!("{file}: standard error: {}{}", text(&said.stderr), text(&machine.stderr)));
+        if !output.stderr.is_empty() || !machine.stderr.is_empty() {
+            wrong.push(format!("{file}: standard error: {}{}", text(&output.stderr), text(&machine.stderr)));
         }
         let report = json(&machine);
         if findings(&report) != expected {
@@ -103,7 +103,7 @@ fn lint_judges_each_manifest_by_its_exit_code_in_words_and_in_json() {
             wrong.push(format!("{file}: unchecked {}", report["unchecked"]));
         }
         // The words say the same, each finding on a line that an editor can open.
-        let words = text(&said.stdout);
+        let words = text(&output.stdout);
         for finding in report["findings"].as_array().unwrap() {
             let line = format!("{file}:{}:{}: ", finding["line"], finding["column"]);
             let message = finding["message"].as_str().unwrap();
@@ -185,7 +185,7 @@ fn api_server(path: &'static str, object: String) -> (String, Arc<Mutex<Vec<Stri
 
 /// kubectl would change the object that is there; the report said that one would be made, and judged that.
 #[test]
-fn lint_with_a_context_looks_for_what_names_no_namespace_where_kubectl_would_apply_it() {
+fn lint_with_a_context_defaults_the_namespace_as_kubectl_does() {
     let manifest = std::fs::read_to_string(fixtures().join("good-hold.yaml")).unwrap();
     let named = manifest.lines().filter(|line| line.trim_start().starts_with("namespace:")).count();
     assert_eq!(named, 1, "{manifest}");
@@ -216,12 +216,12 @@ fn lint_with_a_context_looks_for_what_names_no_namespace_where_kubectl_would_app
     ] {
         asked.lock().unwrap().clear();
         let output = run_with(&["lint", "-", "--context", context], manifest, Some(&kubeconfig));
-        let said = format!("{context}: {}{}", text(&output.stdout), text(&output.stderr));
-        assert_eq!(output.status.code(), Some(0), "{said}");
-        assert_eq!(said.contains("is in the manifest that creates"), is_new, "{said}");
+        let printed = format!("{context}: {}{}", text(&output.stdout), text(&output.stderr));
+        assert_eq!(output.status.code(), Some(0), "{printed}");
+        assert_eq!(printed.contains("is in the manifest that creates"), is_new, "{printed}");
         let asked = asked.lock().unwrap();
         let of = format!("/namespaces/{namespace}/");
-        assert!(!asked.is_empty() && asked.iter().all(|path| path.contains(&of)), "{asked:?}\n{said}");
+        assert!(!asked.is_empty() && asked.iter().all(|path| path.contains(&of)), "{asked:?}\n{printed}");
     }
 }
 
@@ -308,11 +308,11 @@ fn the_plugin_takes_the_proxy_and_the_namespace_that_kubectl_would_take() {
         }
         command.env("KUBECONFIG", &kubeconfig).envs(environment.iter().copied()).args(["status", "site-a"]);
         let output = command.output().unwrap();
-        let said = format!("{server} {proxy:?}: {}{}", text(&output.stdout), text(&output.stderr));
-        assert_eq!(output.status.code(), Some(0), "{said}");
-        assert!(said.contains("default/site-a"), "{said}");
-        assert!(asked.lock().unwrap().iter().any(|asked| asked == path), "{said}");
-        assert_eq!(through.lock().unwrap().first().map(String::as_str), way, "{said}");
+        let printed = format!("{server} {proxy:?}: {}{}", text(&output.stdout), text(&output.stderr));
+        assert_eq!(output.status.code(), Some(0), "{printed}");
+        assert!(printed.contains("default/site-a"), "{printed}");
+        assert!(asked.lock().unwrap().iter().any(|asked| asked == path), "{printed}");
+        assert_eq!(through.lock().unwrap().first().map(String::as_str), way, "{printed}");
     }
 }
 
@@ -339,8 +339,8 @@ fn a_file_that_is_no_text_is_named_with_the_place_of_its_first_such_byte() {
     for args in [&["lint", &folder][..], &["lint", &file], &["convert", "-f", &file, "--to", "v1beta2"]] {
         let output = run(args, "");
         assert_eq!(output.status.code(), Some(2), "{args:?}");
-        let said = text(&output.stderr);
-        assert!(said.contains(&format!("{file}: line 2 column 9: the byte 0xe9")), "{said}");
+        let printed = text(&output.stderr);
+        assert!(printed.contains(&format!("{file}: line 2 column 9: the byte 0xe9")), "{printed}");
     }
 }
 
@@ -350,8 +350,11 @@ fn convert_names_what_has_no_place_in_v1beta2_on_standard_error() {
     let output = run(&["convert", "-f", "-", "--to", "v1beta2"], old);
     assert_eq!(output.status.code(), Some(0));
     assert!(!text(&output.stdout).contains("holdfast-carried"), "{}", text(&output.stdout));
-    let said = text(&output.stderr);
-    assert!(said.starts_with("-:1:1: GarageCluster edge: spec.capacityReservePercent is left out"), "{said}");
+    let printed = text(&output.stderr);
+    assert!(
+        printed.starts_with("-:1:1: GarageCluster edge: spec.capacityReservePercent is left out"),
+        "{printed}"
+    );
 }
 
 #[test]
@@ -403,7 +406,7 @@ fn crds_merge_leaves_the_words_of_another_operator_words_for_kubectl() {
 }
 
 #[test]
-fn crds_prints_no_conversion_unless_it_is_told_the_service() {
+fn crds_prints_no_conversion_unless_the_service_is_given() {
     let without = text(&run(&["crds"], "").stdout);
     assert_eq!(without.matches("kind: CustomResourceDefinition").count(), 5);
     assert!(!without.contains("\n  conversion:"), "what is in the cluster is left alone");

@@ -9,9 +9,9 @@ use axum::http::header;
 use axum::routing::get;
 use holdfast_tests::bed::tools::workspace;
 use holdfast_tests::chart::{EVERYTHING, of_kind, template};
+use holdfast_tests::mock_cluster::{MockCluster, SERVICE, SITE, SITE_NAMESPACE, serve};
 use holdfast_tests::prometheus::{Prometheus, Target};
 use holdfast_tests::queries::{Query, of_alerts, of_dashboard, of_documentation};
-use holdfast_tests::stand_in::{SERVICE, SITE, SITE_NAMESPACE, StandIn, serve};
 use holdfast_tests::webhook_client::WebhookClient;
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -28,18 +28,18 @@ const EMPTY: &[(&str, &str)] =
     &[("Time since the last proof", "the time of the last proof is 0 before the first, and then left out")];
 
 /// A request of each route, so that what counts them has something to show.
-async fn knock(product: &StandIn) {
-    let client = WebhookClient::new(product.ca.as_bytes(), SERVICE).unwrap();
+async fn request_each_route(operator: &MockCluster) {
+    let client = WebhookClient::new(operator.ca.as_bytes(), SERVICE).unwrap();
     let kind = json!({"group": "garage.rajsingh.info", "version": "v1beta2", "kind": "GarageCluster"});
     let object = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
         "metadata": {"name": SITE, "namespace": SITE_NAMESPACE}, "spec": {"replication": {"factor": 3}}});
     let review = json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "request": {
         "uid": "u", "kind": kind, "requestKind": kind, "operation": "UPDATE", "object": object, "oldObject": object}});
     let path = "/validate-garage-rajsingh-info-v1beta2-garagecluster";
-    client.post(product.webhooks, path, &review).await.unwrap();
+    client.post(operator.webhooks, path, &review).await.unwrap();
     let review = json!({"apiVersion": "apiextensions.k8s.io/v1", "kind": "ConversionReview", "request": {
         "uid": "c", "desiredAPIVersion": "garage.rajsingh.info/v1beta1", "objects": [object]}});
-    client.post(product.webhooks, "/convert", &review).await.unwrap();
+    client.post(operator.webhooks, "/convert", &review).await.unwrap();
 }
 
 /// A page of a real Garage with a queue of blocks, as it was recorded but for the buckets of histograms.
@@ -56,14 +56,14 @@ async fn every_query_of_dashboard_alerts_and_documentation_runs_and_finds_what_i
     let Some(documents) = template(EVERYTHING).unwrap() else { return };
     let rules = of_kind(&documents, "PrometheusRule")[0]["spec"].clone();
     let mut servers = JoinSet::new();
-    let product = StandIn::start(&[]).await.unwrap();
-    knock(&product).await;
+    let operator = MockCluster::start(&[]).await.unwrap();
+    request_each_route(&operator).await;
     let observed = || async {
-        let page = product.page().await.unwrap();
+        let page = operator.page().await.unwrap();
         page.contains("garage_holdfast_service_phase{")
     };
-    product.until("observed", observed).await.unwrap();
-    let targets = [Target::new("garage-holdfast", product.metrics), garage(&mut servers).await];
+    operator.until("observed", observed).await.unwrap();
+    let targets = [Target::new("garage-holdfast", operator.metrics), garage(&mut servers).await];
     let Some(prometheus) = Prometheus::start(&targets, Some(&rules)).await.unwrap() else { return };
 
     let mut queries = of_dashboard();
@@ -113,6 +113,6 @@ async fn every_query_of_dashboard_alerts_and_documentation_runs_and_finds_what_i
     for rule in rules.iter().filter(|rule| rule["health"] != "ok") {
         wrong.push(format!("alert {}: {}", rule["name"], rule["lastError"]));
     }
-    assert!(wrong.is_empty(), "{}\n{}", wrong.join("\n"), product.page().await.unwrap());
+    assert!(wrong.is_empty(), "{}\n{}", wrong.join("\n"), operator.page().await.unwrap());
     println!("{} queries of {} metrics", queries.len(), used.len());
 }

@@ -74,8 +74,8 @@ fn an_installed_garage_of_any_supported_version_is_used_before_conda() {
     let machine = Machine::new();
     machine.program("garage", "echo 'garage v2.1.0 [features: lmdb]'");
     machine.program("micromamba", CONDA);
-    let (found, said) = machine.run("programs.sh", &["try", "links"], &[]);
-    assert!(found, "{said}");
+    let (found, output) = machine.run("programs.sh", &["try", "links"], &[]);
+    assert!(found, "{output}");
     assert_eq!((&*machine.read("links/garage.version"), &*machine.read("conda.log")), ("2.1.0", ""));
 }
 
@@ -86,8 +86,8 @@ fn an_unsupported_garage_is_passed_over_and_any_conda_client_downloads_one_once(
         machine.program("garage", "echo 'garage v1.3.0'");
         machine.program(client, CONDA);
         for _ in 0..2 {
-            let (found, said) = machine.run("programs.sh", &["try", "links"], &[]);
-            assert!(found, "{said}");
+            let (found, output) = machine.run("programs.sh", &["try", "links"], &[]);
+            assert!(found, "{output}");
         }
         assert_eq!(machine.read("links/garage.version"), "2.2.0");
         let calls = machine.read("conda.log");
@@ -105,9 +105,9 @@ fn garage_is_compiled_last_and_only_after_saying_how_to_avoid_it() {
     for name in ["cc", "setpriv"] {
         machine.program(name, "");
     }
-    let (_, said) = machine.run("programs.sh", &["try", "links"], &[]);
-    let (advice, compiler) = (said.find("To avoid that"), said.find("cargo was run"));
-    assert!(advice.is_some() && advice < compiler, "{said}");
+    let (_, output) = machine.run("programs.sh", &["try", "links"], &[]);
+    let (advice, compiler) = (output.find("To avoid that"), output.find("cargo was run"));
+    assert!(advice.is_some() && advice < compiler, "{output}");
 }
 
 #[test]
@@ -120,8 +120,8 @@ fn the_demo_takes_an_installed_control_plane_unless_it_is_too_old() {
         machine.program("etcd", "echo etcd Version: 3.5.16");
         machine.program("helm", "echo v3.19.0");
         machine.program("garage", "echo garage cargo:2.0.0");
-        let (found, said) = machine.run("programs.sh", &["demo", "links"], &[]);
-        assert_eq!(found, taken, "{said}");
+        let (found, output) = machine.run("programs.sh", &["demo", "links"], &[]);
+        assert_eq!(found, taken, "{output}");
         assert_eq!(machine.read("links/kubernetes.version"), if taken { version } else { "" });
     }
 }
@@ -130,24 +130,24 @@ fn the_demo_takes_an_installed_control_plane_unless_it_is_too_old() {
 fn missing_packages_are_installed_or_named_in_one_line() {
     let machine = Machine::new();
     machine.program("apt-get", r#"echo "$*" >>"$HOME/apt.log""#);
-    let (ready, said) = machine.run("needs.sh", &["test"], &[]);
-    let lines: Vec<&str> = said.lines().filter(|line| line.contains("sudo apt-get install")).collect();
-    assert!(!ready && lines.len() == 1, "{said}");
+    let (ready, output) = machine.run("needs.sh", &["test"], &[]);
+    let lines: Vec<&str> = output.lines().filter(|line| line.contains("sudo apt-get install")).collect();
+    assert!(!ready && lines.len() == 1, "{output}");
     for package in ["build-essential", "iproute2", "util-linux", "valgrind"] {
-        assert!(lines[0].contains(package), "{said}");
+        assert!(lines[0].contains(package), "{output}");
     }
-    assert!(said.contains("real kubelets will be skipped: it needs root"), "{said}");
+    assert!(output.contains("real kubelets will be skipped: it needs root"), "{output}");
 
     machine.program("id", "echo 0");
     assert!(!machine.run("needs.sh", &["try"], &[("HOLDFAST_NO_INSTALL", "1")]).0);
     assert!(!Path::exists(&machine.at("apt.log")));
-    let (ready, said) = machine.run("needs.sh", &["try"], &[]);
-    assert!(ready && machine.read("apt.log").contains("build-essential"), "{said}");
+    let (ready, output) = machine.run("needs.sh", &["try"], &[]);
+    assert!(ready && machine.read("apt.log").contains("build-essential"), "{output}");
 }
 
 #[test]
 fn a_machine_that_cannot_run_real_kubelets_fails_at_once_where_they_are_required() {
     let machine = Machine::new();
-    let (ready, said) = machine.run("needs.sh", &["test"], &[("HOLDFAST_KUBELET", "required")]);
-    assert!(!ready && said.contains("cannot run: it needs root"), "{said}");
+    let (ready, output) = machine.run("needs.sh", &["test"], &[("HOLDFAST_KUBELET", "required")]);
+    assert!(!ready && output.contains("cannot run: it needs root"), "{output}");
 }

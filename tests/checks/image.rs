@@ -36,8 +36,8 @@ static IMAGE: LazyLock<Image> = LazyLock::new(|| {
     let layout = folder.join("layout");
     tar::Archive::new(File::open(&archive).unwrap()).unpack(&layout).unwrap();
 
-    let said = json(&fs::read(layout.join("oci-layout")).unwrap());
-    assert_eq!(said["imageLayoutVersion"], "1.0.0");
+    let declared = json(&fs::read(layout.join("oci-layout")).unwrap());
+    assert_eq!(declared["imageLayoutVersion"], "1.0.0");
     let index = json(&fs::read(layout.join("index.json")).unwrap());
     assert_eq!(index["manifests"].as_array().unwrap().len(), 1);
     let manifest = json(&fs::read(blob(&layout, &index["manifests"][0])).unwrap());
@@ -140,9 +140,9 @@ fn the_binaries_run_inside_the_image_as_its_user() {
 #[test]
 fn serve_starts_inside_the_image_and_says_what_it_lacks_outside_of_a_cluster() {
     let serve = run(entrypoint(), &["serve", "--webhook-listen=[::1]:0", "--metrics-listen=[::1]:0"]);
-    let said = String::from_utf8_lossy(&serve.stderr);
-    assert_eq!(serve.status.code(), Some(1), "{said}");
-    assert!(said.contains("no Kubernetes API server is configured"), "{said}");
+    let output = String::from_utf8_lossy(&serve.stderr);
+    assert_eq!(serve.status.code(), Some(1), "{output}");
+    assert!(output.contains("no Kubernetes API server is configured"), "{output}");
 }
 
 /// What a static binary of glibc could not do: Kubernetes mounts `hosts` and `resolv.conf`, the C library reads them.
@@ -167,8 +167,8 @@ fn names_are_looked_up_inside_the_image() {
     let status = run("/usr/bin/kubectl-holdfast", &["--kubeconfig=/kubeconfig", "status"]);
     // Ends the thread where nobody came before.
     TcpStream::connect(address).and_then(|mut connection| connection.write_all(b"none")).ok();
-    let said = String::from_utf8_lossy(&status.stderr);
-    assert_eq!(asked.join().unwrap(), *b"GET ", "{said}");
+    let output = String::from_utf8_lossy(&status.stderr);
+    assert_eq!(asked.join().unwrap(), *b"GET ", "{output}");
 }
 
 #[test]
@@ -259,20 +259,20 @@ fn the_same_binaries_give_the_same_archive() {
 fn the_dockerfile_describes_the_same_image() {
     let text = fs::read_to_string(workspace().join("Dockerfile")).unwrap().replace("\\\n", " ");
     let last = text.rfind("\nFROM ").unwrap();
-    let said: BTreeMap<&str, &str> = text[last + 1..]
+    let declared: BTreeMap<&str, &str> = text[last + 1..]
         .lines()
         .filter_map(|line| line.split_once(' '))
         .filter(|(word, _)| *word != "COPY")
         .collect();
-    assert!(said["FROM"].starts_with("gcr.io/distroless/cc-"), "{}", said["FROM"]);
+    assert!(declared["FROM"].starts_with("gcr.io/distroless/cc-"), "{}", declared["FROM"]);
     let config = &IMAGE.config["config"];
-    assert_eq!(said["USER"], config["User"]);
-    assert_eq!(said["WORKDIR"], config["WorkingDir"]);
-    assert_eq!(json(said["ENTRYPOINT"].as_bytes()), config["Entrypoint"]);
-    assert_eq!(said["ENV"], config["Env"][0]);
-    let version = said["ARG"].strip_prefix("VERSION=").unwrap();
+    assert_eq!(declared["USER"], config["User"]);
+    assert_eq!(declared["WORKDIR"], config["WorkingDir"]);
+    assert_eq!(json(declared["ENTRYPOINT"].as_bytes()), config["Entrypoint"]);
+    assert_eq!(declared["ENV"], config["Env"][0]);
+    let version = declared["ARG"].strip_prefix("VERSION=").unwrap();
     assert_eq!(version, config["Labels"]["org.opencontainers.image.version"]);
-    let labels: BTreeMap<&str, String> = said["LABEL"]
+    let labels: BTreeMap<&str, String> = declared["LABEL"]
         .split_whitespace()
         .filter_map(|label| label.split_once('='))
         .map(|(name, value)| (name, value.trim_matches('"').replace("${VERSION}", version)))

@@ -9,7 +9,7 @@ const CLUSTER: &str = "apiVersion: garage.rajsingh.info/v1beta2\nkind: GarageClu
                        spec:\n  replication: {factor: 3}\n  storage:\n    replicas: 0\n";
 
 #[test]
-#[ignore = "it builds the product once more, with every dependency: make soak runs it"]
+#[ignore = "it builds the operator once more, with every dependency: make soak runs it"]
 fn cargo_installs_from_git_what_works_without_a_checkout() {
     let folder = tempfile::tempdir().unwrap();
     let installed = Command::new(env!("CARGO"))
@@ -36,7 +36,7 @@ fn cargo_installs_from_git_what_works_without_a_checkout() {
             .current_dir(folder.path())
             .output()
             .unwrap();
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success() && said.contains(expected), "{line}: {output:?}");
+        let printed = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success() && printed.contains(expected), "{line}: {output:?}");
     }
 }

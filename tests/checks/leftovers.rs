@@ -24,8 +24,8 @@ impl Started {
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        let said = BufReader::new(child.stdout.take().unwrap()).lines();
-        let up = said.map_while(Result::ok).any(|line| line.contains("runs until Ctrl-C"));
+        let output = BufReader::new(child.stdout.take().unwrap()).lines();
+        let up = output.map_while(Result::ok).any(|line| line.contains("runs until Ctrl-C"));
         assert!(up, "the bed did not come up (without its binaries: make assets)");
         let processes = descendants(child.id());
         assert!(processes.len() >= 6, "init, the program, and four of the control plane: {processes:?}");

@@ -3,22 +3,22 @@
 
 use std::time::Duration;
 
-use holdfast_tests::stand_in::StandIn;
+use holdfast_tests::mock_cluster::MockCluster;
 
 const ROUNDS: usize = 3;
 /// Every cluster was looked at by then.
 const IDLE: Duration = Duration::from_secs(3);
 
 #[tokio::test]
-async fn the_product_is_ready_when_it_says_so_and_idles_in_the_memory_that_it_prints() {
+async fn the_operator_serves_once_ready_and_its_idle_memory_is_printed() {
     let (mut ready, mut idle) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
-        let product = StandIn::start(&[]).await.unwrap();
-        ready.push(product.ready_after);
+        let operator = MockCluster::start(&[]).await.unwrap();
+        ready.push(operator.ready_after);
         // Ready means that a handshake is answered now, not soon.
-        tokio::net::TcpStream::connect(product.webhooks).await.unwrap();
+        tokio::net::TcpStream::connect(operator.webhooks).await.unwrap();
         tokio::time::sleep(IDLE).await;
-        idle.push(product.resident().unwrap());
+        idle.push(operator.resident().unwrap());
     }
     ready.sort();
     idle.sort_unstable();

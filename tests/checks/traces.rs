@@ -11,7 +11,7 @@ use axum::body::Bytes;
 use axum::http::{HeaderMap, header};
 use axum::routing::post;
 use holdfast_tests::bed::beside_the_program;
-use holdfast_tests::stand_in::{SERVICE, SITE, SITE_NAMESPACE, StandIn, serve};
+use holdfast_tests::mock_cluster::{MockCluster, SERVICE, SITE, SITE_NAMESPACE, serve};
 use holdfast_tests::webhook_client::WebhookClient;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::KeyValue;
@@ -87,18 +87,18 @@ fn conversion() -> Value {
 }
 
 /// The passes that went well, by the metrics page.
-async fn passes(product: &StandIn) -> u64 {
-    let page = product.page().await.unwrap();
+async fn reconciles(operator: &MockCluster) -> u64 {
+    let page = operator.page().await.unwrap();
     let line = page.lines().find(|line| line.starts_with("garage_holdfast_passes_total{result=\"ok\"}"));
     line.map_or(0, |line| line.rsplit(' ').next().unwrap().parse().unwrap())
 }
 
 #[tokio::test]
-async fn the_spans_of_requests_and_of_a_pass_reach_a_collector() {
+async fn the_spans_of_requests_and_of_a_reconcile_reach_a_collector() {
     let mut servers = JoinSet::new();
     let (address, sent) = collector(&mut servers).await;
     let endpoint = format!("http://{address}/");
-    let mut product = StandIn::start(&[
+    let mut operator = MockCluster::start(&[
         ("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint.as_str()),
         ("OTEL_BSP_SCHEDULE_DELAY", "200"),
         ("POD_NAME", "replica-0"),
@@ -108,21 +108,21 @@ async fn the_spans_of_requests_and_of_a_pass_reach_a_collector() {
     ])
     .await
     .unwrap();
-    let client = WebhookClient::new(product.ca.as_bytes(), SERVICE).unwrap();
+    let client = WebhookClient::new(operator.ca.as_bytes(), SERVICE).unwrap();
     for hold in ["fast/secret-node", "not a hold"] {
-        let answer = client.post(product.webhooks, CLUSTERS, &review(hold)).await.unwrap();
+        let answer = client.post(operator.webhooks, CLUSTERS, &review(hold)).await.unwrap();
         assert_eq!(answer.status, 200, "{:?}", answer.body);
     }
-    let answer = client.post(product.webhooks, "/convert", &conversion()).await.unwrap();
+    let answer = client.post(operator.webhooks, "/convert", &conversion()).await.unwrap();
     assert_eq!(answer.body["response"]["result"]["status"], "Success", "{:?}", answer.body);
-    client.post(product.webhooks, CLUSTERS, &json!({"kind": "nonsense"})).await.ok();
+    client.post(operator.webhooks, CLUSTERS, &json!({"kind": "nonsense"})).await.ok();
     let complete = || {
         let spans = spans(&sent);
         let all = ["webhook request", "pass", "admin call", "kubernetes write"];
         let there = all.iter().all(|name| !named(&spans, name).is_empty());
         std::future::ready(there && named(&spans, "webhook request").len() == 4)
     };
-    product.until("traced", complete).await.unwrap();
+    operator.until("traced", complete).await.unwrap();
 
     let resource = requests(&sent).remove(0).resource_spans.remove(0).resource.unwrap().attributes;
     assert_eq!(word(&resource, "service.name").unwrap(), "garage-holdfast");
@@ -153,12 +153,12 @@ async fn the_spans_of_requests_and_of_a_pass_reach_a_collector() {
     assert_eq!(word(&converted[0].attributes, "result").unwrap(), "success");
     assert!(named(&spans, "webhook request").iter().all(|span| span.parent_span_id.is_empty()));
 
-    let passes = named(&spans, "pass");
-    assert_eq!(word(&passes[0].attributes, "namespace").unwrap(), SITE_NAMESPACE);
-    assert_eq!(word(&passes[0].attributes, "cluster").unwrap(), SITE);
-    assert_eq!(word(&passes[0].attributes, "result").unwrap(), "ok", "{}", product.log());
-    assert!(passes[0].parent_span_id.is_empty());
-    let within = |span: &&Span| passes.iter().any(|pass| pass.span_id == span.parent_span_id);
+    let reconciles = named(&spans, "pass");
+    assert_eq!(word(&reconciles[0].attributes, "namespace").unwrap(), SITE_NAMESPACE);
+    assert_eq!(word(&reconciles[0].attributes, "cluster").unwrap(), SITE);
+    assert_eq!(word(&reconciles[0].attributes, "result").unwrap(), "ok", "{}", operator.log());
+    assert!(reconciles[0].parent_span_id.is_empty());
+    let within = |span: &&Span| reconciles.iter().any(|reconcile| reconcile.span_id == span.parent_span_id);
     let calls: Vec<_> = named(&spans, "admin call").into_iter().filter(within).collect();
     for endpoint in ["GetNodeInfo", "GetClusterHealth", "GetClusterStatus", "GetClusterLayout"] {
         let call = calls.iter().find(|call| word(&call.attributes, "endpoint").unwrap() == endpoint);
@@ -180,13 +180,13 @@ async fn the_spans_of_requests_and_of_a_pass_reach_a_collector() {
         );
     }
     // The last ones come when the product ends.
-    client.post(product.webhooks, CLUSTERS, &review("fast/x")).await.unwrap();
-    let (_, well) = product.end().await.unwrap();
-    assert!(well, "{}", product.log());
+    client.post(operator.webhooks, CLUSTERS, &review("fast/x")).await.unwrap();
+    let (_, well) = operator.end().await.unwrap();
+    assert!(well, "{}", operator.log());
     let requests = crate::spans(&sent).iter().filter(|span| span.name == "webhook request").count();
     assert_eq!(requests, 5);
-    assert!(!product.log().contains("webhook request"), "a span in the log:\n{}", product.log());
-    assert!(!product.log().contains("does not accept spans"), "{}", product.log());
+    assert!(!operator.log().contains("webhook request"), "a span in the log:\n{}", operator.log());
+    assert!(!operator.log().contains("does not accept spans"), "{}", operator.log());
 }
 
 /// Requests are answered and passes go on with this collector; the log says once what is wrong, and the end is not held
@@ -199,28 +199,28 @@ async fn changes_nothing(endpoint: &str, why: &str) {
         ("OTEL_BSP_MAX_QUEUE_SIZE", "16"),
         ("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "16"),
     ];
-    let mut product = StandIn::start(&environment).await.unwrap();
-    let client = WebhookClient::new(product.ca.as_bytes(), SERVICE).unwrap();
-    let told = |log: String| log.matches("does not accept spans").count();
+    let mut operator = MockCluster::start(&environment).await.unwrap();
+    let client = WebhookClient::new(operator.ca.as_bytes(), SERVICE).unwrap();
+    let warnings = |log: String| log.matches("does not accept spans").count();
     let mut slowest = Duration::ZERO;
     let begun = Instant::now();
     while begun.elapsed() < Duration::from_secs(12) {
         let asked = Instant::now();
-        let answer = client.post(product.webhooks, CLUSTERS, &review("fast/x")).await.unwrap();
+        let answer = client.post(operator.webhooks, CLUSTERS, &review("fast/x")).await.unwrap();
         assert_eq!(answer.status, 200);
         slowest = slowest.max(asked.elapsed());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     // An export may take five seconds; a request that waited for one would show it.
     assert!(slowest < Duration::from_secs(3), "a request took {slowest:?}");
-    assert!(passes(&product).await >= 2, "{}", product.log());
-    let log = product.log();
-    assert_eq!(told(log.clone()), 1, "{log}");
+    assert!(reconciles(&operator).await >= 2, "{}", operator.log());
+    let log = operator.log();
+    assert_eq!(warnings(log.clone()), 1, "{log}");
     assert!(log.contains(why), "{log}");
-    let (took, well) = product.end().await.unwrap();
-    assert!(well, "{}", product.log());
+    let (took, well) = operator.end().await.unwrap();
+    assert!(well, "{}", operator.log());
     assert!(took < Duration::from_secs(20), "the end took {took:?}");
-    assert_eq!(told(product.log()), 1, "{}", product.log());
+    assert_eq!(warnings(operator.log()), 1, "{}", operator.log());
 }
 
 #[tokio::test]
@@ -247,30 +247,30 @@ async fn a_collector_that_answers_nonsense_changes_nothing() {
 #[tokio::test]
 async fn without_an_endpoint_nothing_is_started() {
     for environment in [&[][..], &[("OTEL_EXPORTER_OTLP_ENDPOINT", "")][..]] {
-        let product = StandIn::start(environment).await.unwrap();
-        let threads = product.threads();
+        let operator = MockCluster::start(environment).await.unwrap();
+        let threads = operator.threads();
         assert!(threads.len() > 1 && !threads.iter().any(|name| name.starts_with("OpenTel")), "{threads:?}");
-        assert!(!product.log().contains("traces"), "{}", product.log());
+        assert!(!operator.log().contains("traces"), "{}", operator.log());
     }
 }
 
 #[test]
 fn a_malformed_url_is_one_clear_error() {
-    let product = || {
+    let operator = || {
         let mut command = Command::new(beside_the_program("garage-holdfast"));
         command.arg("serve").env_remove("OTEL_EXPORTER_OTLP_ENDPOINT");
         command
     };
-    let by_flag = product().args(["--otlp-endpoint", "collector:4318"]).output().unwrap();
-    let by_environment = product().env("OTEL_EXPORTER_OTLP_ENDPOINT", "collector:4318").output().unwrap();
+    let by_flag = operator().args(["--otlp-endpoint", "collector:4318"]).output().unwrap();
+    let by_environment = operator().env("OTEL_EXPORTER_OTLP_ENDPOINT", "collector:4318").output().unwrap();
     for output in [by_flag, by_environment] {
         assert_eq!(output.status.code(), Some(1));
-        let said = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(said.lines().count(), 1, "{said}");
+        let printed = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(printed.lines().count(), 1, "{printed}");
         for part in
             ["--otlp-endpoint", "OTEL_EXPORTER_OTLP_ENDPOINT", "\"collector:4318\"", "use http://HOST:4318"]
         {
-            assert!(said.contains(part), "{part} is missing: {said}");
+            assert!(printed.contains(part), "{part} is missing: {printed}");
         }
     }
 }

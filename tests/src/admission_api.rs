@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rule_is_read_from_the_message_that_a_person_sees() {
+    fn the_rule_is_read_from_the_message_that_the_user_sees() {
         let body = json!({"message": "admission webhook \"a.b\" denied the request: V10 (a pin moves): GarageNode x"});
         let refused = outcome(&Answer { status: 403, body, warnings: Vec::new() });
         assert_eq!((refused.allowed, refused.rule.as_deref()), (false, Some("V10")));

@@ -17,7 +17,7 @@ pub async fn stays_idle(bed: &Bed, site: &Site, window: Duration) -> Result<()> 
         let mark = bed.audit_mark()?;
         crate::times::sleep(window).await;
         let writes: Vec<_> = bed
-            .product_writes_since(mark)?
+            .operator_writes_since(mark)?
             .into_iter()
             .filter(|(write, _)| {
                 write.ends_with(&format!(" {}", site.name)) || write.contains(&format!(" {}-", site.name))
@@ -26,7 +26,7 @@ pub async fn stays_idle(bed: &Bed, site: &Site, window: Duration) -> Result<()> 
         if writes.is_empty() {
             return Ok(());
         }
-        if writes.iter().any(|(_, body)| says_that_garage_was_silent(&body["status"])) {
+        if writes.iter().any(|(_, body)| reports_unresponsive_garage(&body["status"])) {
             site.wait_condition(bed, "NodeLocalPoolsReady", "True", window).await?;
             continue;
         }
@@ -39,7 +39,7 @@ pub async fn stays_idle(bed: &Bed, site: &Site, window: Duration) -> Result<()> 
     Err(Error::other(format!("no {} s without a write of {}", window.as_secs(), site.name)))
 }
 
-fn says_that_garage_was_silent(written: &Value) -> bool {
+fn reports_unresponsive_garage(written: &Value) -> bool {
     written["conditions"]
         .as_array()
         .into_iter()
@@ -84,11 +84,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_silent_garage_is_told_by_the_reason_of_a_condition() {
+    fn an_unresponsive_garage_is_recognized_by_a_condition_reason() {
         let written = |reason: &str| json!({"conditions": [{"type": "Ready"}, {"reason": reason}]});
-        assert!(says_that_garage_was_silent(&written("NotObserved")));
-        assert!(!says_that_garage_was_silent(&written("AllCaughtUp")));
-        assert!(!says_that_garage_was_silent(&json!({"phase": "Running"})));
+        assert!(reports_unresponsive_garage(&written("NotObserved")));
+        assert!(!reports_unresponsive_garage(&written("AllCaughtUp")));
+        assert!(!reports_unresponsive_garage(&json!({"phase": "Running"})));
     }
 
     #[test]

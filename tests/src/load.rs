@@ -472,7 +472,7 @@ impl Load {
         let mut bad = Vec::new();
         for (key, written) in &there {
             match self.store.get(key).await {
-                Ok(got) if digest(&got) == digest(&written_anew(key, *written)) => {}
+                Ok(got) if digest(&got) == digest(&overwritten_content(key, *written)) => {}
                 Ok(got) => bad.push(format!("{key} came back different ({} bytes)", got.len())),
                 Err(error) => bad.push(error.to_string()),
             }
@@ -521,7 +521,7 @@ impl Shared {
         let Some(written) = lock(&self.objects).there.remove(&key) else { return };
         let begun = Instant::now();
         let changed = if written == 0 {
-            store.put(&key, written_anew(&key, 1)).await
+            store.put(&key, overwritten_content(&key, 1)).await
         } else {
             store.delete(&key).await
         };
@@ -585,7 +585,7 @@ pub fn content(key: &str, size: usize) -> Bytes {
 }
 
 /// What the object of a key holds after it was written anew so many times.
-fn written_anew(key: &str, times: u32) -> Bytes {
+fn overwritten_content(key: &str, times: u32) -> Bytes {
     let size = size_of_key(key);
     if times == 0 { content(key, size) } else { content(&format!("{key} {times}"), size) }
 }
@@ -614,7 +614,7 @@ mod tests {
         assert_eq!(size_of_key(&first), 5000);
         assert_eq!(content(&first, 5000), content(&first, 5000));
         assert_ne!(content(&first, 5000), content(&second, 5000));
-        assert_eq!(written_anew(&first, 0), content(&first, 5000));
-        assert_ne!(written_anew(&first, 1), written_anew(&first, 0));
+        assert_eq!(overwritten_content(&first, 0), content(&first, 5000));
+        assert_ne!(overwritten_content(&first, 1), overwritten_content(&first, 0));
     }
 }

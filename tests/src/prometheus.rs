@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::bed::assets;
 use crate::chart::built;
 use crate::error::{Doing as _, Error, Result};
-use crate::stand_in::free_port;
+use crate::mock_cluster::free_port;
 
 /// How often it scrapes: a rate over minutes has a value after two scrapes.
 const INTERVAL: &str = "2s";
@@ -178,22 +178,22 @@ impl Prometheus {
     /// Waits until every target was scraped twice.
     async fn scraped(&self, targets: usize) -> Result<()> {
         let begun = Instant::now();
-        let mut said = String::new();
+        let mut output = String::new();
         while begun.elapsed() < WITHIN {
             match self.query("count_over_time(up[5m]) >= 2 and up == 1").await {
                 Ok(up) if up.len() >= targets => return Ok(()),
                 Ok(_) => {}
-                Err(error) => said = error.to_string(),
+                Err(error) => output = error.to_string(),
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
         if let Ok(data) = self.get("targets", &[]).await {
             for target in data["activeTargets"].as_array().into_iter().flatten() {
-                let _ = write!(said, "\n{}: {}", target["scrapeUrl"], target["lastError"]);
+                let _ = write!(output, "\n{}: {}", target["scrapeUrl"], target["lastError"]);
             }
         }
         let log = std::fs::read_to_string(self.folder.path().join("log")).unwrap_or_default();
-        Err(Error::other(format!("Prometheus has not scraped every target: {said}\n{log}")))
+        Err(Error::other(format!("Prometheus has not scraped every target: {output}\n{log}")))
     }
 }
 

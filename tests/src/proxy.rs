@@ -365,7 +365,7 @@ async fn answer(request: Request<Incoming>, pod: PodNet, port: u16, state: Arc<M
         Some(Fault::Delay(time)) => tokio::time::sleep(time).await,
         _ => {}
     }
-    let response = pass_on(Request::from_parts(parts, Full::new(body)), pod, port).await?;
+    let response = forward(Request::from_parts(parts, Full::new(body)), pod, port).await?;
     match fault {
         // An error of the service closes the connection without an answer.
         Some(Fault::CutAfterProcessed) => Err(Error::other("cut")),
@@ -381,7 +381,7 @@ async fn answer(request: Request<Incoming>, pod: PodNet, port: u16, state: Arc<M
     }
 }
 
-async fn pass_on(request: Request<Full<Bytes>>, pod: PodNet, port: u16) -> Result<Response<Bytes>> {
+async fn forward(request: Request<Full<Bytes>>, pod: PodNet, port: u16) -> Result<Response<Bytes>> {
     let failed = |error: hyper::Error| Error::other(format!("passing an Admin call on: {error}"));
     let to = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port);
     let connect = move || -> std::io::Result<TcpStream> {

@@ -22,9 +22,9 @@ impl Site {
     /// The repairs that were begun on this site until now.
     pub fn launches(&self, bed: &Bed) -> Result<Launches> {
         let mut launches = Launches::default();
-        for (_, said) in self.garage_logs(bed)? {
-            launches.tables += said.matches(TABLES).count();
-            launches.blocks += said.matches(BLOCKS).count();
+        for (_, log) in self.garage_logs(bed)? {
+            launches.tables += log.matches(TABLES).count();
+            launches.blocks += log.matches(BLOCKS).count();
         }
         Ok(launches)
     }
@@ -37,7 +37,7 @@ impl Site {
     /// The lines that tell of such blocks; each has the first 16 digits of its name.
     pub fn deleted_blocks(&self, bed: &Bed) -> Result<Vec<String>> {
         let logs = self.garage_logs(bed)?;
-        let lines = logs.iter().flat_map(|(name, said)| said.lines().map(move |line| (name, line)));
+        let lines = logs.iter().flat_map(|(name, log)| log.lines().map(move |line| (name, line)));
         let deletions = lines.filter(|(_, line)| line.contains(DELETION));
         Ok(deletions.map(|(name, line)| format!("{name}: {line}")).collect())
     }

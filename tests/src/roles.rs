@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::bed::Bed;
 use crate::error::Result;
-use crate::product::{NAMESPACE, is_products_own};
+use crate::operator::{NAMESPACE, is_operator_request};
 
 /// One verb on one resource of one group.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,7 +77,7 @@ impl Bed {
     /// Reads the audit log for the product's requests, reads included.
     pub fn asked_since(&self, mark: u64) -> Result<Asked> {
         let mut asked = Asked::default();
-        for event in self.audited_since(mark)?.iter().filter(|event| is_products_own(event)) {
+        for event in self.audited_since(mark)?.iter().filter(|event| is_operator_request(event)) {
             let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
             let object = &event["objectRef"];
             if object.is_null() {
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rule_is_every_verb_on_every_resource_and_hooks_are_not_the_products() {
+    fn a_rule_grants_each_verb_on_each_resource_and_hook_roles_are_ignored() {
         let rules = json!([{"apiGroups": ["", "apps"], "resources": ["pods", "pods/log"], "verbs": ["get"]}]);
         let role = json!({"kind": "Role", "metadata": {}, "rules": rules});
         let hook = json!({"kind": "ClusterRole", "metadata": {"annotations": {"helm.sh/hook": "test"}},

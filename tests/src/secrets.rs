@@ -10,7 +10,7 @@ use kube::{Api, ResourceExt as _};
 
 use crate::bed::Bed;
 use crate::error::{Doing as _, Error, Result};
-use crate::product::NAMESPACE;
+use crate::operator::NAMESPACE;
 use crate::site::Site;
 
 /// Shorter values are found everywhere by chance.
@@ -42,7 +42,7 @@ pub fn leaks(secrets: &Secrets, shown: &Shown) -> Vec<String> {
 }
 
 /// The part of a value by which it is found: of a private key the longest line, since logs break lines.
-fn telling(value: &str) -> Option<&str> {
+fn search_pattern(value: &str) -> Option<&str> {
     if value.contains("-----BEGIN CERTIFICATE") {
         return None;
     }
@@ -68,8 +68,8 @@ impl Bed {
                 // Times and the words of a request beside a CA's key.
                 let open = key.ends_with("-at") || key == "handled-rotation";
                 let value = String::from_utf8_lossy(&value.0).into_owned();
-                if let (false, Some(telling)) = (open, telling(&value)) {
-                    secrets.insert(format!("{name} {key}"), telling.to_owned());
+                if let (false, Some(search_pattern)) = (open, search_pattern(&value)) {
+                    secrets.insert(format!("{name} {key}"), search_pattern.to_owned());
                 }
             }
         }
@@ -82,9 +82,9 @@ impl Bed {
         }
         let members = site.members(self).await?;
         let first = members.first().ok_or_else(|| Error::other("the site has no Pods"))?;
-        for key in site.ask(first, "ListKeys").await?.as_array().into_iter().flatten() {
+        for key in site.admin_get(first, "ListKeys").await?.as_array().into_iter().flatten() {
             let id = key["id"].as_str().unwrap_or_default();
-            let info = site.ask(first, &format!("GetKeyInfo?id={id}&showSecretKey=true")).await?;
+            let info = site.admin_get(first, &format!("GetKeyInfo?id={id}&showSecretKey=true")).await?;
             if let Some(secret) = info["secretAccessKey"].as_str() {
                 secrets.insert(format!("S3 key {id}"), secret.to_owned());
             }
@@ -109,8 +109,8 @@ impl Bed {
             shown.insert(format!("the {kind}"), text);
         }
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), NAMESPACE);
-        for pod in pods.list(&ListParams::default()).await.doing(|| "listing the product's Pods")? {
-            let Some(page) = crate::product::metrics_url(&pod, "metrics") else { continue };
+        for pod in pods.list(&ListParams::default()).await.doing(|| "listing the operator's Pods")? {
+            let Some(page) = crate::operator::metrics_url(&pod, "metrics") else { continue };
             let asked = reqwest::Client::new().get(&page).timeout(Duration::from_secs(10)).send().await;
             let failed = |error: reqwest::Error| Error::other(format!("{page}: {error}"));
             shown.insert(
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_found_as_it_is_and_in_base64_whatever_stands_around_it() {
+    fn a_secret_is_found_as_plain_text_and_in_base64_in_any_context() {
         use base64::Engine as _;
         let secrets = Secrets::from([("the token".to_owned(), "token-of-the-bed".to_owned())]);
         let encoded = base64::engine::general_purpose::STANDARD.encode("token-of-the-bed\n");
@@ -158,10 +158,10 @@ mod tests {
 
     #[test]
     fn certificates_are_no_secret_and_of_a_key_a_whole_line_is() {
-        assert_eq!(telling("-----BEGIN CERTIFICATE-----\nMIIB\n"), None);
-        assert_eq!(telling("short"), None);
+        assert_eq!(search_pattern("-----BEGIN CERTIFICATE-----\nMIIB\n"), None);
+        assert_eq!(search_pattern("short"), None);
         let line = "a".repeat(64);
         let key = format!("-----BEGIN PRIVATE KEY-----\n{line}\nabc\n-----END PRIVATE KEY-----\n");
-        assert_eq!(telling(&key), Some(line.as_str()));
+        assert_eq!(search_pattern(&key), Some(line.as_str()));
     }
 }

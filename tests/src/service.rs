@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::bed::Bed;
 use crate::claims;
 use crate::error::{Error, Result};
-use crate::site::{ASKED_EVERY, Site, condition};
+use crate::site::{POLL_INTERVAL, Site, condition};
 use crate::times::sleep;
 
 /// Requests a proof.
@@ -56,8 +56,8 @@ impl Site {
         let request = format!("{}/{node}/{old}", self.pools[0].name);
         let wanted = format!("{REPLACE}={request}");
         self.wait(bed, "the annotation to set named", within, |object| {
-            let said = object["status"]["conditions"].to_string();
-            if said.contains(&wanted) { Ok(()) } else { Err(said) }
+            let conditions = object["status"]["conditions"].to_string();
+            if conditions.contains(&wanted) { Ok(()) } else { Err(conditions) }
         })
         .await?;
         self.annotate(bed, REPLACE, Some(&request)).await?;
@@ -68,7 +68,8 @@ impl Site {
     /// `resync-worker-count` and `resync-tranquility` of Garage on a Node.
     pub async fn resync_settings(&self, bed: &Bed, node: &str) -> Result<[u32; 2]> {
         let member = self.member(bed, node).await?;
-        let answer = self.tell(&member, "GetWorkerVariable?node=self", json!({"variable": null})).await?;
+        let answer =
+            self.admin_post(&member, "GetWorkerVariable?node=self", json!({"variable": null})).await?;
         let variables = answer["success"].as_object().and_then(|nodes| nodes.values().next());
         let number = |name: &str| {
             let number = variables.and_then(|variables| variables[name].as_str()?.parse().ok());
@@ -94,7 +95,7 @@ impl Site {
             if Instant::now() > deadline {
                 return Err(Error::other(format!("{wanted:?} was not set: {seen:?}")));
             }
-            sleep(ASKED_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 

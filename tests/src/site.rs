@@ -21,7 +21,7 @@ const MIB: u64 = 1 << 20;
 /// Long enough for a machine that builds beside it.
 const UP_WITHIN: Duration = Duration::from_secs(240);
 /// Between two questions to a Garage that is waited for: each costs it 30 ms of processor time for the token alone.
-pub const ASKED_EVERY: Duration = Duration::from_secs(1);
+pub const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A node-local pool and its Nodes.
 #[derive(Debug, Clone)]
@@ -218,11 +218,11 @@ impl Site {
 
     /// Installs the product on machines of its own and brings the site up, where no test before did: so that any test of
     /// a suite can run alone.
-    pub async fn stand(&self, bed: &Bed) -> Result<()> {
+    pub async fn ensure_up(&self, bed: &Bed) -> Result<()> {
         if self.get(&bed.client).await.is_ok() {
             return Ok(());
         }
-        bed.stand().await?;
+        bed.ensure_operator().await?;
         self.bring_up(bed).await
     }
 
@@ -240,7 +240,7 @@ impl Site {
             if tokio::time::Instant::now() > deadline {
                 return Err(unlike);
             }
-            sleep(ASKED_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -248,7 +248,7 @@ impl Site {
     async fn all_healthy(&self, bed: &Bed) -> Result<()> {
         let wanted = self.nodes().len();
         for member in self.members(bed).await? {
-            let health = self.ask(&member, "GetClusterHealth").await?;
+            let health = self.admin_get(&member, "GetClusterHealth").await?;
             let up =
                 health.get("storageNodesUp").or_else(|| health.get("storageNodesOk")).and_then(Value::as_u64);
             if health["status"] != "healthy" || up != Some(wanted as u64) {
@@ -283,10 +283,10 @@ impl Site {
         bed: &Bed,
         waited_for: &str,
         within: Duration,
-        mut judge: impl FnMut(&Value) -> Result<T, String>,
+        mut check: impl FnMut(&Value) -> Result<T, String>,
     ) -> Result<T> {
         let waited = wait::until(self.api(bed.client.clone()), waited_for, within, |seen| {
-            judge(&seen.get(&self.name).ok_or("the GarageCluster is not there")?.data)
+            check(&seen.get(&self.name).ok_or("the GarageCluster is not there")?.data)
         })
         .await;
         match waited {
@@ -364,18 +364,18 @@ impl Site {
 
     /// Who has a role in the layout, in a member's view.
     pub async fn role_ids(&self, member: &Member) -> Result<BTreeSet<String>> {
-        let layout = self.ask(member, "GetClusterLayout").await?;
+        let layout = self.admin_get(member, "GetClusterLayout").await?;
         let roles = layout["roles"].as_array().cloned().unwrap_or_default();
         Ok(roles.iter().filter_map(|role| role["id"].as_str().map(str::to_owned)).collect())
     }
 
     /// Asks a member's Admin API, `GET /v2/<call>`.
-    pub async fn ask(&self, member: &Member, call: &str) -> Result<Value> {
+    pub async fn admin_get(&self, member: &Member, call: &str) -> Result<Value> {
         self.call(member, reqwest::Method::GET, call, None).await
     }
 
     /// Tells a member's Admin API something, `POST /v2/<call>`.
-    pub async fn tell(&self, member: &Member, call: &str, body: Value) -> Result<Value> {
+    pub async fn admin_post(&self, member: &Member, call: &str, body: Value) -> Result<Value> {
         self.call(member, reqwest::Method::POST, call, Some(body)).await
     }
 

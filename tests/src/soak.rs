@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use crate::bed::{self, Bed, Component, Disks, wait};
 use crate::error::{Doing as _, Error, Result};
 use crate::load::{Load, Pace};
-use crate::product::NAMESPACE;
+use crate::operator::NAMESPACE;
 use crate::service::{HOLD, REPLACE, VERIFY, answered};
 use crate::site::{Member, Site, condition};
 use crate::times::sleep;
@@ -40,7 +40,7 @@ pub struct Options {
 }
 
 const PROOF: Duration = Duration::from_secs(900);
-const STEP: Duration = Duration::from_secs(600);
+const STEP_TIMEOUT: Duration = Duration::from_secs(600);
 /// From so many minutes on, what chance has left out comes at the end.
 const EVERY_KIND_FROM: u64 = 30;
 
@@ -62,7 +62,7 @@ enum Disruption {
     KillLeader,
     KillApiServer,
     RotateCertificates,
-    ChangeLayoutByHand,
+    ChangeLayoutManually,
     LoseBlocks,
     KeepDisk,
     SwapDisk,
@@ -80,7 +80,7 @@ const DISRUPTIONS: [Disruption; 15] = [
     Disruption::KillLeader,
     Disruption::KillApiServer,
     Disruption::RotateCertificates,
-    Disruption::ChangeLayoutByHand,
+    Disruption::ChangeLayoutManually,
     Disruption::LoseBlocks,
     Disruption::KeepDisk,
     Disruption::SwapDisk,
@@ -117,14 +117,14 @@ pub async fn run(bed: Arc<Bed>, options: &Options) -> Result<()> {
     soak.load.run(Pace { object_size: 24 << 10, pause: Duration::from_millis(1500), writers: 1 });
     let played = soak.play(options.minutes).await;
     let report = soak.load.stop().await;
-    soak.tell();
+    soak.print_summary();
     if let Err(error) = played {
         let logs = bed::beside_the_program("bed-logs").join("soak");
         bed::keep_logs(&bed.logs, &logs)?;
         let state = bed.state().await;
         return Err(Error::other(format!("{error}\n\nThe bed:\n{state}\nits logs: {}", logs.display())));
     }
-    soak.aim(None).await?;
+    soak.route_load(None).await?;
     let objects = soak.load.verify().await?;
     println!(
         "objects: {objects} written and all read back equal, {} reads meanwhile, {} wrong\n\
@@ -185,7 +185,7 @@ impl Soak {
         self.disrupt(disruption, &node)
             .await
             .map_err(|error| Error::other(format!("{disruption:?} of {node}: {error}")))?;
-        self.well()
+        self.wait_healthy()
             .await
             .map_err(|error| Error::other(format!("after {disruption:?} of {node}: {error}")))?;
         *self.done.entry(disruption).or_default() += 1;
@@ -193,7 +193,7 @@ impl Soak {
         Ok(())
     }
 
-    fn tell(&self) {
+    fn print_summary(&self) {
         println!("\nwhat happened in {} minutes:", self.begun.elapsed().as_secs() / 60);
         for (disruption, times) in &self.done {
             println!("  {times:>3} x {disruption:?}");
@@ -209,7 +209,7 @@ impl Soak {
 
     async fn disrupt(&mut self, disruption: Disruption, node: &str) -> Result<()> {
         let bed = self.bed.clone();
-        let away = Duration::from_secs(self.rng.random_range(5..40));
+        let downtime = Duration::from_secs(self.rng.random_range(5..40));
         match disruption {
             Disruption::KillGarage => {
                 let member = self.site.member(&bed, node).await?;
@@ -218,13 +218,13 @@ impl Soak {
             Disruption::FreezeGarage => {
                 let member = self.site.member(&bed, node).await?;
                 bed.signal(&self.site.namespace, &member, Signal::SIGSTOP)?;
-                sleep(away).await;
+                sleep(downtime).await;
                 // Its liveness probe may have ended it meanwhile.
                 let _ = bed.signal(&self.site.namespace, &member, Signal::SIGCONT);
             }
             Disruption::CutNode => {
                 bed.network.set_node_link(node, false)?;
-                sleep(away).await;
+                sleep(downtime).await;
                 bed.network.set_node_link(node, true)?;
             }
             Disruption::CutTwo => {
@@ -232,13 +232,13 @@ impl Soak {
                 let pair: Vec<&Member> = members.iter().filter(|member| member.node != node).collect();
                 let [one, other] = pair[..] else { return Err(Error::other("not three members")) };
                 bed.network.isolate(&one.uid, &other.uid, true)?;
-                sleep(away).await;
+                sleep(downtime).await;
                 bed.network.isolate(&one.uid, &other.uid, false)?;
             }
             Disruption::PowerOff => {
                 let machine = bed.agent(node)?;
                 machine.power_off().await;
-                sleep(away).await;
+                sleep(downtime).await;
                 machine.power_on();
             }
             Disruption::DeletePod => {
@@ -248,7 +248,7 @@ impl Soak {
             Disruption::KillLeader => move_leader(&bed).await?,
             Disruption::KillApiServer => {
                 bed.control_plane.kill(Component::ApiServer).await?;
-                sleep(away / 4).await;
+                sleep(downtime / 4).await;
                 bed.control_plane.start_component(Component::ApiServer).await?;
                 bed.control_plane.wait_ready().await?;
             }
@@ -260,9 +260,9 @@ impl Soak {
                     never = self.ask_webhooks() => match never {},
                 }
             }
-            Disruption::ChangeLayoutByHand => {
+            Disruption::ChangeLayoutManually => {
                 let member = self.site.member(&bed, node).await?;
-                let layout = self.site.ask(&member, "GetClusterLayout").await?;
+                let layout = self.site.admin_get(&member, "GetClusterLayout").await?;
                 let id = self.site.identity(&bed, node).await?;
                 let mut roles = layout["roles"].as_array().into_iter().flatten();
                 let role = roles.find(|role| role["id"] == id.as_str());
@@ -270,27 +270,29 @@ impl Soak {
                 let tag = format!("soak-{}", self.rng.random_range(0..1000));
                 role["tags"].as_array_mut().ok_or_else(|| Error::other("no tags"))?.push(json!(tag));
                 let role = json!({"id": role["id"], "zone": role["zone"], "capacity": role["capacity"], "tags": role["tags"]});
-                self.site.tell(&member, "UpdateClusterLayout", json!({"roles": [role]})).await?;
-                sleep(away / 4).await;
+                self.site.admin_post(&member, "UpdateClusterLayout", json!({"roles": [role]})).await?;
+                sleep(downtime / 4).await;
                 let next = layout["version"].as_u64().unwrap_or_default() + 1;
-                self.site.tell(&member, "ApplyClusterLayout", json!({"version": next})).await?;
+                self.site.admin_post(&member, "ApplyClusterLayout", json!({"version": next})).await?;
             }
             Disruption::LoseBlocks => self.lose_blocks(node).await?,
             Disruption::KeepDisk => {
                 self.hold(node).await?;
-                sleep(away).await;
+                sleep(downtime).await;
                 self.site.annotate(&bed, HOLD, None).await?;
-                self.site.wait_reason(&bed, "NodeLocalOutOfService", "InService", STEP).await?;
+                self.site.wait_reason(&bed, "NodeLocalOutOfService", "InService", STEP_TIMEOUT).await?;
             }
             Disruption::SwapDisk => {
                 self.hold(node).await?;
                 let old = self.site.identity(&bed, node).await?;
                 self.site.swap_disks(&bed, node)?;
                 self.site.annotate(&bed, HOLD, None).await?;
-                self.site.wait_reason(&bed, "NodeLocalOutOfService", "DifferentIdentity", STEP).await?;
+                self.site
+                    .wait_reason(&bed, "NodeLocalOutOfService", "DifferentIdentity", STEP_TIMEOUT)
+                    .await?;
                 let pair = format!("{}/{node}", self.site.pools[0].name);
                 self.site.annotate(&bed, REPLACE, Some(&format!("{pair}/{old}"))).await?;
-                self.site.wait_reason(&bed, "NodeLocalIdentityReplaced", "Replaced", STEP).await?;
+                self.site.wait_reason(&bed, "NodeLocalIdentityReplaced", "Replaced", STEP_TIMEOUT).await?;
                 self.site.annotate(&bed, REPLACE, None).await?;
                 self.verify().await?;
             }
@@ -301,10 +303,10 @@ impl Soak {
     /// Proves the site and holds a node; its clients are sent to the others.
     async fn hold(&mut self, node: &str) -> Result<()> {
         self.verify().await?;
-        self.aim(Some(node)).await?;
+        self.route_load(Some(node)).await?;
         let pair = format!("{}/{node}", self.site.pools[0].name);
         self.site.annotate(&self.bed, HOLD, Some(&pair)).await?;
-        self.site.wait_reason(&self.bed, "NodeLocalOutOfService", "SafeToService", STEP).await?;
+        self.site.wait_reason(&self.bed, "NodeLocalOutOfService", "SafeToService", STEP_TIMEOUT).await?;
         let running = self.bed.agent(node)?.pods().iter().any(|pod| pod.namespace == self.site.namespace);
         if running { Err(Error::other(format!("safe was said while a Pod ran on {node}"))) } else { Ok(()) }
     }
@@ -323,7 +325,7 @@ impl Soak {
             })
             .await?;
         // A node that has just come back may take half a minute until it serves others' tables again.
-        let deadline = Instant::now() + STEP;
+        let deadline = Instant::now() + STEP_TIMEOUT;
         while let Err(error) = self.end_unfinished_uploads().await {
             pause(deadline, error).await?;
         }
@@ -345,7 +347,8 @@ impl Soak {
         for block in lost.iter().filter(|block| !block.exists()) {
             // The load also overwrites and deletes objects, and Garage does not fetch their blocks again.
             let hash = block.file_stem().unwrap_or_default().to_string_lossy();
-            let info = self.site.tell(&member, "GetBlockInfo?node=self", json!({"blockHash": hash})).await?;
+            let info =
+                self.site.admin_post(&member, "GetBlockInfo?node=self", json!({"blockHash": hash})).await?;
             let mut answers = info["success"].as_object().into_iter().flat_map(|nodes| nodes.values());
             if !answers.any(|answer| answer["refcount"] == 0) {
                 return Err(Error::other(format!("True, and block {hash} is missing on {node}: {info}")));
@@ -359,14 +362,14 @@ impl Soak {
     async fn end_unfinished_uploads(&mut self) -> Result<()> {
         let members = self.site.members(&self.bed).await?;
         let member = members.first().ok_or_else(|| Error::other("no members"))?;
-        let bucket = self.site.ask(member, "GetBucketInfo?globalAlias=soak").await?;
+        let bucket = self.site.admin_get(member, "GetBucketInfo?globalAlias=soak").await?;
         // Longer than a request of the load may take.
         let old = json!({"bucketId": bucket["id"], "olderThanSecs": 40});
-        let ended = self.site.tell(member, "CleanupIncompleteUploads", old).await?;
+        let ended = self.site.admin_post(member, "CleanupIncompleteUploads", old).await?;
         let ended = ended["uploadsDeleted"].as_u64().unwrap_or_default();
         if ended > 0 {
             self.unfinished += ended;
-            self.site.tell(member, "RetryBlockResync?node=*", json!({"all": true})).await?;
+            self.site.admin_post(member, "RetryBlockResync?node=*", json!({"all": true})).await?;
         }
         Ok(())
     }
@@ -393,7 +396,7 @@ impl Soak {
     }
 
     /// Sends the load to the members, but not to one.
-    async fn aim(&self, without: Option<&str>) -> Result<()> {
+    async fn route_load(&self, without: Option<&str>) -> Result<()> {
         let members = self.site.members(&self.bed).await?;
         let members = members.iter().filter(|member| Some(member.node.as_str()) != without);
         self.load.store().set_endpoints(&members.map(Member::s3).collect::<Vec<_>>());
@@ -401,16 +404,16 @@ impl Soak {
     }
 
     /// Waits until the site has all it should have, and sends the load to all members.
-    async fn well(&self) -> Result<()> {
+    async fn wait_healthy(&self) -> Result<()> {
         self.site
-            .wait(&self.bed, "a site that is well", STEP, |object| {
+            .wait(&self.bed, "a site that is well", STEP_TIMEOUT, |object| {
                 let ready = condition(object, "NodeLocalPoolsReady");
                 let healthy = object["status"]["health"]["status"] == "healthy";
                 if ready["status"] == "True" && healthy { Ok(()) } else { Err(ready.to_string()) }
             })
             .await?;
-        self.site.wait_up_within(&self.bed, STEP).await?;
-        self.aim(None).await
+        self.site.wait_up_within(&self.bed, STEP_TIMEOUT).await?;
+        self.route_load(None).await
     }
 }
 
@@ -430,7 +433,7 @@ async fn pause(deadline: Instant, error: Error) -> Result<()> {
 
 /// Kills the process that leads, and waits until another one does.
 async fn move_leader(bed: &Bed) -> Result<()> {
-    let deadline = Instant::now() + STEP;
+    let deadline = Instant::now() + STEP_TIMEOUT;
     // There may be none for a moment.
     let killed = loop {
         let leads = leader(bed).await?;
@@ -457,7 +460,7 @@ async fn leader(bed: &Bed) -> Result<String> {
 async fn wait_replicas(bed: &Bed) -> Result<()> {
     bed.kubectl(&["-n", NAMESPACE, "rollout", "status", DEPLOYMENT, "--timeout=600s"]).await?;
     // After an outage of the API server, the status does not show yet that the leader has lost its Lease and restarts.
-    bed.wait_serving(STEP).await
+    bed.wait_serving(STEP_TIMEOUT).await
 }
 
 /// Asks for a new CA, and waits until the replicas serve certificates of it.
@@ -467,7 +470,7 @@ async fn rotate(bed: &Bed, token: &str) -> Result<()> {
     let old = value(&secrets.get(CA_SECRET).await.doing(|| format!("reading {CA_SECRET}"))?, "ca.crt");
     let annotation = format!("garage.rajsingh.info/rotate-webhook-ca={token}");
     bed.kubectl(&["-n", NAMESPACE, "annotate", "--overwrite", "secret", CA_SECRET, &annotation]).await?;
-    wait::until(secrets, "the rotation of the CA", STEP, |seen| {
+    wait::until(secrets, "the rotation of the CA", STEP_TIMEOUT, |seen| {
         let secret = seen.get(CA_SECRET).ok_or("no Secret")?;
         let handled = value(secret, "handled-rotation").as_deref() == Some(token.as_bytes());
         let switched = value(secret, "ca.crt") != old;

@@ -59,11 +59,11 @@ macro_rules! test {
 /// starts nothing. When a test failed, the bed's state is printed and its logs are kept.
 pub fn run(suite: &str, options: &bed::Options, tests: Vec<Test>) -> ExitCode {
     // The tests share one bed and change it.
-    run_side_by_side(suite, options, 1, tests)
+    run_parallel(suite, options, 1, tests)
 }
 
 /// The same for tests of which each goes on where the one before ended: one that is asked for by name runs after those before it.
-pub fn run_story(suite: &str, options: &bed::Options, mut tests: Vec<Test>) -> ExitCode {
+pub fn run_scenario(suite: &str, options: &bed::Options, mut tests: Vec<Test>) -> ExitCode {
     let mut arguments = Arguments::from_args();
     let names: Vec<_> = tests.iter().map(|test| test.name).collect();
     tests.truncate(needed(&names, &arguments));
@@ -78,7 +78,7 @@ fn needed(names: &[&str], arguments: &Arguments) -> usize {
 }
 
 /// The same for tests that leave each other alone (each has a site of its own): at most so many run at once.
-pub fn run_side_by_side(suite: &str, options: &bed::Options, at_once: usize, tests: Vec<Test>) -> ExitCode {
+pub fn run_parallel(suite: &str, options: &bed::Options, at_once: usize, tests: Vec<Test>) -> ExitCode {
     let tests = part(tests, std::env::var(PART).ok().as_deref());
     run_with(suite, options, at_once, tests, Arguments::from_args())
 }
@@ -191,13 +191,13 @@ mod tests {
     use super::{Arguments, needed, part};
 
     #[test]
-    fn a_test_of_a_story_runs_after_those_before_it() {
-        let story = ["a_site_comes_up", "a_disk_is_swapped", "all_is_there"];
+    fn a_test_of_a_scenario_runs_after_those_before_it() {
+        let scenario = ["a_site_comes_up", "a_disk_is_swapped", "all_is_there"];
         for (words, wanted) in
             [("", 3), ("disk", 2), ("a_", 2), ("site", 1), ("disk --exact", 0), ("nothing", 0)]
         {
             let arguments = Arguments::from_iter(["suite"].into_iter().chain(words.split_whitespace()));
-            assert_eq!(needed(&story, &arguments), wanted, "{words}");
+            assert_eq!(needed(&scenario, &arguments), wanted, "{words}");
         }
     }
 

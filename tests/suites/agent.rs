@@ -40,7 +40,7 @@ fn main() -> ExitCode {
             test!(a_deleted_pod_ends_gently_and_its_object_goes_last),
             test!(a_process_that_ignores_sigterm_is_killed_after_its_grace_period),
             test!(a_pod_whose_object_was_removed_by_force_still_ends),
-            test!(rights_are_applied_or_said_not_to_be),
+            test!(a_security_context_is_applied_or_reported_as_not_applied),
             test!(a_node_that_is_cut_off_still_starts_its_containers_again),
             test!(init_containers_run_one_after_the_other_before_the_rest),
             test!(a_pod_that_may_end_ends_with_its_phase),
@@ -126,10 +126,10 @@ impl Test<'_> {
     }
 
     /// Waits until the Pod's status is as wanted.
-    async fn until(&self, name: &str, what: &str, judge: impl Fn(&Pod) -> bool) -> Pod {
+    async fn until(&self, name: &str, what: &str, check: impl Fn(&Pod) -> bool) -> Pod {
         wait::until(self.pods.clone(), what, SOON, |seen| {
             let pod = seen.get(name).ok_or_else(|| format!("{name} is not there"))?;
-            if judge(pod) { Ok(pod.clone()) } else { Err(serde_json::to_string(&pod.status).unwrap()) }
+            if check(pod) { Ok(pod.clone()) } else { Err(serde_json::to_string(&pod.status).unwrap()) }
         })
         .await
         .unwrap()
@@ -203,9 +203,9 @@ fn ip(pod: &Pod) -> IpAddr {
     pod.status.as_ref().and_then(|status| status.pod_ip.as_ref()).unwrap().parse().unwrap()
 }
 
-async fn eventually(what: &str, mut judge: impl FnMut() -> bool) {
+async fn eventually(what: &str, mut check: impl FnMut() -> bool) {
     let end = Instant::now() + SOON;
-    while !judge() {
+    while !check() {
         assert!(Instant::now() < end, "{what} did not happen");
         holdfast_tests::times::sleep(Duration::from_millis(50)).await;
     }
@@ -307,8 +307,8 @@ async fn a_pod_sees_its_environment_its_files_and_its_own_address(bed: Arc<Bed>)
 
     // The token is of this Pod's service account, and the API server knows it.
     let token = log.split("TOKEN=").nth(1).and_then(|rest| rest.split_whitespace().next()).unwrap();
-    let said = bed.kubectl(&["--token", token, "auth", "whoami", "-o", "json"]).await?;
-    assert!(said.contains("system:serviceaccount:sees:default"), "{said}");
+    let output = bed.kubectl(&["--token", token, "auth", "whoami", "-o", "json"]).await?;
+    assert!(output.contains("system:serviceaccount:sees:default"), "{output}");
 
     let status = pod.status.clone().unwrap();
     assert_eq!(status.host_ip, Some(test.site.agents[0].ip().to_string()));
@@ -542,7 +542,7 @@ async fn a_pod_whose_object_was_removed_by_force_still_ends(bed: Arc<Bed>) -> Te
     Ok(())
 }
 
-async fn rights_are_applied_or_said_not_to_be(bed: Arc<Bed>) -> TestResult {
+async fn a_security_context_is_applied_or_reported_as_not_applied(bed: Arc<Bed>) -> TestResult {
     let test = begin(&bed, "rights").await;
     let script = "echo $(id -u):$(id -g) $(grep CapEff /proc/self/status) $(grep NoNewPrivs /proc/self/status); \
         echo written >/e/x && stat -c %g /e/x; echo end; sleep 1000";
@@ -562,9 +562,10 @@ async fn rights_are_applied_or_said_not_to_be(bed: Arc<Bed>) -> TestResult {
     let notes = test.info("p").notes;
     assert!(notes.iter().any(|note| note.contains("seccompProfile")), "{notes:?}");
     // A bed of root has every user, one of an unprivileged user has that one alone.
-    let alone = std::fs::read_to_string("/proc/self/uid_map")?.split_whitespace().nth(2) == Some("1");
-    assert_eq!(notes.iter().any(|note| note.contains("runAsUser")), alone, "{notes:?}");
-    assert!(log.starts_with(if alone { "0:0 " } else { "65532:65532 " }), "{log}");
+    let is_single_user =
+        std::fs::read_to_string("/proc/self/uid_map")?.split_whitespace().nth(2) == Some("1");
+    assert_eq!(notes.iter().any(|note| note.contains("runAsUser")), is_single_user, "{notes:?}");
+    assert!(log.starts_with(if is_single_user { "0:0 " } else { "65532:65532 " }), "{log}");
     test.create(shell_pod("root", "kn-1", "sleep 1000", |pod| {
         pod["spec"]["securityContext"] = json!({"runAsNonRoot": true});
     }))

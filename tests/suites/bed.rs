@@ -24,7 +24,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const MIB: u64 = 1 << 20;
 
 fn main() -> ExitCode {
-    suite::run_story(
+    suite::run_scenario(
         "bed",
         &bed::Options::default(),
         vec![
@@ -37,10 +37,10 @@ fn main() -> ExitCode {
             test!(a_dead_garage_is_started_again_and_the_load_sees_no_loss),
             test!(a_pulled_cable_is_seen_by_garage_and_by_kubernetes),
             test!(two_members_that_cannot_reach_each_other_are_both_reached_by_the_third),
-            test!(a_member_that_was_away_for_days_deletes_what_was_finished_meanwhile),
+            test!(a_member_that_was_down_for_days_deletes_what_was_finished_meanwhile),
             test!(an_admin_api_can_refuse_delay_hang_and_lie),
-            test!(a_full_disk_has_no_room_and_a_freed_one_has),
-            test!(a_disk_can_go_away_under_the_running_garage),
+            test!(a_full_disk_has_no_free_space_and_a_freed_one_has),
+            test!(a_disk_can_disappear_under_the_running_garage),
             test!(a_new_data_disk_under_old_metadata_is_taken_once_garage_forgot_the_old_one),
             test!(single_blocks_can_be_removed_and_corrupted),
             test!(a_pod_does_not_start_on_a_disk_that_is_not_mounted),
@@ -51,10 +51,10 @@ fn main() -> ExitCode {
 async fn the_api_server_has_the_version_that_was_asked_for(bed: Arc<Bed>) -> TestResult {
     let version = bed.client.apiserver_version().await?;
     assert_eq!(version.git_version, format!("v{}", bed.control_plane.version()));
-    let said = bed.kubectl(&["version"]).await?;
-    assert!(said.contains(&format!("Server Version: v{}", bed.control_plane.version())), "{said}");
-    let said = bed.helm(&["version", "--short"]).await?;
-    assert!(said.starts_with("v4."), "{said}");
+    let output = bed.kubectl(&["version"]).await?;
+    assert!(output.contains(&format!("Server Version: v{}", bed.control_plane.version())), "{output}");
+    let output = bed.helm(&["version", "--short"]).await?;
+    assert!(output.starts_with("v4."), "{output}");
     Ok(())
 }
 
@@ -64,16 +64,16 @@ async fn a_killed_api_server_comes_back_with_everything_it_had(bed: Arc<Bed>) ->
     assert!(bed.kubectl(&["get", "namespaces"]).await.is_err());
     bed.control_plane.start_component(Component::ApiServer).await?;
     bed.control_plane.wait_ready().await?;
-    let said = bed.kubectl(&["get", "namespace", "before", "-o", "name"]).await?;
-    assert_eq!(said.trim(), "namespace/before");
+    let output = bed.kubectl(&["get", "namespace", "before", "-o", "name"]).await?;
+    assert_eq!(output.trim(), "namespace/before");
     Ok(())
 }
 
 async fn an_api_server_that_hangs_answers_nothing_until_it_goes_on(bed: Arc<Bed>) -> TestResult {
     bed.control_plane.pause(Component::ApiServer).await?;
-    let said = bed.kubectl(&["get", "namespaces", "--request-timeout=1s"]).await;
+    let output = bed.kubectl(&["get", "namespaces", "--request-timeout=1s"]).await;
     bed.control_plane.resume(Component::ApiServer).await?;
-    assert!(said.is_err());
+    assert!(output.is_err());
     bed.control_plane.wait_ready().await?;
     Ok(())
 }
@@ -84,8 +84,9 @@ async fn a_token_of_a_service_account_is_that_account(bed: Arc<Bed>) -> TestResu
     let token = bed.kubectl(&["-n", "before", "create", "token", "someone"]).await?;
     let token = format!("--token={}", token.trim());
     // The administrator's kubeconfig has a token too; the flag wins.
-    let said = bed.kubectl(&["auth", "whoami", "-o", "jsonpath={.status.userInfo.username}", &token]).await?;
-    assert_eq!(said, "system:serviceaccount:before:someone");
+    let output =
+        bed.kubectl(&["auth", "whoami", "-o", "jsonpath={.status.userInfo.username}", &token]).await?;
+    assert_eq!(output, "system:serviceaccount:before:someone");
     Ok(())
 }
 
@@ -110,25 +111,25 @@ async fn serve_names_what_is_missing_at_its_start(bed: Arc<Bed>) -> TestResult {
     let run = async |port: u16, kubeconfig: Option<&std::path::Path>, seconds: u64| {
         let args = serve(port);
         let args: Vec<&str> = args.iter().map(String::as_str).collect();
-        bed.product_for(&args, kubeconfig, Duration::from_secs(seconds)).await
+        bed.run_operator_for(&args, kubeconfig, Duration::from_secs(seconds)).await
     };
-    let (code, said) = run(18_443, Some(&bed.root.join("nowhere")), 20).await?;
-    assert_eq!(code, Some(1), "{said}");
+    let (code, output) = run(18_443, Some(&bed.root.join("nowhere")), 20).await?;
+    assert_eq!(code, Some(1), "{output}");
     assert!(
-        said.contains("no Kubernetes API server is configured") && said.contains("set KUBECONFIG"),
-        "{said}"
+        output.contains("no Kubernetes API server is configured") && output.contains("set KUBECONFIG"),
+        "{output}"
     );
 
     let broken = bed.root.join("broken-kubeconfig");
     std::fs::write(&broken, "clusters: {")?;
-    let (code, said) = run(18_443, Some(&broken), 20).await?;
-    assert_eq!(code, Some(1), "{said}");
-    assert!(said.contains("kubeconfig"), "{said}");
+    let (code, output) = run(18_443, Some(&broken), 20).await?;
+    assert_eq!(code, Some(1), "{output}");
+    assert!(output.contains("kubeconfig"), "{output}");
 
-    let (code, said) = run(18_443, None, 10).await?;
-    assert_eq!(code, None, "it waits for the CRDs: {said}");
-    assert!(said.contains("the API server does not know this kind: install the CRDs"), "{said}");
-    assert!(!said.contains("watch resumed"), "no watch resumes without its kind: {said}");
+    let (code, output) = run(18_443, None, 10).await?;
+    assert_eq!(code, None, "it waits for the CRDs: {output}");
+    assert!(output.contains("the API server does not know this kind: install the CRDs"), "{output}");
+    assert!(!output.contains("watch resumed"), "no watch resumes without its kind: {output}");
 
     let token = bed.kubectl(&["-n", "start", "create", "token", "nobody"]).await?;
     let nobody = bed.root.join("nobody-kubeconfig");
@@ -138,9 +139,9 @@ async fn serve_names_what_is_missing_at_its_start(bed: Arc<Bed>) -> TestResult {
     bed.kubectl(&[&config, "config", "unset", &format!("users.{user}")]).await?;
     let token = format!("--token={}", token.trim());
     bed.kubectl(&[&config, "config", "set-credentials", &user, &token]).await?;
-    let (code, said) = run(18_443, Some(&nobody), 10).await?;
-    assert_eq!(code, None, "{said}");
-    assert!(said.contains("not permitted (RBAC)"), "{said}");
+    let (code, output) = run(18_443, Some(&nobody), 10).await?;
+    assert_eq!(code, None, "{output}");
+    assert!(output.contains("not permitted (RBAC)"), "{output}");
     Ok(())
 }
 
@@ -163,9 +164,9 @@ async fn garage_runs_in_the_pods_of_a_daemon_set_and_keeps_objects(bed: Arc<Bed>
         roles.push(json!({"id": id, "zone": "rack-1", "capacity": 1_000_000_000, "tags": []}));
     }
     let first = &members[0];
-    site.tell(first, "ConnectClusterNodes", Value::from(peers)).await?;
-    site.tell(first, "UpdateClusterLayout", json!({"roles": roles})).await?;
-    site.tell(first, "ApplyClusterLayout", json!({"version": 1})).await?;
+    site.admin_post(first, "ConnectClusterNodes", Value::from(peers)).await?;
+    site.admin_post(first, "UpdateClusterLayout", json!({"roles": roles})).await?;
+    site.admin_post(first, "ApplyClusterLayout", json!({"version": 1})).await?;
     // Each by itself: the first sees all others before those have connected to each other, and then a write
     // through one of them has no quorum.
     for member in &members {
@@ -218,7 +219,7 @@ async fn a_pulled_cable_is_seen_by_garage_and_by_kubernetes(bed: Arc<Bed>) -> Te
     let site = site();
     let members = ready(&bed, &site, 3).await?;
     bed.network.set_node_link("kn-3", false)?;
-    assert!(site.ask(&members[2], "GetClusterHealth").await.is_err());
+    assert!(site.admin_get(&members[2], "GetClusterHealth").await.is_err());
     health(&site, &members[0], "degraded", 2).await?;
     let nodes: Api<k8s_openapi::api::core::v1::Node> = Api::all(bed.client.clone());
     wait::until(nodes.clone(), "kn-3 not Ready", 2 * MINUTE, |seen| node_ready(seen.get("kn-3"), "Unknown"))
@@ -244,7 +245,7 @@ async fn two_members_that_cannot_reach_each_other_are_both_reached_by_the_third(
 }
 
 /// Garage alone, without what the product's Pods run before it: if this stops being so, that can go.
-async fn a_member_that_was_away_for_days_deletes_what_was_finished_meanwhile(bed: Arc<Bed>) -> TestResult {
+async fn a_member_that_was_down_for_days_deletes_what_was_finished_meanwhile(bed: Arc<Bed>) -> TestResult {
     let site = site();
     let members = ready(&bed, &site, 3).await?;
     let store = site.store(&members[..1], "uploads").await?;
@@ -276,7 +277,7 @@ async fn an_admin_api_can_refuse_delay_hang_and_lie(bed: Arc<Bed>) -> TestResult
     let proxy: AdminProxy = bed.admin_proxy(member)?;
     let health = "GetClusterHealth";
 
-    site.ask(member, health).await?;
+    site.admin_get(member, health).await?;
     assert_eq!(proxy.count_calls().get(health), Some(&1), "a call goes through the proxy");
     assert_eq!(proxy.take_calls().len(), 1);
 
@@ -287,31 +288,31 @@ async fn an_admin_api_can_refuse_delay_hang_and_lie(bed: Arc<Bed>) -> TestResult
     assert!(answers(&site, member, health).await, "the port answers again");
 
     proxy.inject(health, Some(1), Fault::Status(503));
-    assert!(site.ask(member, health).await.unwrap_err().to_string().contains("503"));
+    assert!(site.admin_get(member, health).await.unwrap_err().to_string().contains("503"));
     proxy.inject(health, Some(1), Fault::Delay(Duration::from_millis(300)));
     let begun = std::time::Instant::now();
-    site.ask(member, health).await?;
+    site.admin_get(member, health).await?;
     assert!(begun.elapsed() >= Duration::from_millis(300));
     proxy.inject(health, Some(1), Fault::without_field("/storageNodesUp"));
-    assert_eq!(site.ask(member, health).await?.get("storageNodesUp"), None);
+    assert_eq!(site.admin_get(member, health).await?.get("storageNodesUp"), None);
     proxy.inject(health, Some(1), Fault::Garbage("<html>"));
-    assert!(site.ask(member, health).await.is_err());
+    assert!(site.admin_get(member, health).await.is_err());
     proxy.inject("GetNodeInfo?node=*", Some(1), Fault::without_node(&missing, Some("Timeout")));
-    let answer = site.ask(member, "GetNodeInfo?node=*").await?;
+    let answer = site.admin_get(member, "GetNodeInfo?node=*").await?;
     assert_eq!(answer["success"].get(&missing), None);
     assert_eq!(answer["error"][&missing], "Timeout");
 
     // Processed, but the answer is lost.
-    let before = site.ask(member, "GetClusterLayout").await?["stagedRoleChanges"].clone();
+    let before = site.admin_get(member, "GetClusterLayout").await?["stagedRoleChanges"].clone();
     proxy.inject("UpdateClusterLayout", Some(1), Fault::CutAfterProcessed);
     let change =
         json!({"roles": [{"id": "5".repeat(64), "zone": "rack-1", "capacity": 1_000_000_000, "tags": []}]});
-    assert!(site.tell(member, "UpdateClusterLayout", change).await.is_err());
-    assert_ne!(site.ask(member, "GetClusterLayout").await?["stagedRoleChanges"], before);
-    site.tell(member, "RevertClusterLayout", json!({})).await?;
+    assert!(site.admin_post(member, "UpdateClusterLayout", change).await.is_err());
+    assert_ne!(site.admin_get(member, "GetClusterLayout").await?["stagedRoleChanges"], before);
+    site.admin_post(member, "RevertClusterLayout", json!({})).await?;
 
     proxy.inject(health, None, Fault::Hang);
-    let hung = tokio::time::timeout(Duration::from_secs(1), site.ask(member, health)).await;
+    let hung = tokio::time::timeout(Duration::from_secs(1), site.admin_get(member, health)).await;
     assert!(hung.is_err(), "a call that hangs has no answer");
     // Everything else of the Pod is as it was.
     Load::new(Arc::new(site.store(&members[..1], "beside-the-proxy").await?)).write(1, 10_000).await?;
@@ -321,7 +322,7 @@ async fn an_admin_api_can_refuse_delay_hang_and_lie(bed: Arc<Bed>) -> TestResult
     Ok(())
 }
 
-async fn a_full_disk_has_no_room_and_a_freed_one_has(bed: Arc<Bed>) -> TestResult {
+async fn a_full_disk_has_no_free_space_and_a_freed_one_has(bed: Arc<Bed>) -> TestResult {
     let data = site().pools[0].data();
     let before = bed.disks.available("kn-1", &data)?;
     bed.disks.fill("kn-1", &data, MIB)?;
@@ -339,12 +340,12 @@ async fn a_full_disk_has_no_room_and_a_freed_one_has(bed: Arc<Bed>) -> TestResul
     Ok(())
 }
 
-async fn a_disk_can_go_away_under_the_running_garage(bed: Arc<Bed>) -> TestResult {
+async fn a_disk_can_disappear_under_the_running_garage(bed: Arc<Bed>) -> TestResult {
     let site = site();
     let members = ready(&bed, &site, 3).await?;
     let total = async |member: &Member| -> Result<Option<u64>, holdfast_tests::Error> {
         let id = id(&site, member).await?;
-        let status = site.ask(member, "GetClusterStatus").await?;
+        let status = site.admin_get(member, "GetClusterStatus").await?;
         let own =
             status["nodes"].as_array().and_then(|all| all.iter().find(|node| node["id"] == id.as_str()));
         Ok(own.and_then(|node| node["dataPartition"]["total"].as_u64()))
@@ -436,7 +437,7 @@ fn site() -> Site {
 }
 
 async fn id(site: &Site, member: &Member) -> Result<String, holdfast_tests::Error> {
-    let info = site.ask(member, "GetNodeInfo?node=self").await?;
+    let info = site.admin_get(member, "GetNodeInfo?node=self").await?;
     let id = info["success"].as_object().and_then(|nodes| nodes.keys().next().cloned());
     id.ok_or_else(|| holdfast_tests::Error::other(format!("no identity in {info}")))
 }
@@ -454,8 +455,8 @@ async fn reconnect(bed: &Bed, site: &Site) -> TestResult {
         let members = ready(bed, site, 3).await?;
         let peers = try_join_all(members.iter().map(|member| peer(site, member))).await?;
         for member in &members {
-            site.tell(member, "ConnectClusterNodes", json!(peers)).await?;
-            let answer = site.ask(member, "GetNodeInfo?node=*").await?;
+            site.admin_post(member, "ConnectClusterNodes", json!(peers)).await?;
+            let answer = site.admin_get(member, "GetNodeInfo?node=*").await?;
             if answer["success"].as_object().map(serde_json::Map::len) != Some(3) {
                 return Err(
                     format!("{} does not reach every member: {}", member.node, answer["error"]).into()
@@ -491,7 +492,7 @@ async fn ready(bed: &Bed, site: &Site, wanted: i32) -> Result<Vec<Member>, holdf
         let members = site.members(bed).await?;
         let mut silent = Vec::new();
         for member in &members {
-            if site.ask(member, "GetClusterHealth").await.is_err() {
+            if site.admin_get(member, "GetClusterHealth").await.is_err() {
                 silent.push(member.clone());
             }
         }
@@ -506,7 +507,7 @@ async fn ready(bed: &Bed, site: &Site, wanted: i32) -> Result<Vec<Member>, holdf
 /// Whether a call is answered within some seconds; a process that just started needs some of them.
 async fn answers(site: &Site, member: &Member, call: &str) -> bool {
     for _ in 0..100 {
-        if site.ask(member, call).await.is_ok() {
+        if site.admin_get(member, call).await.is_ok() {
             return true;
         }
         holdfast_tests::times::sleep(Duration::from_millis(100)).await;
@@ -516,7 +517,7 @@ async fn answers(site: &Site, member: &Member, call: &str) -> bool {
 
 async fn wait_for_error(site: &Site, member: &Member, call: &str) -> String {
     for _ in 0..100 {
-        if let Err(error) = site.ask(member, call).await {
+        if let Err(error) = site.admin_get(member, call).await {
             return error.to_string();
         }
         holdfast_tests::times::sleep(Duration::from_millis(20)).await;
@@ -537,7 +538,7 @@ async fn health(site: &Site, member: &Member, status: &str, up: u64) -> TestResu
 }
 
 async fn health_now(site: &Site, member: &Member, status: &str, up: u64) -> TestResult {
-    let health = site.ask(member, "GetClusterHealth").await?;
+    let health = site.admin_get(member, "GetClusterHealth").await?;
     if health["status"] == status && health["storageNodesUp"] == up {
         Ok(())
     } else {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use holdfast_tests::bed::daemon::Daemon;
 use holdfast_tests::bed::{self, Bed, assets};
-use holdfast_tests::product::NAMESPACE;
+use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Result, test};
@@ -18,7 +18,7 @@ const OBJECT: &str = r#"{"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "
   "spec": {"connectTo": {"adminApiEndpoint": "http://elsewhere:3903"}, "maintenance": {"suspended": true}}}"#;
 
 fn main() -> ExitCode {
-    suite::run_story(
+    suite::run_scenario(
         "cert_manager",
         &bed::Options::default(),
         vec![

@@ -24,21 +24,21 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-const STEP: Duration = Duration::from_secs(600);
+const STEP_TIMEOUT: Duration = Duration::from_secs(600);
 const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 /// What a client may take to hear of a new endpoint.
-const HEARD: Duration = Duration::from_secs(2);
+const ENDPOINT_DELAY: Duration = Duration::from_secs(2);
 const OBJECT: &str = "known-40000";
 
 fn main() -> ExitCode {
-    suite::run_story(
+    suite::run_scenario(
         "clients",
         &bed::Options::default(),
         vec![
             test!(
                 every_endpoint_serves_through_a_hold_a_swap_and_a_refill_on_the_newest_and_the_oldest_garage
             ),
-            test!(the_service_serves_on_while_the_product_is_off),
+            test!(the_service_keeps_serving_while_the_operator_is_down),
         ],
     )
 }
@@ -67,7 +67,7 @@ impl Reader {
                 since.retain(|endpoint, _| now.contains(endpoint));
                 for endpoint in &now {
                     let known = *since.entry(*endpoint).or_insert_with(Instant::now);
-                    if known.elapsed() < HEARD {
+                    if known.elapsed() < ENDPOINT_DELAY {
                         continue;
                     }
                     let answer = right(&store, *endpoint).await;
@@ -122,7 +122,7 @@ async fn endpoints(bed: &Bed, site: &Site) -> Result<Vec<IpAddr>, Error> {
 
 /// Waits until clients are sent to exactly these Nodes.
 async fn sent_to(bed: &Bed, site: &Site, nodes: &[&str]) -> TestResult {
-    let deadline = Instant::now() + STEP;
+    let deadline = Instant::now() + STEP_TIMEOUT;
     loop {
         let (members, now) = (site.members(bed).await?, endpoints(bed, site).await?);
         let seen: Vec<&str> = members
@@ -160,7 +160,7 @@ fn site(number: usize, garage: &str) -> Site {
 async fn every_endpoint_serves_through_a_hold_a_swap_and_a_refill_on_the_newest_and_the_oldest_garage(
     bed: Arc<Bed>,
 ) -> TestResult {
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     let sites = [assets::GARAGE, assets::OLDEST_GARAGE].into_iter().enumerate();
     let both = sites.map(|(number, garage)| {
         let bed = bed.clone();
@@ -181,26 +181,26 @@ async fn serviced(bed: &Arc<Bed>, site: &Site) -> TestResult {
     let load = Load::new(Arc::new(site.store(&site.members(bed).await?, "kept").await?));
     load.write(20, 40_000).await?;
     let reader = Reader::start(bed, site, "during-the-service").await?;
-    site.verify(bed, "before-the-service", STEP).await?;
+    site.verify(bed, "before-the-service", STEP_TIMEOUT).await?;
     site.annotate(bed, HOLD, Some(&pair)).await?;
-    site.wait_reason(bed, OUT_OF_SERVICE, "SafeToService", STEP).await?;
+    site.wait_reason(bed, OUT_OF_SERVICE, "SafeToService", STEP_TIMEOUT).await?;
     sent_to(bed, site, &nodes[..2]).await?;
     let old = site.identity(bed, nodes[2]).await?;
     site.swap_disks(bed, nodes[2])?;
     site.annotate(bed, HOLD, None).await?;
-    site.wait_reason(bed, OUT_OF_SERVICE, "DifferentIdentity", STEP).await?;
+    site.wait_reason(bed, OUT_OF_SERVICE, "DifferentIdentity", STEP_TIMEOUT).await?;
     // It runs, without a role and without keys, until a person asks for more.
     sleep(Duration::from_secs(20)).await;
     sent_to(bed, site, &nodes[..2]).await?;
     site.annotate(bed, REPLACE, Some(&format!("{pair}/{old}"))).await?;
-    site.wait_reason(bed, "NodeLocalIdentityReplaced", "Replaced", STEP).await?;
+    site.wait_reason(bed, "NodeLocalIdentityReplaced", "Replaced", STEP_TIMEOUT).await?;
     sent_to(bed, site, &nodes).await?;
     reader.all_right().await;
     the_budget_is_computed(bed, site).await?;
     let (new, members) = (site.identity(bed, nodes[2]).await?, site.members(bed).await?);
     let roles = site.role_ids(&members[0]).await?;
     assert!(roles.contains(&new) && !roles.contains(&old) && roles.len() == 3, "{roles:?}");
-    site.verify(bed, "after-the-service", STEP).await?;
+    site.verify(bed, "after-the-service", STEP_TIMEOUT).await?;
     load.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
     assert_eq!(load.verify().await?, 20);
     Ok(())
@@ -219,7 +219,7 @@ async fn the_budget_is_computed(bed: &Bed, site: &Site) -> TestResult {
     Ok(())
 }
 
-async fn the_service_serves_on_while_the_product_is_off(bed: Arc<Bed>) -> TestResult {
+async fn the_service_keeps_serving_while_the_operator_is_down(bed: Arc<Bed>) -> TestResult {
     let site = site(0, assets::GARAGE);
     let members = site.members(&bed).await?;
     let scale = async |replicas: &str| {

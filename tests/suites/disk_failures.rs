@@ -19,7 +19,7 @@ use tokio::sync::OnceCell;
 /// A whole proof, with the bed's short waits on a loaded machine.
 const PROOF: Duration = Duration::from_secs(900);
 /// A step of a hold or of a refill.
-const STEP: Duration = Duration::from_secs(400);
+const STEP_TIMEOUT: Duration = Duration::from_secs(400);
 /// Above what Garage keeps in its tables: each object has one block.
 const OBJECT: usize = 40_000;
 const OBJECTS: u64 = 40;
@@ -28,7 +28,7 @@ const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const REPLICATED: &str = "FullyReplicated";
 
 fn main() -> ExitCode {
-    suite::run_side_by_side(
+    suite::run_parallel(
         "disk_failures",
         &bed::Options::default(),
         3,
@@ -46,13 +46,13 @@ fn main() -> ExitCode {
 static INSTALLED: OnceCell<()> = OnceCell::const_new();
 
 /// A site on machines of its own, with its objects on all of them, and a proof of that.
-async fn standing(
+async fn ensure_site(
     bed: &Arc<Bed>,
     number: usize,
     garage: &str,
     spec: &Value,
 ) -> Result<(Site, Load), Box<dyn std::error::Error + Send + Sync>> {
-    Box::pin(INSTALLED.get_or_try_init(|| bed.stand())).await?;
+    Box::pin(INSTALLED.get_or_try_init(|| bed.ensure_operator())).await?;
     let mut site = Site::new(garage);
     (site.namespace, site.name) = (format!("objects-{number}"), format!("site-{number}"));
     let members = spec["replication"]["factor"].as_u64().unwrap_or(3);
@@ -77,22 +77,27 @@ fn broken(site: &Site) -> String {
 }
 
 /// What a person types: the plugin, in the site's namespace.
-async fn type_in(bed: &Bed, site: &Site, words: &str) -> Result<(Option<i32>, String), Error> {
+async fn run_plugin(bed: &Bed, site: &Site, words: &str) -> Result<(Option<i32>, String), Error> {
     let mut line: Vec<&str> = words.split(' ').collect();
     line.extend(["-n", &site.namespace]);
-    let said = bed.plugin(&line).await?;
-    Ok((said.code, said.out + &said.err))
+    let output = bed.plugin(&line).await?;
+    Ok((output.code, output.out + &output.err))
 }
 
 /// By the runbook's section on a dead disk, until the member is off. Where the proof from before still stands, the others have
 /// everything, and its disk may be wiped at once.
 async fn held(bed: &Bed, site: &Site) -> TestResult {
     let node = broken(site);
-    let (code, said) = type_in(bed, site, &format!("hold {} {node} --unverified --yes", site.name)).await?;
-    assert_eq!(code, Some(0), "{said}");
-    let (code, said) = type_in(bed, site, &format!("wait {} --for hold --timeout 6m", site.name)).await?;
+    let (code, output) =
+        run_plugin(bed, site, &format!("hold {} {node} --unverified --yes", site.name)).await?;
+    assert_eq!(code, Some(0), "{output}");
+    let (code, output) =
+        run_plugin(bed, site, &format!("wait {} --for hold --timeout 6m", site.name)).await?;
     let known = [(Some(3), "Stopped"), (Some(0), "SafeToService")];
-    assert!(known.iter().any(|(ended, reason)| code == *ended && said.contains(reason)), "{code:?} {said}");
+    assert!(
+        known.iter().any(|(ended, reason)| code == *ended && output.contains(reason)),
+        "{code:?} {output}"
+    );
     Ok(())
 }
 
@@ -101,31 +106,32 @@ async fn swapped(bed: &Bed, site: &Site, load: &Load) -> TestResult {
     let node = broken(site);
     let old = site.identity(bed, &node).await?;
     site.swap_disks(bed, &node)?;
-    let (code, said) = type_in(bed, site, &format!("release {}", site.name)).await?;
-    assert_eq!(code, Some(0), "{said}");
-    site.wait_reason(bed, OUT_OF_SERVICE, "DifferentIdentity", STEP).await?;
+    let (code, output) = run_plugin(bed, site, &format!("release {}", site.name)).await?;
+    assert_eq!(code, Some(0), "{output}");
+    site.wait_reason(bed, OUT_OF_SERVICE, "DifferentIdentity", STEP_TIMEOUT).await?;
     site.annotate(bed, REPLACE, Some(&format!("{}/{node}/{old}", site.pools[0].name))).await?;
     if site.nodes().len() == 2 {
-        settled_by_hand(bed, site, &old).await?;
+        settle_manually(bed, site, &old).await?;
     }
-    site.wait_reason(bed, "NodeLocalIdentityReplaced", "Replaced", STEP).await?;
+    site.wait_reason(bed, "NodeLocalIdentityReplaced", "Replaced", STEP_TIMEOUT).await?;
     everything_is_there(bed, site, load).await
 }
 
 /// The runbook's section on two members.
-async fn settled_by_hand(bed: &Bed, site: &Site, old: &str) -> TestResult {
-    site.wait(bed, "the way out with two members", STEP, |object| {
-        let said = condition(object, "NodeLocalIdentityReplaced");
-        let told = said["message"].as_str().is_some_and(|message| message.contains("'With two members'"));
-        if told { Ok(()) } else { Err(said.to_string()) }
+async fn settle_manually(bed: &Bed, site: &Site, old: &str) -> TestResult {
+    site.wait(bed, "the way out with two members", STEP_TIMEOUT, |object| {
+        let reported = condition(object, "NodeLocalIdentityReplaced");
+        let has_advice =
+            reported["message"].as_str().is_some_and(|message| message.contains("'With two members'"));
+        if has_advice { Ok(()) } else { Err(reported.to_string()) }
     })
     .await?;
     let members = site.members(bed).await?;
     let [other, new] = members.as_slice() else { return Err(format!("{members:?}").into()) };
-    let layout = site.ask(other, "GetClusterLayout").await?;
+    let layout = site.admin_get(other, "GetClusterLayout").await?;
     let mut role =
         layout["roles"].as_array().into_iter().flatten().find(|role| role["id"] == old).unwrap().clone();
-    role["id"] = site.ask(new, "GetNodeInfo?node=self").await?["success"]
+    role["id"] = site.admin_get(new, "GetNodeInfo?node=self").await?["success"]
         .as_object()
         .unwrap()
         .keys()
@@ -133,11 +139,16 @@ async fn settled_by_hand(bed: &Bed, site: &Site, old: &str) -> TestResult {
         .unwrap()
         .as_str()
         .into();
-    site.tell(other, "UpdateClusterLayout", json!({"roles": [role, {"id": old, "remove": true}]})).await?;
-    let version = layout["version"].as_u64().unwrap() + 1;
-    site.tell(other, "ApplyClusterLayout", json!({"version": version})).await?;
-    site.tell(other, "ClusterLayoutSkipDeadNodes", json!({"version": version, "allowMissingData": true}))
+    site.admin_post(other, "UpdateClusterLayout", json!({"roles": [role, {"id": old, "remove": true}]}))
         .await?;
+    let version = layout["version"].as_u64().unwrap() + 1;
+    site.admin_post(other, "ApplyClusterLayout", json!({"version": version})).await?;
+    site.admin_post(
+        other,
+        "ClusterLayoutSkipDeadNodes",
+        json!({"version": version, "allowMissingData": true}),
+    )
+    .await?;
     Ok(())
 }
 
@@ -152,13 +163,13 @@ async fn everything_is_there(bed: &Bed, site: &Site, load: &Load) -> TestResult 
 async fn others_are_proven(bed: &Bed, site: &Site) -> TestResult {
     site.annotate(bed, VERIFY, Some("the-others")).await?;
     site.wait_reason(bed, REPLICATED, "Partial", PROOF).await?;
-    site.wait_reason(bed, OUT_OF_SERVICE, "SafeToService", STEP).await?;
+    site.wait_reason(bed, OUT_OF_SERVICE, "SafeToService", STEP_TIMEOUT).await?;
     Ok(())
 }
 
 async fn a_data_disk_turns_read_only_on_the_oldest_garage(bed: Arc<Bed>) -> TestResult {
     assets::garage(assets::OLDEST_GARAGE)?;
-    let (site, mut load) = standing(&bed, 1, assets::OLDEST_GARAGE, &Value::Null).await?;
+    let (site, mut load) = ensure_site(&bed, 1, assets::OLDEST_GARAGE, &Value::Null).await?;
     bed.disks.read_only(&broken(&site), &site.pools[0].data(), true)?;
     load.run(Pace { writers: 1, object_size: OBJECT, pause: Duration::from_millis(200) });
     held(&bed, &site).await?;
@@ -170,7 +181,7 @@ async fn a_data_disk_turns_read_only_on_the_oldest_garage(bed: Arc<Bed>) -> Test
 
 async fn a_data_disk_is_gone_under_a_garage_with_sqlite(bed: Arc<Bed>) -> TestResult {
     let sqlite = json!({"database": {"engine": "sqlite"}});
-    let (site, mut load) = standing(&bed, 2, assets::GARAGE, &sqlite).await?;
+    let (site, mut load) = ensure_site(&bed, 2, assets::GARAGE, &sqlite).await?;
     let member = site.member(&bed, &broken(&site)).await?;
     load.run(Pace { writers: 1, object_size: OBJECT, pause: Duration::from_millis(200) });
     let pid = bed.agent(&member.node)?.pid_of(&site.namespace, &member.pod);
@@ -195,7 +206,7 @@ async fn with_factor_2_a_member_ends_at_every_start(bed: Arc<Bed>) -> TestResult
 
 async fn ends_at_every_start(bed: &Arc<Bed>, number: usize, spec: &Value) -> TestResult {
     let members = spec["replication"]["factor"].as_u64().unwrap_or(3);
-    let (site, load) = standing(bed, number, assets::GARAGE, spec).await?;
+    let (site, load) = ensure_site(bed, number, assets::GARAGE, spec).await?;
     let member = site.member(bed, &broken(&site)).await?;
     let database = format!("{}/db.lmdb/data.mdb", site.pools[0].metadata());
     std::fs::write(bed.disks.path(&member.node, &database), "no database")?;
@@ -204,10 +215,10 @@ async fn ends_at_every_start(bed: &Arc<Bed>, number: usize, spec: &Value) -> Tes
     if members == 2 {
         // Nobody is there to compare the other one with, and the runbook keeps the old disk.
         site.annotate(bed, VERIFY, Some("the-other")).await?;
-        site.wait(bed, "what cannot be proven", STEP, |object| {
-            let said = condition(object, REPLICATED);
-            let named = said["message"].as_str().is_some_and(|message| message.contains("two copies"));
-            if named { Ok(()) } else { Err(said.to_string()) }
+        site.wait(bed, "what cannot be proven", STEP_TIMEOUT, |object| {
+            let reported = condition(object, REPLICATED);
+            let named = reported["message"].as_str().is_some_and(|message| message.contains("two copies"));
+            if named { Ok(()) } else { Err(reported.to_string()) }
         })
         .await?;
     } else {
@@ -217,7 +228,7 @@ async fn ends_at_every_start(bed: &Arc<Bed>, number: usize, spec: &Value) -> Tes
 }
 
 async fn the_broken_member_has_the_only_copies_of_some_blocks(bed: Arc<Bed>) -> TestResult {
-    let (site, load) = standing(&bed, 4, assets::GARAGE, &Value::Null).await?;
+    let (site, load) = ensure_site(&bed, 4, assets::GARAGE, &Value::Null).await?;
     let (node, data) = (broken(&site), site.pools[0].data());
     held(&bed, &site).await?;
     let kept = bed.disks.blocks(&node, &data)?;
@@ -232,33 +243,33 @@ async fn the_broken_member_has_the_only_copies_of_some_blocks(bed: Arc<Bed>) -> 
     // The disk is no candidate for a wipe, and the condition says of how many blocks.
     site.annotate(&bed, VERIFY, Some("the-others")).await?;
     let errors = site.wait_reason(&bed, REPLICATED, "BlockErrors", PROOF).await?;
-    assert!(errors["message"].as_str().is_some_and(|said| said.contains('3')), "{errors}");
+    assert!(errors["message"].as_str().is_some_and(|message| message.contains('3')), "{errors}");
     assert_ne!(condition(&site.get(&bed.client).await?.data, OUT_OF_SERVICE)["status"], "True");
 
     // It comes back with what only it has.
     assert_eq!(bed.disks.blocks(&node, &data)?, kept);
-    let (code, said) = type_in(&bed, &site, &format!("release {}", site.name)).await?;
-    assert_eq!(code, Some(0), "{said}");
-    site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP).await?;
+    let (code, message) = run_plugin(&bed, &site, &format!("release {}", site.name)).await?;
+    assert_eq!(code, Some(0), "{message}");
+    site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP_TIMEOUT).await?;
     everything_is_there(&bed, &site, &load).await
 }
 
 /// As 'A disk is full' has it, where nothing can be deleted.
 async fn a_full_disk_is_copied_to_a_larger_one(bed: Arc<Bed>) -> TestResult {
-    let (site, mut load) = standing(&bed, 6, assets::GARAGE, &Value::Null).await?;
+    let (site, mut load) = ensure_site(&bed, 6, assets::GARAGE, &Value::Null).await?;
     let (node, data) = (broken(&site), site.pools[0].data());
     bed.disks.fill(&node, &data, 0)?;
     load.run(Pace { writers: 1, object_size: OBJECT, pause: Duration::from_millis(200) });
-    site.wait(&bed, "the node without room", STEP, |object| {
-        let said = condition(object, REPLICATED);
-        if said["status"] == "True" { Err(said.to_string()) } else { Ok(()) }
+    site.wait(&bed, "the node without room", STEP_TIMEOUT, |object| {
+        let reported = condition(object, REPLICATED);
+        if reported["status"] == "True" { Err(reported.to_string()) } else { Ok(()) }
     })
     .await?;
     held(&bed, &site).await?;
     bed.disks.copy_to(&node, &data, 2 * site.pools[0].data_size)?;
-    let (code, said) = type_in(&bed, &site, &format!("release {}", site.name)).await?;
-    assert_eq!(code, Some(0), "{said}");
-    site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP).await?;
+    let (code, reported) = run_plugin(&bed, &site, &format!("release {}", site.name)).await?;
+    assert_eq!(code, Some(0), "{reported}");
+    site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP_TIMEOUT).await?;
     let report = load.stop().await;
     assert!(report.failures.is_empty(), "{:?}", report.failures);
     everything_is_there(&bed, &site, &load).await

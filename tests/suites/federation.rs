@@ -21,18 +21,18 @@ use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 const MINUTE: Duration = Duration::from_secs(60);
-const STEP: Duration = Duration::from_secs(300);
+const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 /// Two proofs that wait for each other, with one anti-entropy interval each.
 const PROOF: Duration = Duration::from_secs(800);
 const REPLICATED: &str = "FullyReplicated";
 
 fn main() -> ExitCode {
-    suite::run_story(
+    suite::run_scenario(
         "federation",
         &bed::Options::default(),
         vec![
             test!(two_sites_of_one_layout_are_told_apart_and_without_a_role_nothing_runs),
-            test!(a_follower_waits_for_the_writer_and_each_repairs_its_own_nodes_alone),
+            test!(a_follower_waits_for_the_writer_and_each_repairs_only_its_own_nodes),
             test!(a_site_is_not_verified_while_a_node_of_another_site_is_unreachable),
         ],
     )
@@ -83,7 +83,7 @@ async fn role(Place { bed, site }: &Place, role: &str) -> Result<(), Error> {
 
 /// The three members of a site, running, and their identities.
 async fn members(Place { bed, site }: &Place) -> Result<Vec<(Member, String)>, Error> {
-    let deadline = Instant::now() + STEP;
+    let deadline = Instant::now() + STEP_TIMEOUT;
     loop {
         let mut known = Vec::new();
         for member in site.members(bed).await? {
@@ -139,13 +139,13 @@ async fn two_sites_of_one_layout_are_told_apart_and_without_a_role_nothing_runs(
         }
     }
     let (site, first) = &everybody[0];
-    site.tell(first, "ConnectClusterNodes", json!(peers)).await?;
-    site.tell(first, "UpdateClusterLayout", json!({"roles": roles})).await?;
-    site.tell(first, "ApplyClusterLayout", json!({"version": 1})).await?;
+    site.admin_post(first, "ConnectClusterNodes", json!(peers)).await?;
+    site.admin_post(first, "UpdateClusterLayout", json!({"roles": roles})).await?;
+    site.admin_post(first, "ApplyClusterLayout", json!({"version": 1})).await?;
     let deadline = Instant::now() + 3 * MINUTE;
     for (site, member) in &everybody {
         loop {
-            let health = site.ask(member, "GetClusterHealth").await?;
+            let health = site.admin_get(member, "GetClusterHealth").await?;
             if health["status"] == "healthy" && health["storageNodesUp"] == 6 {
                 break;
             }
@@ -160,7 +160,7 @@ async fn two_sites_of_one_layout_are_told_apart_and_without_a_role_nothing_runs(
     // Nobody knows who may begin.
     for Place { bed, site } in &places {
         site.annotate(bed, VERIFY, Some("without-a-role")).await?;
-        site.wait_reason(bed, REPLICATED, "SiteRoleUnset", STEP).await?;
+        site.wait_reason(bed, REPLICATED, "SiteRoleUnset", STEP_TIMEOUT).await?;
     }
     sleep(Duration::from_secs(20)).await;
     for Place { bed, site } in &places {
@@ -173,12 +173,12 @@ async fn two_sites_of_one_layout_are_told_apart_and_without_a_role_nothing_runs(
     Ok(())
 }
 
-async fn a_follower_waits_for_the_writer_and_each_repairs_its_own_nodes_alone(bed: Arc<Bed>) -> TestResult {
+async fn a_follower_waits_for_the_writer_and_each_repairs_only_its_own_nodes(bed: Arc<Bed>) -> TestResult {
     let [north, south] = places(&bed).await?;
     role(&north, "Writer").await?;
     role(&south, "Follower").await?;
     for Place { bed, site } in [&north, &south] {
-        site.wait(bed, "three of six nodes local", STEP, |object| {
+        site.wait(bed, "three of six nodes local", STEP_TIMEOUT, |object| {
             let redundancy = &object["status"]["redundancy"];
             let counts = &redundancy["storageNodes"];
             let fits = redundancy["scope"] == "Local" && counts["total"] == 6 && counts["local"] == 3;
@@ -203,7 +203,7 @@ async fn a_follower_waits_for_the_writer_and_each_repairs_its_own_nodes_alone(be
 
     // What is launched on the Writer's nodes is seen there.
     south.site.annotate(&south.bed, VERIFY, Some("follower")).await?;
-    south.site.wait_reason(&south.bed, REPLICATED, "WaitingForOtherSite", STEP).await?;
+    south.site.wait_reason(&south.bed, REPLICATED, "WaitingForOtherSite", STEP_TIMEOUT).await?;
     let deadline = Instant::now() + PROOF;
     while south.site.launches(&south.bed)? == Launches::default() {
         assert!(Instant::now() < deadline, "the Follower waits for good\n{}", south.bed.state().await);
@@ -219,13 +219,13 @@ async fn a_follower_waits_for_the_writer_and_each_repairs_its_own_nodes_alone(be
         (&north, "writer", "3/6 federated storage nodes verified (writer-local)"),
         (&south, "follower", "3/6 federated storage nodes verified (follower-local)"),
     ] {
-        let said: Value = site
+        let output: Value = site
             .wait(bed, "VerifiedLocal", PROOF, |object| {
                 answered(object, token).map(|()| condition(object, REPLICATED).clone())
             })
             .await?;
-        assert_eq!(said["reason"], "VerifiedLocal");
-        assert!(said["message"].to_string().contains(words), "{said}");
+        assert_eq!(output["reason"], "VerifiedLocal");
+        assert!(output["message"].to_string().contains(words), "{output}");
         let launched = site.launches(bed)?;
         assert_eq!(launched.blocks, 3, "{launched:?}");
         assert!((3..=9).contains(&launched.tables), "{launched:?}");
@@ -241,7 +241,7 @@ async fn a_site_is_not_verified_while_a_node_of_another_site_is_unreachable(bed:
 
     south.bed.network.set_node_link("south-1", false)?;
     let awaited = format!("fast/south-1 of another site ({remote:.16}) to be up");
-    site.wait(&bed, "a condition that names the remote node", STEP, |object| {
+    site.wait(&bed, "a condition that names the remote node", STEP_TIMEOUT, |object| {
         let replicated = condition(object, REPLICATED);
         let waits = replicated["status"] == "False" && replicated["message"].to_string().contains(&awaited);
         if waits { Ok(()) } else { Err(replicated.to_string()) }

@@ -20,7 +20,7 @@ const FLUX: &str = "kustomize-controller";
 /// The name under which the product owns what it keeps.
 const OURS: &str = "garage-holdfast";
 /// A step of a hold, on a loaded machine.
-const STEP: Duration = Duration::from_secs(300);
+const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 /// A member whose hold ended runs again after some 9 s.
 const A_WHILE: Duration = Duration::from_secs(20);
 
@@ -29,7 +29,7 @@ fn main() -> ExitCode {
         "flux",
         &bed::Options::default(),
         vec![
-            test!(a_hold_survives_flux_whoever_set_it_and_ends_by_hand),
+            test!(a_hold_survives_flux_whoever_set_it_and_is_released_manually),
             test!(a_disk_that_plain_kubectl_freed_stays_free_when_flux_comes),
         ],
     )
@@ -41,9 +41,9 @@ async fn plugin(
     args: &str,
     code: i32,
 ) -> Result<String, Box<dyn std::error::Error + Send + Sync>> {
-    let said = bed.plugin(&args.split(' ').collect::<Vec<_>>()).await?;
-    assert_eq!(said.code, Some(code), "{args}: {}{}", said.out, said.err);
-    Ok(said.out + &said.err)
+    let output = bed.plugin(&args.split(' ').collect::<Vec<_>>()).await?;
+    assert_eq!(output.code, Some(code), "{args}: {}{}", output.out, output.err);
+    Ok(output.out + &output.err)
 }
 
 async fn managed_fields(bed: &Bed, site: &Site) -> Result<Vec<ManagedFieldsEntry>, holdfast_tests::Error> {
@@ -94,7 +94,7 @@ async fn held(bed: &Bed, site: &Site) -> Result<Value, holdfast_tests::Error> {
 }
 
 /// The site that Flux applies.
-async fn standing(bed: &Bed) -> Result<Site, Box<dyn std::error::Error + Send + Sync>> {
+async fn ensure_site(bed: &Bed) -> Result<Site, Box<dyn std::error::Error + Send + Sync>> {
     let mut site = Site::new(assets::GARAGE);
     site.spec = json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": "10s"}});
     if site.get(&bed.client).await.is_err() {
@@ -108,8 +108,8 @@ async fn standing(bed: &Bed) -> Result<Site, Box<dyn std::error::Error + Send + 
 }
 
 /// Without a proof it only waits, and that it was answered is all that Flux has to wait for.
-async fn a_hold_survives_flux_whoever_set_it_and_ends_by_hand(bed: Arc<Bed>) -> TestResult {
-    let site = standing(&bed).await?;
+async fn a_hold_survives_flux_whoever_set_it_and_is_released_manually(bed: Arc<Bed>) -> TestResult {
+    let site = ensure_site(&bed).await?;
     let before = site.get(&bed.client).await?;
     for by_plugin in [true, false] {
         if by_plugin {
@@ -117,7 +117,7 @@ async fn a_hold_survives_flux_whoever_set_it_and_ends_by_hand(bed: Arc<Bed>) -> 
         } else {
             site.annotate(&bed, HOLD, Some("fast/kn-2")).await?;
         }
-        site.wait_reason(&bed, "NodeLocalOutOfService", "WaitingForProof", STEP).await?;
+        site.wait_reason(&bed, "NodeLocalOutOfService", "WaitingForProof", STEP_TIMEOUT).await?;
         reconcile(&bed, &site, &[]).await?;
         let object = site.get(&bed.client).await?;
         assert_eq!(held(&bed, &site).await?, "fast/kn-2", "by the plugin: {by_plugin}");
@@ -131,9 +131,9 @@ async fn a_hold_survives_flux_whoever_set_it_and_ends_by_hand(bed: Arc<Bed>) -> 
             plugin(&bed, "release -n objects site-a", 0).await?;
         }
         assert_eq!(held(&bed, &site).await?, Value::Null, "by the plugin: {by_plugin}");
-        site.wait(&bed, "the answer to go", STEP, |object| {
-            let said = condition(object, "NodeLocalOutOfService");
-            if said.is_null() { Ok(()) } else { Err(said.to_string()) }
+        site.wait(&bed, "the answer to go", STEP_TIMEOUT, |object| {
+            let reported = condition(object, "NodeLocalOutOfService");
+            if reported.is_null() { Ok(()) } else { Err(reported.to_string()) }
         })
         .await?;
         // And what was read before does not bring it back.
@@ -152,7 +152,7 @@ async fn a_hold_survives_flux_whoever_set_it_and_ends_by_hand(bed: Arc<Bed>) -> 
 }
 
 async fn a_disk_that_plain_kubectl_freed_stays_free_when_flux_comes(bed: Arc<Bed>) -> TestResult {
-    let site = standing(&bed).await?;
+    let site = ensure_site(&bed).await?;
     plugin(&bed, "verify -n objects site-a", 0).await?;
     plugin(&bed, "wait -n objects site-a --timeout 10m", 0).await?;
     site.annotate(&bed, HOLD, Some("fast/kn-2")).await?;
@@ -170,7 +170,7 @@ async fn a_disk_that_plain_kubectl_freed_stays_free_when_flux_comes(bed: Arc<Bed
     // The same steps lose it where they take our own share as well: it is that which keeps it.
     reconcile(&bed, &site, &[OURS]).await?;
     assert_eq!(held(&bed, &site).await?, Value::Null);
-    site.wait_reason(&bed, "NodeLocalOutOfService", "InService", STEP).await?;
+    site.wait_reason(&bed, "NodeLocalOutOfService", "InService", STEP_TIMEOUT).await?;
     site.member(&bed, "kn-2").await?;
     Ok(())
 }

@@ -13,12 +13,12 @@ use std::time::Duration;
 use holdfast_tests::Error;
 use holdfast_tests::bed::disks::MARKER;
 use holdfast_tests::bed::kubelets::{self, Kubelets};
-use holdfast_tests::bed::tools::{self, Said};
+use holdfast_tests::bed::tools::{self, CommandOutput};
 use holdfast_tests::bed::{self, Bed, assets, wait};
 use holdfast_tests::load::{Load, Pace};
-use holdfast_tests::product::NAMESPACE;
+use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::service::REPLACE;
-use holdfast_tests::site::{ASKED_EVERY, Site, condition};
+use holdfast_tests::site::{POLL_INTERVAL, Site, condition};
 use holdfast_tests::suite::{Test, TestResult};
 use holdfast_tests::times::sleep;
 use k8s_openapi::api::core::v1::Pod;
@@ -34,9 +34,9 @@ const WITHIN: Duration = Duration::from_secs(900);
 const PACE: Pace = Pace { object_size: 16 << 10, pause: Duration::from_millis(500), writers: 1 };
 
 /// What the tests hand on to each other. A test that fails does not put it back.
-static STORY: Mutex<Option<Story>> = Mutex::const_new(None);
+static SCENARIO: Mutex<Option<Scenario>> = Mutex::const_new(None);
 
-struct Story {
+struct Scenario {
     bed: Arc<Bed>,
     nodes: Kubelets,
     site: Site,
@@ -52,9 +52,10 @@ macro_rules! then {
             name: stringify!($function),
             body: Box::new(|_| {
                 Box::pin(async {
-                    let mut story = STORY.lock().await.take().ok_or("not run: an earlier test failed")?;
-                    $function(&mut story).await?;
-                    *STORY.lock().await = Some(story);
+                    let mut scenario =
+                        SCENARIO.lock().await.take().ok_or("not run: an earlier test failed")?;
+                    $function(&mut scenario).await?;
+                    *SCENARIO.lock().await = Some(scenario);
                     Ok(())
                 })
             }),
@@ -63,7 +64,7 @@ macro_rules! then {
 }
 
 fn main() -> ExitCode {
-    kubelets::run_story(
+    kubelets::run_scenario(
         "kubelet",
         vec![
             holdfast_tests::test!(the_chart_installs_and_a_site_serves_clients_through_its_service),
@@ -126,98 +127,102 @@ async fn the_chart_installs_and_a_site_serves_clients_through_its_service(bed: A
     load.verify().await?;
 
     let operated = std::iter::once(installed..usize::MAX).collect();
-    *STORY.lock().await = Some(Story { bed, nodes, site, load, operated });
+    *SCENARIO.lock().await = Some(Scenario { bed, nodes, site, load, operated });
     Ok(())
 }
 
-async fn a_proof_ends_verified_under_load(story: &mut Story) -> TestResult {
-    story.load.run(PACE);
-    story.prove().await?;
-    story.holdfast("status site-a").await.map(drop)
+async fn a_proof_ends_verified_under_load(scenario: &mut Scenario) -> TestResult {
+    scenario.load.run(PACE);
+    scenario.prove().await?;
+    scenario.holdfast("status site-a").await.map(drop)
 }
 
-async fn garage_has_ended_when_a_hold_says_safe_to_service(story: &mut Story) -> TestResult {
-    assert_eq!(story.garages_on("kn-2").await?, 1);
-    story.holdfast("hold site-a fast/kn-2").await?;
-    story.wait_for("hold").await?;
-    assert_eq!(story.garages_on("kn-2").await?, 0);
-    assert_eq!(story.reason("NodeLocalOutOfService").await?, "SafeToService");
+async fn garage_has_ended_when_a_hold_says_safe_to_service(scenario: &mut Scenario) -> TestResult {
+    assert_eq!(scenario.garages_on("kn-2").await?, 1);
+    scenario.holdfast("hold site-a fast/kn-2").await?;
+    scenario.wait_for("hold").await?;
+    assert_eq!(scenario.garages_on("kn-2").await?, 0);
+    assert_eq!(scenario.reason("NodeLocalOutOfService").await?, "SafeToService");
     Ok(())
 }
 
-async fn the_disk_job_refuses_an_empty_mount_point_and_marks_a_new_disk(story: &mut Story) -> TestResult {
+async fn the_disk_job_refuses_an_empty_mount_point_and_marks_a_new_disk(
+    scenario: &mut Scenario,
+) -> TestResult {
     let markers = format!("find /srv/garage -name {MARKER} | wc -l");
-    story.nodes.remove_disks("kn-2").await?;
-    let refusal = story.run_disk_job().await.expect_err("the Job accepted directories on the system disk");
+    scenario.nodes.remove_disks("kn-2").await?;
+    let refusal = scenario.run_disk_job().await.expect_err("the Job accepted directories on the system disk");
     assert!(
         matches!(&refusal, Error::Command { stderr, .. } if stderr.contains("--allow-system-disk")),
         "{refusal}"
     );
-    assert_eq!(story.nodes.shell("kn-2", &markers).await?.trim(), "0");
+    assert_eq!(scenario.nodes.shell("kn-2", &markers).await?.trim(), "0");
 
-    story.nodes.insert_disks("kn-2").await?;
-    story.run_disk_job().await?;
-    assert_eq!(story.nodes.shell("kn-2", &markers).await?.trim(), "2");
+    scenario.nodes.insert_disks("kn-2").await?;
+    scenario.run_disk_job().await?;
+    assert_eq!(scenario.nodes.shell("kn-2", &markers).await?.trim(), "2");
     Ok(())
 }
 
-async fn the_new_disk_is_refilled_and_no_request_has_failed(story: &mut Story) -> TestResult {
-    let (bed, site) = (story.bed.clone(), story.site.clone());
-    let (old, blocks) = (site.identity(&bed, "kn-2").await?, story.blocks_of_first_objects("kn-1").await?);
-    assert_eq!(story.blocks_of_first_objects("kn-2").await?, 0);
-    story.holdfast("release site-a").await?;
+async fn the_new_disk_is_refilled_and_no_request_has_failed(scenario: &mut Scenario) -> TestResult {
+    let (bed, site) = (scenario.bed.clone(), scenario.site.clone());
+    let (old, blocks) = (site.identity(&bed, "kn-2").await?, scenario.blocks_of_first_objects("kn-1").await?);
+    assert_eq!(scenario.blocks_of_first_objects("kn-2").await?, 0);
+    scenario.holdfast("release site-a").await?;
     site.wait_reason(&bed, "NodeLocalOutOfService", "DifferentIdentity", WITHIN).await?;
-    let released = story.run("wait site-a --for release --timeout 15m").await?;
+    let released = scenario.run("wait site-a --for release --timeout 15m").await?;
     assert_eq!(released.code, Some(3), "{released:?}");
 
-    story.holdfast("replace site-a fast/kn-2 --yes").await?;
-    story.wait_for("replacement").await?;
+    scenario.holdfast("replace site-a fast/kn-2 --yes").await?;
+    scenario.wait_for("replacement").await?;
     assert_ne!(site.identity(&bed, "kn-2").await?, old);
     eventually("the request is removed", async || Ok(site.annotate(&bed, REPLACE, None).await?)).await?;
-    story.prove().await?;
-    assert_eq!((blocks, story.blocks_of_first_objects("kn-2").await?), (40, 40));
+    scenario.prove().await?;
+    assert_eq!((blocks, scenario.blocks_of_first_objects("kn-2").await?), (40, 40));
 
-    let report = story.load.stop().await;
+    let report = scenario.load.stop().await;
     assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
-    story.load.verify().await?;
+    scenario.load.verify().await?;
     Ok(())
 }
 
 async fn no_machine_may_go_during_a_power_cut_whether_or_not_the_operator_runs(
-    story: &mut Story,
+    scenario: &mut Scenario,
 ) -> TestResult {
-    let (bed, site) = (story.bed.clone(), story.site.clone());
-    story.wait_for("next").await?;
+    let (bed, site) = (scenario.bed.clone(), scenario.site.clone());
+    scenario.wait_for("next").await?;
     let identity = site.identity(&bed, "kn-3").await?;
-    story.load.run(PACE);
+    scenario.load.run(PACE);
 
-    story.stop_operator().await?;
-    story.nodes.power_off("kn-3").await?;
-    story.nodes.wait_ready("kn-3", false, WITHIN).await?;
+    scenario.stop_operator().await?;
+    scenario.nodes.power_off("kn-3").await?;
+    scenario.nodes.wait_ready("kn-3", false, WITHIN).await?;
     let stale = site.get(&bed.client).await?.data;
     assert_eq!(condition(&stale, "DisruptionAllowed")["status"], "True", "nobody has updated the status");
-    let answer = story.run("wait site-a --for next --timeout 5s").await?;
+    let answer = scenario.run("wait site-a --for next --timeout 5s").await?;
     assert!(matches!(answer.code, Some(3 | 4)), "{answer:?}");
 
-    story.start_operator().await?;
+    scenario.start_operator().await?;
     site.wait_condition(&bed, "DisruptionAllowed", "False", WITHIN).await?;
     // Requests stall until Garage notices the loss. Then the two other members serve them.
-    eventually("two members serve clients", async || Ok(story.load.write(5, PACE.object_size).await?))
+    eventually("two members serve clients", async || Ok(scenario.load.write(5, PACE.object_size).await?))
         .await?;
 
-    story.nodes.power_on("kn-3").await?;
+    scenario.nodes.power_on("kn-3").await?;
     // By now, the calls that the API server made while no operator ran have ended.
-    story.operated.push(api_server_log(&bed)?.len()..usize::MAX);
+    scenario.operated.push(api_server_log(&bed)?.len()..usize::MAX);
     site.wait_up_within(&bed, WITHIN).await?;
-    story.wait_for("next").await?;
+    scenario.wait_for("next").await?;
     assert_eq!(site.identity(&bed, "kn-3").await?, identity);
-    let report = story.load.stop().await;
+    let report = scenario.load.stop().await;
     assert_eq!(report.wrong, 0, "{report:?}");
-    story.read_back().await
+    scenario.read_back().await
 }
 
-async fn a_refused_change_of_the_database_engine_reaches_no_restarted_pod(story: &mut Story) -> TestResult {
-    let (bed, site) = (story.bed.clone(), story.site.clone());
+async fn a_refused_change_of_the_database_engine_reaches_no_restarted_pod(
+    scenario: &mut Scenario,
+) -> TestResult {
+    let (bed, site) = (scenario.bed.clone(), scenario.site.clone());
     let change = r#"{"spec": {"database": {"engine": "sqlite"}}}"#;
     let patch =
         ["-n", &site.namespace, "patch", "garagecluster", &site.name, "--type=merge", "--patch", change];
@@ -245,7 +250,7 @@ async fn a_refused_change_of_the_database_engine_reaches_no_restarted_pod(story:
     eventually("all members run again", async || {
         let members = site.members(&bed).await?;
         for member in &members {
-            let health = site.ask(member, "GetClusterHealth").await?;
+            let health = site.admin_get(member, "GetClusterHealth").await?;
             if health["status"] != "healthy" {
                 return Err(health.to_string().into());
             }
@@ -255,21 +260,23 @@ async fn a_refused_change_of_the_database_engine_reaches_no_restarted_pod(story:
     .await?;
     for node in site.nodes() {
         let databases =
-            story.nodes.shell(&node, &format!("cd {} && ls -d db.*", site.pools[0].metadata())).await?;
+            scenario.nodes.shell(&node, &format!("cd {} && ls -d db.*", site.pools[0].metadata())).await?;
         assert_eq!(databases.trim(), "db.lmdb", "on {node}");
     }
-    story.prove().await?;
+    scenario.prove().await?;
     for node in site.nodes() {
-        assert_eq!(story.blocks_of_first_objects(&node).await?, 40, "on {node}");
+        assert_eq!(scenario.blocks_of_first_objects(&node).await?, 40, "on {node}");
     }
-    story.read_back().await
+    scenario.read_back().await
 }
 
 #[allow(clippy::unused_async, reason = "every step has the same signature")]
-async fn the_api_server_logged_no_conversion_or_webhook_error(story: &mut Story) -> TestResult {
-    let log = api_server_log(&story.bed)?;
-    let parts =
-        story.operated.iter().map(|part| String::from_utf8_lossy(&log[part.start..part.end.min(log.len())]));
+async fn the_api_server_logged_no_conversion_or_webhook_error(scenario: &mut Scenario) -> TestResult {
+    let log = api_server_log(&scenario.bed)?;
+    let parts = scenario
+        .operated
+        .iter()
+        .map(|part| String::from_utf8_lossy(&log[part.start..part.end.min(log.len())]));
     let text: String = parts.collect();
     let errors: Vec<&str> = text.lines().filter(|line| is_webhook_error(line)).collect();
     assert!(
@@ -312,24 +319,24 @@ async fn eventually<T, F: Future<Output = Result<T>>>(what: &str, attempt: impl 
             }
             Err(_) => {}
         }
-        sleep(ASKED_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-impl Story {
+impl Scenario {
     /// Runs `kubectl holdfast` in the site's namespace.
-    async fn run(&self, words: &str) -> Result<Said> {
+    async fn run(&self, words: &str) -> Result<CommandOutput> {
         let args: Vec<&str> = words.split(' ').chain(["-n", &self.site.namespace]).collect();
         Ok(self.bed.plugin(&args).await?)
     }
 
     /// The same, and it must succeed.
     async fn holdfast(&self, words: &str) -> Result<String> {
-        let said = self.run(words).await?;
-        if said.code == Some(0) {
-            Ok(said.out)
+        let output = self.run(words).await?;
+        if output.code == Some(0) {
+            Ok(output.out)
         } else {
-            Err(format!("kubectl holdfast {words}: {said:?}").into())
+            Err(format!("kubectl holdfast {words}: {output:?}").into())
         }
     }
 

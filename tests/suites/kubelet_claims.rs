@@ -17,7 +17,7 @@ use holdfast_tests::bed::kubelets::{self, Kubelets};
 use holdfast_tests::bed::{self, Bed, assets, tools};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::{Load, Pace};
-use holdfast_tests::product::NAMESPACE;
+use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::site::Site;
 use holdfast_tests::suite::TestResult;
 use holdfast_tests::test;
@@ -33,9 +33,9 @@ const FIRST_OBJECTS: usize = 40;
 const DRAIN: &str = "drain --ignore-daemonsets --delete-emptydir-data --timeout=15m";
 
 /// What the tests hand on to each other. A test that fails does not put it back.
-static STORY: Mutex<Option<Story>> = Mutex::const_new(None);
+static SCENARIO: Mutex<Option<Scenario>> = Mutex::const_new(None);
 
-struct Story {
+struct Scenario {
     admin: Admin,
     nodes: Kubelets,
     load: Load,
@@ -44,7 +44,7 @@ struct Story {
 }
 
 fn main() -> ExitCode {
-    kubelets::run_story(
+    kubelets::run_scenario(
         "kubelet_claims",
         vec![
             test!(the_example_comes_up_and_serves_clients_through_its_service),
@@ -58,11 +58,11 @@ fn main() -> ExitCode {
     )
 }
 
-async fn story() -> Result<Story> {
-    Ok(STORY.lock().await.take().ok_or("not run: an earlier test failed")?)
+async fn scenario() -> Result<Scenario> {
+    Ok(SCENARIO.lock().await.take().ok_or("not run: an earlier test failed")?)
 }
 
-impl Story {
+impl Scenario {
     async fn blocks_of_first_objects(&self, node: &str, set: &str) -> Result<usize> {
         let find = format!("find {} -type f -size +60k 2>/dev/null; true", claims::path(set, "data"));
         Ok(self.nodes.shell(node, &find).await?.lines().count())
@@ -99,7 +99,8 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
     let example = tools::workspace().join("examples/claims.yaml");
     let apply = ["apply", "-f", example.to_str().unwrap()];
     let (_, warnings) =
-        eventually("the site is admitted", async || Ok(bed.kubectl_said(&apply, None).await?)).await?;
+        eventually("the site is admitted", async || Ok(bed.kubectl_with_warnings(&apply, None).await?))
+            .await?;
     assert_eq!(warnings, "");
     site.wait_up_within(&bed, WITHIN).await?;
 
@@ -131,33 +132,33 @@ async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Be
     })
     .await?;
     let moved = admin.member_on("kn-2").await?;
-    *STORY.lock().await = Some(Story { admin, nodes, load, moved });
+    *SCENARIO.lock().await = Some(Scenario { admin, nodes, load, moved });
     Ok(())
 }
 
 async fn a_hold_after_a_proof_stops_the_member_and_blocks_evictions(_: Arc<Bed>) -> TestResult {
-    let mut story = story().await?;
-    story.load.run(PACE);
-    let admin = &story.admin;
+    let mut scenario = scenario().await?;
+    scenario.load.run(PACE);
+    let admin = &scenario.admin;
     let other = admin.member_on("kn-3").await?;
     let held = admin.site.member(&admin.bed, "kn-2").await?;
-    admin.site.tell(&held, "CreateMetadataSnapshot?node=self", Value::Null).await?;
+    admin.site.admin_post(&held, "CreateMetadataSnapshot?node=self", Value::Null).await?;
     admin.prove().await?;
     admin.await_eviction_allowed(&other).await?;
     assert!(admin.run("restore-snapshot kn-2 --yes", 3).await?.contains("is not out of service"));
     admin.run("hold kn-2", 0).await?;
     admin.wait_for("hold").await?;
     assert!(admin.run("restore-snapshot kn-2 --yes", 0).await?.contains("Z is restored"));
-    let processes = story.nodes.shell("kn-2", "cat /proc/[0-9]*/comm 2>/dev/null; true").await?;
+    let processes = scenario.nodes.shell("kn-2", "cat /proc/[0-9]*/comm 2>/dev/null; true").await?;
     assert!(!processes.lines().any(|name| name == "garage"), "{processes}");
     assert!(admin.eviction_is_refused(&other).await?);
-    *STORY.lock().await = Some(story);
+    *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }
 
 async fn the_held_member_gets_new_claims_and_a_new_identity_on_another_node(bed: Arc<Bed>) -> TestResult {
-    let story = story().await?;
-    let (admin, member) = (&story.admin, &story.moved);
+    let scenario = scenario().await?;
+    let (admin, member) = (&scenario.admin, &scenario.moved);
     let other = admin.member_on("kn-3").await?;
     bed.apply(&claims::manifest("kn-4", FIRST)?).await?;
     assert_eq!(admin.volume_of(&format!("data-{member}-0")).await?, "kn-2-first-data");
@@ -165,9 +166,9 @@ async fn the_held_member_gets_new_claims_and_a_new_identity_on_another_node(bed:
     admin.kubectl(&format!("patch persistentvolume kn-2-first-data --patch {policy}")).await?;
     // The administrator first replaces only the data claim, and then decides to move the member.
     let records = format!("ls {} | grep -c '^data_layout$'; true", claims::path(FIRST, "metadata"));
-    assert_eq!(story.nodes.shell("kn-2", &records).await?.trim(), "1");
+    assert_eq!(scenario.nodes.shell("kn-2", &records).await?.trim(), "1");
     admin.run(&format!("replace-claims {member} --new data --yes"), 0).await?;
-    assert_eq!(story.nodes.shell("kn-2", &records).await?.trim(), "0");
+    assert_eq!(scenario.nodes.shell("kn-2", &records).await?.trim(), "0");
     admin.run(&format!("replace-claims {member} --new all --yes"), 0).await?;
     let policy = "get persistentvolume kn-2-first-data -o jsonpath={.spec.persistentVolumeReclaimPolicy}";
     assert_eq!(admin.kubectl(policy).await?, "Retain");
@@ -176,37 +177,37 @@ async fn the_held_member_gets_new_claims_and_a_new_identity_on_another_node(bed:
     assert!(admin.eviction_is_refused(&other).await?, "the member has no role yet");
     admin.replace(member).await?;
     assert_eq!(admin.site.claim_member(&bed, member).await?.node, "kn-4");
-    *STORY.lock().await = Some(story);
+    *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }
 
 async fn the_new_volumes_are_refilled_and_no_request_has_failed(_: Arc<Bed>) -> TestResult {
-    let mut story = story().await?;
-    let admin = &story.admin;
+    let mut scenario = scenario().await?;
+    let admin = &scenario.admin;
     let kept = ["kn-2-first-data", "kn-2-first-metadata"];
     admin.kept(&kept, "Needed").await?;
     admin.prove().await?;
     admin.kept(&kept, "MayBeDeleted").await?;
     admin.run("status", 0).await?;
     for node in ["kn-2", "kn-4"] {
-        assert_eq!(story.blocks_of_first_objects(node, FIRST).await?, FIRST_OBJECTS, "on {node}");
+        assert_eq!(scenario.blocks_of_first_objects(node, FIRST).await?, FIRST_OBJECTS, "on {node}");
     }
     admin.kubectl(&format!("delete persistentvolumes {}", kept.join(" "))).await?;
 
-    let report = story.load.stop().await;
+    let report = scenario.load.stop().await;
     assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
-    story.admin.read_back(&story.load).await?;
-    *STORY.lock().await = Some(story);
+    scenario.admin.read_back(&scenario.load).await?;
+    *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }
 
 async fn the_member_of_a_dead_node_gets_new_claims_and_nothing_is_lost(bed: Arc<Bed>) -> TestResult {
-    let mut story = story().await?;
-    story.load.run(PACE);
-    let admin = &story.admin;
+    let mut scenario = scenario().await?;
+    scenario.load.run(PACE);
+    let admin = &scenario.admin;
     let member = admin.member_on("kn-3").await?;
-    story.nodes.power_off("kn-3").await?;
-    story.nodes.wait_ready("kn-3", false, WITHIN).await?;
+    scenario.nodes.power_off("kn-3").await?;
+    scenario.nodes.wait_ready("kn-3", false, WITHIN).await?;
 
     admin.run(&format!("hold {member} --unverified --yes"), 0).await?;
     admin.hold_reason("TerminationUnconfirmed").await?;
@@ -220,12 +221,12 @@ async fn the_member_of_a_dead_node_gets_new_claims_and_nothing_is_lost(bed: Arc<
     admin.release_and_replace(&member).await?;
     admin.prove().await?;
     admin.kept(&["kn-3-first-data", "kn-3-first-metadata"], "MayBeDeleted").await?;
-    assert_eq!(story.blocks_of_first_objects("kn-2", SECOND).await?, FIRST_OBJECTS);
+    assert_eq!(scenario.blocks_of_first_objects("kn-2", SECOND).await?, FIRST_OBJECTS);
 
-    let report = story.load.stop().await;
+    let report = scenario.load.stop().await;
     assert!(report.written > 0 && report.wrong == 0, "{report:?}");
-    story.admin.read_back(&story.load).await?;
-    *STORY.lock().await = Some(story);
+    scenario.admin.read_back(&scenario.load).await?;
+    *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }
 
@@ -247,9 +248,9 @@ async fn eviction_was_refused(bed: &Bed, mark: u64, member: &str) -> Result<()> 
 async fn a_second_drain_waits_until_the_member_that_was_drained_first_has_caught_up(
     bed: Arc<Bed>,
 ) -> TestResult {
-    let mut story = story().await?;
-    story.load.run(PACE);
-    let admin = &story.admin;
+    let mut scenario = scenario().await?;
+    scenario.load.run(PACE);
+    let admin = &scenario.admin;
     // Its Node depends on whether the test before this one ran.
     let members = admin.site.members(&bed).await?;
     let first = members.iter().find(|member| !["kn-1", "kn-4"].contains(&member.node.as_str())).unwrap();
@@ -259,7 +260,7 @@ async fn a_second_drain_waits_until_the_member_that_was_drained_first_has_caught
     let mut second = Box::pin(admin.kubectl(&drain));
     tokio::select! {
         ended = &mut second => panic!("the second drain ended while a member was down: {ended:?}"),
-        refused = eviction_was_refused(&bed, mark, &story.moved) => refused?,
+        refused = eviction_was_refused(&bed, mark, &scenario.moved) => refused?,
     }
     admin.kubectl(&format!("uncordon {}", first.node)).await?;
     second.await?;
@@ -269,17 +270,17 @@ async fn a_second_drain_waits_until_the_member_that_was_drained_first_has_caught
     assert!(caught_up.contains(&returned.pod), "the drain did not wait for {}: {caught_up}", returned.pod);
 
     // Every read now needs the member that was drained first.
-    let report = story.load.stop().await;
+    let report = scenario.load.stop().await;
     assert_eq!(report.wrong, 0, "{report:?}");
-    story.admin.read_back(&story.load).await?;
-    *STORY.lock().await = Some(story);
+    scenario.admin.read_back(&scenario.load).await?;
+    *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }
 
 /// No process of the member is left that could hang on its disk, so its machine needs no reboot.
 async fn a_member_whose_node_was_drained_is_held_without_a_reboot(bed: Arc<Bed>) -> TestResult {
-    let story = story().await?;
-    let (admin, member) = (&story.admin, &story.moved);
+    let scenario = scenario().await?;
+    let (admin, member) = (&scenario.admin, &scenario.moved);
     let identity = admin.site.identity(&bed, member).await?;
     eventually("the member's new Pod waits for the drained Node", async || {
         let phase = admin.kubectl(&format!("get pod {member}-0 -o jsonpath={{.status.phase}}")).await?;
@@ -295,5 +296,5 @@ async fn a_member_whose_node_was_drained_is_held_without_a_reboot(bed: Arc<Bed>)
     admin.wait_for("release").await?;
     admin.site.wait_up_within(&bed, WITHIN).await?;
     assert_eq!(admin.site.identity(&bed, member).await?, identity);
-    admin.read_back(&story.load).await
+    admin.read_back(&scenario.load).await
 }

@@ -41,7 +41,7 @@ fn main() -> ExitCode {
         vec![
             // First: before the nodes' own comparison of tables, every ten minutes, mends what the model leaves.
             test!(what_was_written_while_a_machine_was_off_comes_with_the_tables_of_its_peers),
-            test!(files_that_vanish_are_missed_by_nobody_until_the_blocks_are_compared),
+            test!(lost_files_go_unnoticed_until_the_blocks_are_compared),
             test!(a_block_that_is_nowhere_is_an_error_where_it_was_looked_for),
             test!(members_that_do_not_reach_each_other_see_each_other_down),
             test!(a_frozen_member_is_seen_down_and_misses_what_was_written_meanwhile),
@@ -127,7 +127,7 @@ impl Pair {
         let mut site = Site::new(assets::GARAGE);
         site.spec = json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": format!("{RPC_TIMEOUT}s")}});
         if bed.replicas().await?.is_empty() {
-            bed.stand().await?;
+            bed.ensure_operator().await?;
             site.bring_up(bed).await?;
         }
         site.wait_up(bed).await?;
@@ -204,11 +204,11 @@ impl Pair {
     async fn repair(&self, x: usize, what: &str) -> Result<(), Error> {
         let member = self.member(x).await?;
         let call = format!("LaunchRepairOperation?node={}", self.ids[x]);
-        let said = self.site.tell(&member, &call, json!({"repairType": what})).await?;
-        if said["error"].as_object().is_none_or(serde_json::Map::is_empty) {
+        let output = self.site.admin_post(&member, &call, json!({"repairType": what})).await?;
+        if output["error"].as_object().is_none_or(serde_json::Map::is_empty) {
             return Ok(());
         }
-        Err(Error::other(format!("the repair was not taken: {said}")))
+        Err(Error::other(format!("the repair was not taken: {output}")))
     }
 
     async fn happen(&mut self, event: Event) -> Result<(), Error> {
@@ -292,12 +292,12 @@ impl Pair {
                 continue;
             }
             let member = self.member(x).await?;
-            let status = self.site.ask(&member, "GetClusterStatus").await?;
+            let status = self.site.admin_get(&member, "GetClusterStatus").await?;
             let up = status["nodes"].as_array().into_iter().flatten().filter(|node| node["isUp"] == true);
             let up = up.filter_map(|node| self.ids.iter().position(|id| node["id"] == id.as_str())).collect();
             seen.up.insert(x, up);
             let here = format!("?node={}", self.ids[x]);
-            let workers = self.site.tell(&member, &format!("ListWorkers{here}"), json!({})).await?;
+            let workers = self.site.admin_post(&member, &format!("ListWorkers{here}"), json!({})).await?;
             let repairs: Vec<&Value> = workers["success"][&self.ids[x]]
                 .as_array()
                 .ok_or_else(|| Error::other(format!("no workers of {}: {workers}", NODES[x])))?
@@ -306,7 +306,7 @@ impl Pair {
                 .collect();
             let runs = repairs.iter().any(|worker| worker["state"] != "done");
             seen.repairs.insert(x, (repairs.len() - self.earlier[x].min(repairs.len()), runs));
-            let errors = self.site.ask(&member, &format!("ListBlockErrors{here}")).await?;
+            let errors = self.site.admin_get(&member, &format!("ListBlockErrors{here}")).await?;
             let errors = errors["success"][&self.ids[x]]
                 .as_array()
                 .ok_or_else(|| Error::other(format!("no errors of {}: {errors}", NODES[x])))?;
@@ -376,7 +376,7 @@ async fn what_was_written_while_a_machine_was_off_comes_with_the_tables_of_its_p
     pair.play(&[Event::Tables(0)], |seen| whole(seen, 5)).await
 }
 
-async fn files_that_vanish_are_missed_by_nobody_until_the_blocks_are_compared(bed: Arc<Bed>) -> TestResult {
+async fn lost_files_go_unnoticed_until_the_blocks_are_compared(bed: Arc<Bed>) -> TestResult {
     let mut pair = Pair::begin(&bed, "vanish").await?;
     pair.play(&[Event::Lose(1, 0b101)], |seen| seen.blocks[1].len() == 1 && seen.errors[&1] == 0).await?;
     pair.play(&[Event::Tables(0), Event::Tables(1)], |seen| seen.blocks[1].len() == 1).await?;

@@ -35,7 +35,7 @@ async fn fixed_plans_of_ordinary_actions_break_no_invariant(bed: Arc<Bed>) -> Te
 
 /// A finalizer keeps the old Pods until their Nodes are active again, which a plan achieves only by chance.
 async fn a_pool_that_is_applied_again_while_its_old_pods_terminate_starts(bed: Arc<Bed>) -> TestResult {
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     let site = Site::new(assets::GARAGE);
     site.prepare(&bed).await?;
     bed.apply(&site.manifest()?).await?;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::claims::{self, CLASS, FIRST};
-use holdfast_tests::product::NAMESPACE;
+use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::site::{Site, condition};
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::test;
@@ -39,7 +39,7 @@ fn main() -> ExitCode {
 async fn spread(bed: &Arc<Bed>) -> Result<Admin> {
     let mut site = Site::on_claims(assets::GARAGE);
     site.spec = json!({"network": {"rpcTimeout": "7s"}, "storage": {"podDisruptionBudget": {}}});
-    site.stand(bed).await?;
+    site.ensure_up(bed).await?;
     let admin = Admin { bed: bed.clone(), site };
     admin.edit(json!({"maintenance": null})).await?;
     admin.await_eviction_allowed(MEMBER).await?;
@@ -54,7 +54,7 @@ async fn crowded(bed: &Arc<Bed>) -> Result<Admin> {
     site.spec = json!({"network": {"rpcTimeout": "7s"}, "storage": {
         "podDisruptionBudget": {"minAvailable": 2}, "pvcRetentionPolicy": {"whenDeleted": "Delete"}}});
     if site.get(&bed.client).await.is_err() {
-        bed.stand().await?;
+        bed.ensure_operator().await?;
         for (node, set) in [("kn-11", FIRST), ("kn-11", "second"), ("kn-12", FIRST)] {
             claims::add_volumes(bed, node, set).await?;
         }
@@ -65,10 +65,10 @@ async fn crowded(bed: &Arc<Bed>) -> Result<Admin> {
 }
 
 /// Waits until a condition's JSON contains these words.
-async fn says(admin: &Admin, kind: &str, words: &[&str]) -> Result<()> {
+async fn wait_condition_contains(admin: &Admin, kind: &str, words: &[&str]) -> Result<()> {
     let has_words = |object: &Value| {
-        let said = condition(object, kind).to_string();
-        if words.iter().all(|it| said.contains(it)) { Ok(()) } else { Err(said) }
+        let reported = condition(object, kind).to_string();
+        if words.iter().all(|it| reported.contains(it)) { Ok(()) } else { Err(reported) }
     };
     Ok(admin.site.wait(&admin.bed, &format!("{words:?} in {kind}"), WITHIN, has_words).await?)
 }
@@ -102,7 +102,8 @@ async fn no_node_may_go_down_while_a_secret_of_the_members_is_missing(bed: Arc<B
     // Secrets are not watched.
     admin.kubectl("label garagecluster site-a secret=deleted").await?;
     let refused = async {
-        says(&admin, "DisruptionAllowed", &["\"False\"", "Secret site-a-rpc-secret"]).await?;
+        wait_condition_contains(&admin, "DisruptionAllowed", &["\"False\"", "Secret site-a-rpc-secret"])
+            .await?;
         await_eviction_refused(&admin).await
     };
     let refused = refused.await;
@@ -118,7 +119,7 @@ async fn a_size_that_was_never_granted_is_reported_and_can_be_taken_back(bed: Ar
     let layout = "get garagecluster site-a -o jsonpath={.status.layoutVersion}";
     let before = admin.kubectl(layout).await?;
     admin.edit(json!({"storage": {"data": {"size": "5Ti"}}})).await?;
-    says(&admin, "NodeLocalPoolsReady", &["has 5Gi instead of 5Ti"]).await?;
+    wait_condition_contains(&admin, "NodeLocalPoolsReady", &["has 5Gi instead of 5Ti"]).await?;
     admin.edit(json!({"storage": {"data": {"size": "5Gi"}}})).await?;
     prints(&admin, "get garagenodes -o jsonpath={.items[*].spec.storage.data.size}", "5Gi 5Gi 5Gi").await?;
     assert_eq!(admin.kubectl(layout).await?, before);
@@ -130,7 +131,7 @@ async fn a_drain_does_not_evict_a_member_whose_claim_was_deleted(bed: Arc<Bed>) 
     admin.edit(json!({"storage": {"podDisruptionBudget": null}})).await?;
     prints(&admin, "get pdb -o name", "").await?;
     admin.kubectl(&format!("delete pvc data-{MEMBER}-0 --wait=false")).await?;
-    says(&admin, "DisruptionAllowed", &["\"False\"", "was deleted"]).await?;
+    wait_condition_contains(&admin, "DisruptionAllowed", &["\"False\"", "was deleted"]).await?;
     let refused = await_eviction_refused(&admin).await;
     // The tests that follow have a site of their own.
     admin.kubectl("delete garagecluster site-a").await?;
@@ -139,7 +140,7 @@ async fn a_drain_does_not_evict_a_member_whose_claim_was_deleted(bed: Arc<Bed>) 
 
 async fn members_that_share_a_node_are_evicted_one_at_a_time(bed: Arc<Bed>) -> TestResult {
     let admin = crowded(&bed).await?;
-    says(&admin, "DisruptionAllowed", &["NoSpareNode", "kn-11"]).await?;
+    wait_condition_contains(&admin, "DisruptionAllowed", &["NoSpareNode", "kn-11"]).await?;
     let budget = eventually("the budget opens", async || {
         let budget = admin
             .kubectl("get pdb site-a -o jsonpath={.spec.minAvailable}/{.status.disruptionsAllowed}")
@@ -169,7 +170,7 @@ async fn an_existing_claim_in_the_default_group_leaves_the_site_ready(bed: Arc<B
     prints(&admin, &format!("get statefulset {member} -o {claim_of_template}"), "own").await?;
     admin.run("release", 0).await?;
     admin.hold_reason("InService").await?;
-    says(&admin, "NodeLocalPoolsReady", &["Converged"]).await
+    wait_condition_contains(&admin, "NodeLocalPoolsReady", &["Converged"]).await
 }
 
 async fn scale_operator(bed: &Bed, replicas: usize) -> Result<()> {

@@ -16,7 +16,7 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-const STEP: Duration = Duration::from_secs(300);
+const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 /// Each has a block of its own. For few blocks nothing is changed, and Garage's own pace brings some hundreds while a
 /// busy machine settles the replacement.
 const OBJECTS: u64 = 1200;
@@ -40,13 +40,13 @@ fn main() -> ExitCode {
 }
 
 /// The site with its objects, which the first test that runs makes.
-async fn standing(bed: &Bed) -> Result<Site, Error> {
+async fn ensure_site(bed: &Bed) -> Result<Site, Error> {
     let mut site = Site::new(assets::GARAGE);
     site.spec = json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": "10s"}});
     if site.get(&bed.client).await.is_ok() {
         return Ok(site);
     }
-    site.stand(bed).await?;
+    site.ensure_up(bed).await?;
     let members = site.members(bed).await?;
     let load = Load::new(Arc::new(site.store(&members, "many").await?));
     try_join_all((0..WRITERS).map(|_| load.write(OBJECTS / WRITERS, 8_000))).await?;
@@ -60,13 +60,13 @@ async fn lose_disks(bed: &Bed, site: &Site, node: &str) -> TestResult {
     machine.power_off().await;
     site.swap_disks(bed, node)?;
     machine.power_on();
-    Ok(site.replace_when_asked(bed, node, &old, STEP).await?)
+    Ok(site.replace_when_asked(bed, node, &old, STEP_TIMEOUT).await?)
 }
 
 /// Everything is on the new disk, and nothing is left of the refill.
-async fn whole_and_as_before(bed: &Bed, site: &Site, node: &str) -> TestResult {
-    site.wait_resync_settings(bed, node, OWN, STEP).await?;
-    let deadline = Instant::now() + STEP;
+async fn assert_refill_finished(bed: &Bed, site: &Site, node: &str) -> TestResult {
+    site.wait_resync_settings(bed, node, OWN, STEP_TIMEOUT).await?;
+    let deadline = Instant::now() + STEP_TIMEOUT;
     loop {
         let blocks = bed.disks.blocks(node, &site.pools[0].data())?.len() as u64;
         assert!(
@@ -90,19 +90,19 @@ async fn whole_and_as_before(bed: &Bed, site: &Site, node: &str) -> TestResult {
 async fn a_member_without_its_blocks_gets_them_fast_although_the_leader_is_killed_meanwhile(
     bed: Arc<Bed>,
 ) -> TestResult {
-    let site = standing(&bed).await?;
+    let site = ensure_site(&bed).await?;
     lose_disks(&bed, &site, "kn-3").await?;
-    site.wait_resync_settings(&bed, "kn-3", FAST, STEP).await?;
+    site.wait_resync_settings(&bed, "kn-3", FAST, STEP_TIMEOUT).await?;
     bed.signal_leader(Signal::SIGKILL).await?;
-    whole_and_as_before(&bed, &site, "kn-3").await
+    assert_refill_finished(&bed, &site, "kn-3").await
 }
 
 async fn a_member_without_its_blocks_gets_them_fast_although_its_garage_is_killed_meanwhile(
     bed: Arc<Bed>,
 ) -> TestResult {
-    let site = standing(&bed).await?;
+    let site = ensure_site(&bed).await?;
     lose_disks(&bed, &site, "kn-2").await?;
-    site.wait_resync_settings(&bed, "kn-2", FAST, STEP).await?;
+    site.wait_resync_settings(&bed, "kn-2", FAST, STEP_TIMEOUT).await?;
     bed.signal(&site.namespace, &site.member(&bed, "kn-2").await?, Signal::SIGKILL)?;
-    whole_and_as_before(&bed, &site, "kn-2").await
+    assert_refill_finished(&bed, &site, "kn-2").await
 }

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_tests::bed::tools::Said;
+use holdfast_tests::bed::tools::CommandOutput;
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::service::{HOLD, REPLACE};
@@ -17,14 +17,14 @@ use holdfast_tests::{Error, claims, test};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-const STEP: Duration = Duration::from_secs(800);
+const STEP_TIMEOUT: Duration = Duration::from_secs(800);
 const REMOVED: &str = "MemberRemoved";
 const PACE: Pace = Pace { object_size: 8_000, pause: Duration::from_secs(1), writers: 1 };
 
 /// Repeats an expression until it is true.
 macro_rules! eventually {
     ($what:literal, $holds:expr) => {{
-        let deadline = Instant::now() + STEP;
+        let deadline = Instant::now() + STEP_TIMEOUT;
         while !$holds {
             assert!(Instant::now() < deadline, concat!("timed out waiting until ", $what));
             sleep(Duration::from_secs(2)).await;
@@ -38,7 +38,7 @@ fn main() -> ExitCode {
         &bed::Options::default(),
         // `make test` runs the second.
         vec![
-            test!(a_pool_of_four_shrinks_to_three_and_the_member_stays_away),
+            test!(a_pool_of_four_shrinks_to_three_and_the_member_does_not_return),
             test!(a_dead_member_of_four_on_claims_is_removed_and_its_claims_are_deleted),
             test!(four_members_on_claims_shrink_to_three_and_the_claims_are_kept),
             test!(a_dead_member_of_a_pool_of_four_is_removed),
@@ -57,7 +57,7 @@ enum Kind {
 }
 
 /// A site under load, and its last member.
-struct Story {
+struct Scenario {
     bed: Arc<Bed>,
     site: Site,
     load: Load,
@@ -70,10 +70,10 @@ struct Story {
     rest: Vec<Member>,
 }
 
-impl Story {
+impl Scenario {
     async fn begin(bed: Arc<Bed>, tag: &str, kind: Kind, members: usize, spec: Value) -> Result<Self, Error> {
         if bed.leader().await.is_err() {
-            bed.stand().await?;
+            bed.ensure_operator().await?;
         }
         let nodes: Vec<String> = (1..=members).map(|n| format!("{tag}-{n}")).collect();
         let mut site =
@@ -103,17 +103,17 @@ impl Story {
         Ok(Self { bed, site, load, name, member, identity, disks, rest })
     }
 
-    async fn plugin(&self, verb: &str, arguments: &[&str]) -> Result<Said, Error> {
+    async fn plugin(&self, verb: &str, arguments: &[&str]) -> Result<CommandOutput, Error> {
         self.bed.plugin(&[&[verb, "-n", &self.site.namespace, &self.site.name], arguments].concat()).await
     }
 
     /// Admission refuses until each GarageNode shows its figures.
     async fn remove(&self, flags: &[&str]) {
         eventually!("the request is accepted", {
-            let said =
+            let output =
                 self.plugin("remove", &[&[self.name.as_str(), "--yes"], flags].concat()).await.unwrap();
-            println!("{}{}", said.out, said.err);
-            said.code == Some(0)
+            println!("{}{}", output.out, output.err);
+            output.code == Some(0)
         });
     }
 
@@ -137,7 +137,7 @@ impl Story {
     }
 
     async fn reach(&self, phase: &str) -> Result<Value, Error> {
-        let waited = self.site.wait(&self.bed, phase, STEP, |object| {
+        let waited = self.site.wait(&self.bed, phase, STEP_TIMEOUT, |object| {
             let is_there = object["status"]["memberRemoval"]["current"]["phase"] == phase;
             if is_there { Ok(object.clone()) } else { Err(condition(object, REMOVED).to_string()) }
         });
@@ -156,20 +156,20 @@ impl Story {
     /// Waits as an administrator does, then takes the disks away.
     async fn removed(&self) -> TestResult {
         self.reach("Removed").await?;
-        let said = self.plugin("wait", &["--for", "removal", "--timeout", "300s"]).await?;
-        let is_free =
-            said.out.contains(&format!("{} was removed", self.name)) && said.out.contains("its disk is free");
-        assert!(said.code == Some(0) && is_free, "{said:?}");
+        let output = self.plugin("wait", &["--for", "removal", "--timeout", "300s"]).await?;
+        let is_free = output.out.contains(&format!("{} was removed", self.name))
+            && output.out.contains("its disk is free");
+        assert!(output.code == Some(0) && is_free, "{output:?}");
         self.destroy_disks()?;
         let roles = self.site.role_ids(&self.rest[0]).await?;
         assert!(roles.len() == self.rest.len() && !roles.contains(&self.identity), "{roles:?}");
         assert_eq!(self.count("garagenodes").await, self.rest.len());
-        self.site.wait_condition(&self.bed, "NodeLocalPoolsReady", "True", STEP).await?;
+        self.site.wait_condition(&self.bed, "NodeLocalPoolsReady", "True", STEP_TIMEOUT).await?;
         Ok(())
     }
 
     async fn layout_version(&self) -> Result<u64, Error> {
-        Ok(self.site.ask(&self.rest[0], "GetClusterLayout").await?["version"].as_u64().unwrap())
+        Ok(self.site.admin_get(&self.rest[0], "GetClusterLayout").await?["version"].as_u64().unwrap())
     }
 
     async fn end(mut self) -> TestResult {
@@ -185,84 +185,88 @@ impl Story {
     }
 }
 
-async fn a_pool_of_four_shrinks_to_three_and_the_member_stays_away(bed: Arc<Bed>) -> TestResult {
-    let story = Story::begin(bed, "shrink", Kind::Pool, 4, json!({})).await?;
-    let version = story.layout_version().await?;
-    story.remove(&[]).await;
-    let object = story.reach("Verifying").await?;
+async fn a_pool_of_four_shrinks_to_three_and_the_member_does_not_return(bed: Arc<Bed>) -> TestResult {
+    let scenario = Scenario::begin(bed, "shrink", Kind::Pool, 4, json!({})).await?;
+    let version = scenario.layout_version().await?;
+    scenario.remove(&[]).await;
+    let object = scenario.reach("Verifying").await?;
     assert_ne!(condition(&object, "DisruptionAllowed")["status"], "True");
-    story.site.member(&story.bed, &story.member.node).await?;
-    let second = story.plugin("remove", &["shrink-1", "--dry-run"]).await?;
+    scenario.site.member(&scenario.bed, &scenario.member.node).await?;
+    let second = scenario.plugin("remove", &["shrink-1", "--dry-run"]).await?;
     assert!(second.code == Some(3) && second.err.contains("V31"), "{second:?}");
-    let hold = story.site.annotate(&story.bed, HOLD, Some("shrink/shrink-1")).await.unwrap_err().to_string();
+    let hold =
+        scenario.site.annotate(&scenario.bed, HOLD, Some("shrink/shrink-1")).await.unwrap_err().to_string();
     assert!(hold.contains("V31"), "{hold}");
-    let status = story.plugin("status", &[]).await?;
+    let status = scenario.plugin("status", &[]).await?;
     assert!(status.out.contains("removal  shrink/shrink-4"), "{status:?}");
-    story.removed().await?;
-    assert_eq!(story.layout_version().await?, version + 1);
+    scenario.removed().await?;
+    assert_eq!(scenario.layout_version().await?, version + 1);
 
-    let third = story.plugin("remove", &["shrink-1", "--yes"]).await?;
+    let third = scenario.plugin("remove", &["shrink-1", "--yes"]).await?;
     assert!(third.err.contains("2 storage nodes would remain, but the replication factor is 3"), "{third:?}");
     // Its Node is still selected.
-    assert_eq!((story.count("pods").await, story.count("garagenodes").await), (3, 3));
-    story.end().await
+    assert_eq!((scenario.count("pods").await, scenario.count("garagenodes").await), (3, 3));
+    scenario.end().await
 }
 
 async fn a_dead_member_of_four_on_claims_is_removed_and_its_claims_are_deleted(bed: Arc<Bed>) -> TestResult {
     let spec = json!({"storage": {"pvcRetentionPolicy": {"whenScaled": "Delete"}}});
-    let story = Story::begin(bed, "lost-claims", Kind::Claims, 4, spec).await?;
-    story.kill().await?;
-    story.remove(&["--lost"]).await;
-    story.removed().await?;
+    let scenario = Scenario::begin(bed, "lost-claims", Kind::Claims, 4, spec).await?;
+    scenario.kill().await?;
+    scenario.remove(&["--lost"]).await;
+    scenario.removed().await?;
     // The Pod on the dead machine keeps its claims until the Node is deleted.
-    let claims: Value = serde_json::from_str(&story.kubectl(&["get", "pvc", "-o", "json"]).await?)?;
+    let claims: Value = serde_json::from_str(&scenario.kubectl(&["get", "pvc", "-o", "json"]).await?)?;
     let kept = claims["items"]
         .as_array()
         .unwrap()
         .iter()
         .filter(|claim| claim["metadata"]["deletionTimestamp"].is_null());
-    assert_eq!((kept.count(), story.count("statefulsets").await), (6, 3));
-    story.end().await
+    assert_eq!((kept.count(), scenario.count("statefulsets").await), (6, 3));
+    scenario.end().await
 }
 
 async fn four_members_on_claims_shrink_to_three_and_the_claims_are_kept(bed: Arc<Bed>) -> TestResult {
-    let story = Story::begin(bed, "scaled", Kind::Claims, 4, json!({})).await?;
-    let two = story.set_replicas(2).await.unwrap_err().to_string();
+    let scenario = Scenario::begin(bed, "scaled", Kind::Claims, 4, json!({})).await?;
+    let two = scenario.set_replicas(2).await.unwrap_err().to_string();
     assert!(two.contains("would remove 2 members at once"), "{two}");
-    story.lower_replicas().await;
-    story.removed().await?;
-    assert_eq!((story.count("pvc").await, story.count("statefulsets").await), (8, 3));
-    let below = story
-        .kubectl(&["scale", "garagecluster", &story.site.name, "--replicas=2"])
+    scenario.lower_replicas().await;
+    scenario.removed().await?;
+    assert_eq!((scenario.count("pvc").await, scenario.count("statefulsets").await), (8, 3));
+    let below = scenario
+        .kubectl(&["scale", "garagecluster", &scenario.site.name, "--replicas=2"])
         .await
         .unwrap_err()
         .to_string();
     assert!(below.contains("2 storage nodes would remain"), "{below}");
 
     // The old claims are not used again.
-    story.set_replicas(4).await?;
-    story.site.wait_reason(&story.bed, "NodeLocalPoolsReady", "RemovalNotManaged", STEP).await?;
-    assert_eq!(story.count("statefulsets").await, 3);
-    story.end().await
+    scenario.set_replicas(4).await?;
+    scenario
+        .site
+        .wait_reason(&scenario.bed, "NodeLocalPoolsReady", "RemovalNotManaged", STEP_TIMEOUT)
+        .await?;
+    assert_eq!(scenario.count("statefulsets").await, 3);
+    scenario.end().await
 }
 
 async fn a_dead_member_of_a_pool_of_four_is_removed(bed: Arc<Bed>) -> TestResult {
-    let story = Story::begin(bed, "lost", Kind::Pool, 4, json!({})).await?;
-    let version = story.layout_version().await?;
-    story.kill().await?;
+    let scenario = Scenario::begin(bed, "lost", Kind::Pool, 4, json!({})).await?;
+    let version = scenario.layout_version().await?;
+    scenario.kill().await?;
     eventually!("Garage sees it down", {
-        story
+        scenario
             .site
-            .ask(&story.rest[0], "GetClusterHealth")
+            .admin_get(&scenario.rest[0], "GetClusterHealth")
             .await
             .is_ok_and(|health| health["status"] == "degraded")
     });
-    story.remove(&[]).await;
-    story.site.wait_reason(&story.bed, REMOVED, "Refused", STEP).await?;
-    assert_eq!(story.layout_version().await?, version);
-    story.remove(&["--lost"]).await;
-    story.removed().await?;
-    story.end().await
+    scenario.remove(&[]).await;
+    scenario.site.wait_reason(&scenario.bed, REMOVED, "Refused", STEP_TIMEOUT).await?;
+    assert_eq!(scenario.layout_version().await?, version);
+    scenario.remove(&["--lost"]).await;
+    scenario.removed().await?;
+    scenario.end().await
 }
 
 fn factor_one() -> Value {
@@ -270,45 +274,45 @@ fn factor_one() -> Value {
 }
 
 async fn a_pool_with_factor_one_shrinks_from_three_to_two_after_a_withdrawal(bed: Arc<Bed>) -> TestResult {
-    let story = Story::begin(bed, "single", Kind::Pool, 3, factor_one()).await?;
-    story.remove(&[]).await;
-    story.reach("Verifying").await?;
-    story.remove(&["--withdraw"]).await;
-    story
+    let scenario = Scenario::begin(bed, "single", Kind::Pool, 3, factor_one()).await?;
+    scenario.remove(&[]).await;
+    scenario.reach("Verifying").await?;
+    scenario.remove(&["--withdraw"]).await;
+    scenario
         .site
-        .wait(&story.bed, "the role is back", STEP, |object| {
-            let said = condition(object, REMOVED);
-            if said.is_null() { Ok(()) } else { Err(said.to_string()) }
+        .wait(&scenario.bed, "the role is back", STEP_TIMEOUT, |object| {
+            let reported = condition(object, REMOVED);
+            if reported.is_null() { Ok(()) } else { Err(reported.to_string()) }
         })
         .await?;
-    assert!(story.site.role_ids(&story.rest[0]).await?.contains(&story.identity));
-    story.remove(&[]).await;
-    story.removed().await?;
-    story.end().await
+    assert!(scenario.site.role_ids(&scenario.rest[0]).await?.contains(&scenario.identity));
+    scenario.remove(&[]).await;
+    scenario.removed().await?;
+    scenario.end().await
 }
 
 async fn members_on_claims_with_factor_one_shrink_from_three_to_two(bed: Arc<Bed>) -> TestResult {
-    let story = Story::begin(bed, "single-claims", Kind::Claims, 3, factor_one()).await?;
-    story.lower_replicas().await;
-    story.removed().await?;
-    story.end().await
+    let scenario = Scenario::begin(bed, "single-claims", Kind::Claims, 3, factor_one()).await?;
+    scenario.lower_replicas().await;
+    scenario.removed().await?;
+    scenario.end().await
 }
 
 async fn replace_one_of_four(bed: Arc<Bed>, tag: &str, kind: Kind) -> TestResult {
-    let story = Story::begin(bed, tag, kind, 4, json!({})).await?;
-    let (bed, site, node) = (&story.bed, &story.site, &story.member.node);
-    let version = story.layout_version().await?;
-    story.kill().await?;
-    if kind == Kind::Pool { site.swap_disks(bed, node) } else { story.destroy_disks() }?;
+    let scenario = Scenario::begin(bed, tag, kind, 4, json!({})).await?;
+    let (bed, site, node) = (&scenario.bed, &scenario.site, &scenario.member.node);
+    let version = scenario.layout_version().await?;
+    scenario.kill().await?;
+    if kind == Kind::Pool { site.swap_disks(bed, node) } else { scenario.destroy_disks() }?;
     bed.agent(node)?.power_on();
-    site.annotate(bed, REPLACE, Some(&format!("{}/{}", story.name, story.identity))).await?;
-    site.wait_reason(bed, "NodeLocalIdentityReplaced", "Replaced", STEP).await?;
-    site.verify(bed, "after-the-replacement", STEP).await?;
-    let roles = site.role_ids(&story.rest[0]).await?;
-    assert!(roles.len() == 4 && !roles.contains(&story.identity), "{roles:?}");
-    assert_eq!(story.layout_version().await?, version + 1);
-    assert!(!bed.disks.blocks(node, &story.disks[1])?.is_empty());
-    story.end().await
+    site.annotate(bed, REPLACE, Some(&format!("{}/{}", scenario.name, scenario.identity))).await?;
+    site.wait_reason(bed, "NodeLocalIdentityReplaced", "Replaced", STEP_TIMEOUT).await?;
+    site.verify(bed, "after-the-replacement", STEP_TIMEOUT).await?;
+    let roles = site.role_ids(&scenario.rest[0]).await?;
+    assert!(roles.len() == 4 && !roles.contains(&scenario.identity), "{roles:?}");
+    assert_eq!(scenario.layout_version().await?, version + 1);
+    assert!(!bed.disks.blocks(node, &scenario.disks[1])?.is_empty());
+    scenario.end().await
 }
 
 async fn a_dead_member_of_a_pool_of_four_is_replaced(bed: Arc<Bed>) -> TestResult {

@@ -40,7 +40,7 @@ fn main() -> ExitCode {
             test!(members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost),
             test!(a_new_release_comes_to_one_member_after_the_other_under_load_and_nothing_is_lost),
             test!(an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken_back),
-            test!(a_machine_that_reboots_during_a_roll_is_waited_for),
+            test!(a_machine_that_reboots_during_a_rollout_is_waited_for),
             test!(machines_are_rebooted_by_a_script_that_waits_on_nothing_but_the_condition),
         ],
     )
@@ -64,7 +64,11 @@ impl Comparisons {
                 for member in site.members(&bed).await.unwrap_or_default() {
                     // One that is off does not answer.
                     let _ = site
-                        .tell(&member, "LaunchRepairOperation?node=self", json!({"repairType": "tables"}))
+                        .admin_post(
+                            &member,
+                            "LaunchRepairOperation?node=self",
+                            json!({"repairType": "tables"}),
+                        )
                         .await;
                 }
             }
@@ -145,9 +149,9 @@ async fn take_image(bed: &Bed, site: &Site, image: &str) -> TestResult {
 /// As a runbook waits for it: at the generation of the spec.
 async fn rolled_out(bed: &Bed, site: &Site) -> Result<(), Error> {
     site.wait(bed, "the rollout", ROLLED, |object| {
-        let said = condition(object, "StorageRolloutReady");
-        let is_current = said["observedGeneration"] == object["status"]["observedGeneration"];
-        if said["status"] == "True" && is_current { Ok(()) } else { Err(said.to_string()) }
+        let reported = condition(object, "StorageRolloutReady");
+        let is_current = reported["observedGeneration"] == object["status"]["observedGeneration"];
+        if reported["status"] == "True" && is_current { Ok(()) } else { Err(reported.to_string()) }
     })
     .await
 }
@@ -156,8 +160,8 @@ async fn rolled_out(bed: &Bed, site: &Site) -> Result<(), Error> {
 async fn images(bed: &Bed, site: &Site) -> Result<Vec<String>, Error> {
     let pods = ["-n", &site.namespace, "get", "pods", "-l", "garage.rajsingh.info/tier=storage", "-o"];
     let columns = "jsonpath={range .items[*]}{.spec.nodeName} {.spec.containers[0].image}{\"\\n\"}{end}";
-    let said = bed.kubectl(&[&pods[..], &[columns]].concat()).await?;
-    let mut lines: Vec<String> = said.lines().map(str::to_owned).collect();
+    let output = bed.kubectl(&[&pods[..], &[columns]].concat()).await?;
+    let mut lines: Vec<String> = output.lines().map(str::to_owned).collect();
     lines.sort();
     Ok(lines)
 }
@@ -187,8 +191,12 @@ async fn change_token(bed: &Bed, site: &Site, token: &str) -> Result<(), Error> 
         let members: Vec<String> = (first..3).map(|ordinal| site.garage_node(ordinal)).collect();
         let expected = format!("the old admin token still works on {}. ", members.join(", "));
         site.wait(bed, &expected, within, |object| {
-            let said = condition(object, OLD_TOKEN).to_string();
-            if said.contains(&expected) && said.contains("RollingOut") { Ok(()) } else { Err(said) }
+            let reported = condition(object, OLD_TOKEN).to_string();
+            if reported.contains(&expected) && reported.contains("RollingOut") {
+                Ok(())
+            } else {
+                Err(reported)
+            }
         })
         .await?;
     }
@@ -200,8 +208,8 @@ async fn only_the_new_token_works(bed: &Bed, site: &Site, token: &str) -> TestRe
     let (members, changed) = (site.members(bed).await?, Site { token: token.to_owned(), ..site.clone() });
     assert_eq!(members.len(), 3);
     for member in &members {
-        changed.ask(member, "GetClusterLayout").await?;
-        let refusal = site.ask(member, "GetClusterLayout").await.expect_err("the old token works");
+        changed.admin_get(member, "GetClusterLayout").await?;
+        let refusal = site.admin_get(member, "GetClusterLayout").await.expect_err("the old token works");
         assert!(refusal.to_string().contains("403"), "{refusal}");
     }
     let object = site.get(&bed.client).await?.data;
@@ -226,7 +234,7 @@ async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_
         ..Site::on_claims(assets::OLDEST_GARAGE)
     };
     assets::garage(assets::OLDEST_GARAGE)?;
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     site.prepare(&bed).await?;
     bed.apply(&site.manifest()?).await?;
     site.wait_up_within(&bed, CAUGHT_UP).await?;
@@ -265,7 +273,7 @@ async fn a_new_release_comes_to_one_member_after_the_other_under_load_and_nothin
     assets::garage(assets::OLDEST_GARAGE)?;
     let mut site = site();
     site.image = garage_image(assets::OLDEST_GARAGE);
-    site.stand(&bed).await?;
+    site.ensure_up(&bed).await?;
     let _comparisons = Comparisons::begin(&bed, &site);
     rolled_out(&bed, &site).await?;
     let client = Client::begin(&bed, &site, Duration::from_millis(100)).await?;
@@ -286,7 +294,7 @@ async fn an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken
     bed: Arc<Bed>,
 ) -> TestResult {
     let site = site();
-    site.stand(&bed).await?;
+    site.ensure_up(&bed).await?;
     let _comparisons = Comparisons::begin(&bed, &site);
     rolled_out(&bed, &site).await?;
     let (runs, missing) = (garage_image(assets::GARAGE), "dxflrs/garage:v2.5.99");
@@ -298,11 +306,11 @@ async fn an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken
     sleep(Duration::from_secs(12)).await;
     take_image(&bed, &site, missing).await?;
     site.wait(&bed, "the missing space to be named", CAUGHT_UP, |object| {
-        let said = condition(object, "StorageRolloutReady")["message"].to_string();
-        if said.contains("fast/kn-3") && said.contains("of free space are missing") {
+        let reported = condition(object, "StorageRolloutReady")["message"].to_string();
+        if reported.contains("fast/kn-3") && reported.contains("of free space are missing") {
             Ok(())
         } else {
-            Err(said)
+            Err(reported)
         }
     })
     .await?;
@@ -340,9 +348,9 @@ async fn pods(bed: &Bed, site: &Site) -> Result<BTreeMap<String, String>, Error>
     Ok(site.members(bed).await?.into_iter().map(|member| (member.node, member.uid)).collect())
 }
 
-async fn a_machine_that_reboots_during_a_roll_is_waited_for(bed: Arc<Bed>) -> TestResult {
+async fn a_machine_that_reboots_during_a_rollout_is_waited_for(bed: Arc<Bed>) -> TestResult {
     let site = site();
-    site.stand(&bed).await?;
+    site.ensure_up(&bed).await?;
     let _comparisons = Comparisons::begin(&bed, &site);
     rolled_out(&bed, &site).await?;
     let before = pods(&bed, &site).await?;
@@ -381,7 +389,7 @@ async fn machines_are_rebooted_by_a_script_that_waits_on_nothing_but_the_conditi
     bed: Arc<Bed>,
 ) -> TestResult {
     let site = site();
-    site.stand(&bed).await?;
+    site.ensure_up(&bed).await?;
     let _comparisons = Comparisons::begin(&bed, &site);
     let load = Load::new(Arc::new(site.store(&site.members(&bed).await?, "reboots").await?));
     load.write(10, 40_000).await?;
@@ -412,9 +420,9 @@ async fn machines_are_rebooted_by_a_script_that_waits_on_nothing_but_the_conditi
         let written: BTreeSet<OsString> = blocks(&bed, &site, &other)?.difference(&before).cloned().collect();
         assert!(written.len() >= 20, "{} blocks were written while {node} was off", written.len());
         let object = site.get(&bed.client).await?.data;
-        let said = condition(&object, ALLOWED);
+        let reported = condition(&object, ALLOWED);
         // Unknown until Garage counts it as down.
-        assert_ne!(said["status"], "True", "{node} is off: {said}");
+        assert_ne!(reported["status"], "True", "{node} is off: {reported}");
         machine.power_on();
         last = Some((node, written));
     }

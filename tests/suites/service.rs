@@ -19,7 +19,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// A whole proof with the bed's short waits, on a loaded machine.
 const PROOF: Duration = Duration::from_secs(600);
 /// A step of a hold or of a refill.
-const STEP: Duration = Duration::from_secs(300);
+const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 
 const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const REPLACED: &str = "NodeLocalIdentityReplaced";
@@ -37,7 +37,7 @@ fn main() -> ExitCode {
             // `tests/run.sh` runs the rest beside these, in a bed of its own.
             test!(a_disk_that_is_kept_comes_back_as_it_was_without_a_layout_version),
             test!(a_hold_waits_while_two_others_cannot_reach_each_other),
-            test!(a_label_that_returns_during_a_hold_is_taken_away_again_and_counted),
+            test!(a_label_that_returns_during_a_hold_is_removed_again_and_counted),
             test!(a_disk_that_died_without_a_hold_is_refilled_while_the_reconciler_is_killed),
             test!(no_secret_is_in_anything_that_the_bed_produced),
         ],
@@ -51,14 +51,14 @@ fn site() -> Site {
 }
 
 /// The site, which the first test that runs brings up.
-async fn standing(bed: &Bed) -> Result<Site, Error> {
+async fn ensure_site(bed: &Bed) -> Result<Site, Error> {
     let site = site();
-    site.stand(bed).await?;
+    site.ensure_up(bed).await?;
     Ok(site)
 }
 
 async fn layout(site: &Site, member: &Member) -> Result<Value, Error> {
-    site.ask(member, "GetClusterLayout").await
+    site.admin_get(member, "GetClusterLayout").await
 }
 
 /// The members on every Node but one.
@@ -77,7 +77,7 @@ async fn activation(bed: &Bed, node: &str) -> Result<Option<(String, String)>, E
 
 async fn hold(bed: &Bed, site: &Site, node: &str) -> TestResult {
     site.annotate(bed, HOLD, Some(&format!("{}/{node}", site.pools[0].name))).await?;
-    site.wait_reason(bed, OUT_OF_SERVICE, "SafeToService", STEP).await?;
+    site.wait_reason(bed, OUT_OF_SERVICE, "SafeToService", STEP_TIMEOUT).await?;
     // What the condition promises, seen with other eyes.
     let members = site.members(bed).await?;
     assert!(members.iter().all(|member| member.node != node), "a Pod runs on {node}: {members:?}");
@@ -95,19 +95,19 @@ async fn refill(
     let old = site.identity(bed, node).await?;
     let pair = format!("{}/{node}", site.pools[0].name);
     site.annotate(bed, HOLD, None).await?;
-    let said = site.wait_reason(bed, OUT_OF_SERVICE, "DifferentIdentity", STEP).await?;
+    let reported = site.wait_reason(bed, OUT_OF_SERVICE, "DifferentIdentity", STEP_TIMEOUT).await?;
     let wanted = format!("{REPLACE}={pair}/{old}");
-    let message = said["message"].as_str().unwrap_or_default().to_owned();
+    let message = reported["message"].as_str().unwrap_or_default().to_owned();
     assert!(message.contains(&wanted), "the exact annotation {wanted} is not in {message:?}");
     site.annotate(bed, REPLACE, Some(&format!("{pair}/{old}"))).await?;
-    site.wait_reason(bed, REPLACED, "Replaced", STEP).await?;
+    site.wait_reason(bed, REPLACED, "Replaced", STEP_TIMEOUT).await?;
     let new = site.identity(bed, node).await?;
     assert_ne!(new, old);
     Ok((old, new))
 }
 
 async fn a_hold_without_a_proof_waits_and_touches_nothing(bed: Arc<Bed>) -> TestResult {
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     let site = site();
     site.bring_up(&bed).await?;
     let before = activation(&bed, "kn-3").await?;
@@ -124,8 +124,8 @@ async fn a_hold_without_a_proof_waits_and_touches_nothing(bed: Arc<Bed>) -> Test
     site.wait_reason(&bed, OUT_OF_SERVICE, "WaitingForProof", 2 * MINUTE).await?;
     bed.kubectl(&["uncordon", "kn-3"]).await?;
     // Another hold is refused while this one stands.
-    let said = site.annotate(&bed, HOLD, Some("fast/kn-2")).await.expect_err("a second hold was accepted");
-    assert!(said.to_string().contains("kn-3"), "{said}");
+    let output = site.annotate(&bed, HOLD, Some("fast/kn-2")).await.expect_err("a second hold was accepted");
+    assert!(output.to_string().contains("kn-3"), "{output}");
     site.annotate(&bed, HOLD, None).await?;
     site.wait(&bed, "the cancelled hold gone from the conditions", 2 * MINUTE, |object| {
         let condition = condition(object, OUT_OF_SERVICE);
@@ -137,7 +137,7 @@ async fn a_hold_without_a_proof_waits_and_touches_nothing(bed: Arc<Bed>) -> Test
 }
 
 async fn a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost(bed: Arc<Bed>) -> TestResult {
-    let site = standing(&bed).await?;
+    let site = ensure_site(&bed).await?;
     let members = site.members(&bed).await?;
     let mut load = Load::new(Arc::new(site.store(&members, "story").await?));
     load.write(40, 40_000).await?;
@@ -158,7 +158,7 @@ async fn a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost(bed: A
         let roles = site.role_ids(member).await?;
         assert!(roles.contains(&new) && !roles.contains(&old) && roles.len() == 3, "{after}");
     }
-    let history = site.ask(&rest[0], "GetClusterLayoutHistory").await?;
+    let history = site.admin_get(&rest[0], "GetClusterLayoutHistory").await?;
     assert!(!history.to_string().contains("Draining"), "the old version is settled: {history}");
     // Without its request nothing stays True that the next request could be taken for answered by.
     site.annotate(&bed, REPLACE, None).await?;
@@ -186,14 +186,14 @@ async fn a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost(bed: A
 }
 
 async fn a_completed_replacement_applied_again_does_nothing(bed: Arc<Bed>) -> TestResult {
-    let site = standing(&bed).await?;
+    let site = ensure_site(&bed).await?;
     let members = site.members(&bed).await?;
     let now = site.identity(&bed, "kn-3").await?;
     let version = layout(&site, &members[0]).await?["version"].clone();
     let stale = "0f".repeat(32);
-    let said = site.annotate(&bed, REPLACE, Some(&format!("fast/kn-3/{stale}"))).await;
-    let said = said.expect_err("a stale identity was accepted").to_string();
-    assert!(said.contains(&now[..16]), "the current identity is not named: {said}");
+    let output = site.annotate(&bed, REPLACE, Some(&format!("fast/kn-3/{stale}"))).await;
+    let output = output.expect_err("a stale identity was accepted").to_string();
+    assert!(output.contains(&now[..16]), "the current identity is not named: {output}");
     assert_eq!(layout(&site, &members[0]).await?["version"], version);
     assert_eq!(site.identity(&bed, "kn-3").await?, now);
     Ok(())
@@ -202,7 +202,7 @@ async fn a_completed_replacement_applied_again_does_nothing(bed: Arc<Bed>) -> Te
 async fn blocks_that_vanished_from_one_disk_are_found_by_the_proof_and_only_then_it_is_true(
     bed: Arc<Bed>,
 ) -> TestResult {
-    let site = standing(&bed).await?;
+    let site = ensure_site(&bed).await?;
     let data = site.pools[0].data();
     let members = site.members(&bed).await?;
     // Of what was deleted before Garage still has blocks, which nobody needs to get back.
@@ -210,7 +210,7 @@ async fn blocks_that_vanished_from_one_disk_are_found_by_the_proof_and_only_then
     // No other test writes this size: blocks of the same content would be there already.
     Load::new(Arc::new(site.store(&members, "vanishing").await?)).write(40, 41_000).await?;
     // Garage answers when two have a block, and the third gets it then.
-    let deadline = Instant::now() + STEP;
+    let deadline = Instant::now() + STEP_TIMEOUT;
     let new = loop {
         let now = bed.disks.blocks("kn-2", &data)?;
         let new: Vec<_> = now.into_iter().filter(|block| !before.contains(block)).collect();
@@ -226,7 +226,7 @@ async fn blocks_that_vanished_from_one_disk_are_found_by_the_proof_and_only_then
     }
     // Everything passive reads healthy: nothing but a proof finds it.
     for member in &members {
-        assert_eq!(site.ask(member, "GetClusterHealth").await?["status"], "healthy");
+        assert_eq!(site.admin_get(member, "GetClusterHealth").await?["status"], "healthy");
     }
     site.verify(&bed, "after-the-loss", PROOF).await?;
     let missing: Vec<_> = lost.iter().filter(|block| !block.exists()).collect();
@@ -246,7 +246,7 @@ async fn blocks_that_vanished_from_one_disk_are_found_by_the_proof_and_only_then
 }
 
 async fn a_restarted_member_voids_what_was_proven_and_starts_nothing(bed: Arc<Bed>) -> TestResult {
-    let site = standing(&bed).await?;
+    let site = ensure_site(&bed).await?;
     if condition(&site.get(&bed.client).await?.data, "FullyReplicated")["status"] != "True" {
         site.verify(&bed, "before-the-restart", PROOF).await?;
     }
@@ -266,13 +266,13 @@ async fn a_restarted_member_voids_what_was_proven_and_starts_nothing(bed: Arc<Be
 }
 
 async fn a_disk_that_is_kept_comes_back_as_it_was_without_a_layout_version(bed: Arc<Bed>) -> TestResult {
-    let site = standing(&bed).await?;
+    let site = ensure_site(&bed).await?;
     let before = site.identity(&bed, "kn-2").await?;
     let version = layout(&site, &site.member(&bed, "kn-2").await?).await?["version"].clone();
     site.verify(&bed, "before-a-disk-is-kept", PROOF).await?;
     hold(&bed, &site, "kn-2").await?;
     site.annotate(&bed, HOLD, None).await?;
-    site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP).await?;
+    site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP_TIMEOUT).await?;
     assert_eq!(site.identity(&bed, "kn-2").await?, before);
     assert_eq!(layout(&site, &site.member(&bed, "kn-2").await?).await?["version"], version);
     site.wait_up_within(&bed, 2 * MINUTE).await?;
@@ -280,18 +280,18 @@ async fn a_disk_that_is_kept_comes_back_as_it_was_without_a_layout_version(bed: 
 }
 
 async fn a_hold_waits_while_two_others_cannot_reach_each_other(bed: Arc<Bed>) -> TestResult {
-    let site = standing(&bed).await?;
+    let site = ensure_site(&bed).await?;
     site.verify(&bed, "before-the-cut", PROOF).await?;
     let members = site.members(&bed).await?;
     bed.network.isolate(&members[0].uid, &members[1].uid, true)?;
     // Garage notices by its pings.
     let deadline = Instant::now() + 2 * MINUTE;
-    while site.ask(&members[0], "GetClusterHealth").await?["status"] == "healthy" {
+    while site.admin_get(&members[0], "GetClusterHealth").await?["status"] == "healthy" {
         assert!(Instant::now() < deadline, "the cut was not noticed");
         sleep(Duration::from_secs(1)).await;
     }
     site.annotate(&bed, HOLD, Some("fast/kn-3")).await?;
-    let said = site
+    let reported = site
         .wait(&bed, "the broken link named", 3 * MINUTE, |object| {
             let condition = condition(object, OUT_OF_SERVICE);
             if condition["reason"] == "WaitingForHealth" {
@@ -304,7 +304,7 @@ async fn a_hold_waits_while_two_others_cannot_reach_each_other(bed: Arc<Bed>) ->
     let active = activation(&bed, "kn-3").await?;
     site.annotate(&bed, HOLD, None).await?;
     bed.network.isolate(&members[0].uid, &members[1].uid, false)?;
-    let message = said?["message"].as_str().unwrap_or_default().to_owned();
+    let message = reported?["message"].as_str().unwrap_or_default().to_owned();
     for node in ["kn-1", "kn-2"] {
         let id = site.identity(&bed, node).await?;
         let named = format!("fast/{node} ({})", &id[..16]);
@@ -313,7 +313,7 @@ async fn a_hold_waits_while_two_others_cannot_reach_each_other(bed: Arc<Bed>) ->
     assert!(active.is_some(), "kn-3 was touched");
     let deadline = Instant::now() + 3 * MINUTE;
     for member in &members {
-        while site.ask(member, "GetClusterHealth").await?["status"] != "healthy" {
+        while site.admin_get(member, "GetClusterHealth").await?["status"] != "healthy" {
             assert!(Instant::now() < deadline, "{} does not see the others again", member.node);
             sleep(Duration::from_secs(1)).await;
         }
@@ -321,8 +321,8 @@ async fn a_hold_waits_while_two_others_cannot_reach_each_other(bed: Arc<Bed>) ->
     Ok(())
 }
 
-async fn a_label_that_returns_during_a_hold_is_taken_away_again_and_counted(bed: Arc<Bed>) -> TestResult {
-    let site = standing(&bed).await?;
+async fn a_label_that_returns_during_a_hold_is_removed_again_and_counted(bed: Arc<Bed>) -> TestResult {
+    let site = ensure_site(&bed).await?;
     site.verify(&bed, "before-the-contest", PROOF).await?;
     let (key, value) = activation(&bed, "kn-3").await?.expect("kn-3 is active");
     hold(&bed, &site, "kn-3").await?;
@@ -333,19 +333,19 @@ async fn a_label_that_returns_during_a_hold_is_taken_away_again_and_counted(bed:
             assert!(Instant::now() < deadline, "the label stayed\n{}", bed.state().await);
             sleep(Duration::from_millis(500)).await;
         }
-        site.wait_reason(&bed, OUT_OF_SERVICE, "SafeToService", STEP).await?;
+        site.wait_reason(&bed, OUT_OF_SERVICE, "SafeToService", STEP_TIMEOUT).await?;
     }
     let events = bed.kubectl(&["-n", &site.namespace, "get", "events", "-o", "json"]).await?;
     assert!(events.contains("ActivationContested"), "nobody was told");
     site.annotate(&bed, HOLD, None).await?;
-    site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP).await?;
+    site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP_TIMEOUT).await?;
     Ok(())
 }
 
 async fn a_disk_that_died_without_a_hold_is_refilled_while_the_reconciler_is_killed(
     bed: Arc<Bed>,
 ) -> TestResult {
-    let site = standing(&bed).await?;
+    let site = ensure_site(&bed).await?;
     site.wait_up_within(&bed, 3 * MINUTE).await?;
     let rest = others(&bed, &site, "kn-1").await?;
     let version = layout(&site, &rest[0]).await?["version"].as_u64().unwrap();
@@ -358,7 +358,7 @@ async fn a_disk_that_died_without_a_hold_is_refilled_while_the_reconciler_is_kil
     machine.power_on();
     // The members' own condition names the annotation that is missing.
     let wanted = format!("{REPLACE}=fast/kn-1/{old}");
-    site.wait(&bed, "the annotation to set named", STEP, |object| {
+    site.wait(&bed, "the annotation to set named", STEP_TIMEOUT, |object| {
         let ready = condition(object, "NodeLocalPoolsReady");
         if ready["message"].to_string().contains(&wanted) { Ok(()) } else { Err(ready.to_string()) }
     })
@@ -368,13 +368,13 @@ async fn a_disk_that_died_without_a_hold_is_refilled_while_the_reconciler_is_kil
     let mark = bed.audit_mark()?;
     site.annotate(&bed, REPLACE, Some(&format!("fast/kn-1/{old}"))).await?;
     // It may be done before the last kill.
-    let done = site.wait_reason(&bed, REPLACED, "Replaced", 2 * STEP);
+    let done = site.wait_reason(&bed, REPLACED, "Replaced", 2 * STEP_TIMEOUT);
     tokio::select! {
         kills = bed.kill_leaders(mark, 5) => {
             kills?;
-            site.wait_reason(&bed, REPLACED, "Replaced", 2 * STEP).await?;
+            site.wait_reason(&bed, REPLACED, "Replaced", 2 * STEP_TIMEOUT).await?;
         }
-        said = done => { said?; }
+        output = done => { output?; }
     }
     let new = site.identity(&bed, "kn-1").await?;
     let after = layout(&site, &rest[0]).await?;
@@ -391,7 +391,7 @@ async fn a_disk_that_died_without_a_hold_is_refilled_while_the_reconciler_is_kil
 
 /// Last, when everything has happened that this suite makes happen.
 async fn no_secret_is_in_anything_that_the_bed_produced(bed: Arc<Bed>) -> TestResult {
-    let site = standing(&bed).await?;
+    let site = ensure_site(&bed).await?;
     let members = site.members(&bed).await?;
     Load::new(Arc::new(site.store(&members, "seen").await?)).write(1, 1_000).await?;
     let (secrets, shown) = (bed.secrets(&site).await?, bed.shown().await?);

@@ -27,7 +27,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// A whole proof with the bed's short waits, on a loaded machine.
 const PROOF: Duration = Duration::from_secs(600);
 /// A step of a hold or of a refill.
-const STEP: Duration = Duration::from_secs(300);
+const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 
 const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const REPLACED: &str = "NodeLocalIdentityReplaced";
@@ -37,7 +37,7 @@ const OFF: &str = "node.kubernetes.io/out-of-service";
 static WRITTEN: OnceLock<Load> = OnceLock::new();
 
 fn main() -> ExitCode {
-    suite::run_story(
+    suite::run_scenario(
         "service_faults",
         &bed::Options::default(),
         vec![
@@ -96,12 +96,12 @@ async fn others(bed: &Bed, site: &Site, node: &str) -> Result<Vec<Member>, Error
 }
 
 async fn layout_version(site: &Site, member: &Member) -> Result<u64, Error> {
-    Ok(site.ask(member, "GetClusterLayout").await?["version"].as_u64().unwrap_or_default())
+    Ok(site.admin_get(member, "GetClusterLayout").await?["version"].as_u64().unwrap_or_default())
 }
 
 /// Waits until a condition has the reason, and asserts that its message names what it should.
-async fn said(bed: &Bed, site: &Site, kind: &str, reason: &str, named: &[&str]) -> TestResult {
-    let condition = site.wait_reason(bed, kind, reason, STEP).await?;
+async fn expect_reason(bed: &Bed, site: &Site, kind: &str, reason: &str, named: &[&str]) -> TestResult {
+    let condition = site.wait_reason(bed, kind, reason, STEP_TIMEOUT).await?;
     let message = condition["message"].as_str().unwrap_or_default();
     for word in named {
         assert!(message.contains(word), "{reason} does not name {word}: {message}");
@@ -112,11 +112,15 @@ async fn said(bed: &Bed, site: &Site, kind: &str, reason: &str, named: &[&str]) 
 /// Waits until nobody can say that the Pod's process has ended, with its Pod there ("is terminating, but") or not ("disappeared").
 async fn unconfirmed(bed: &Bed, site: &Site, pod: &str) -> TestResult {
     let ways_out = ["bring the Node back to Ready", OFF];
-    site.wait(bed, &format!("an unconfirmed end of a Pod that {pod}"), STEP, |object| {
-        let said = condition(object, OUT_OF_SERVICE);
-        let message = said["message"].as_str().unwrap_or_default();
-        let told = message.contains(pod) && ways_out.iter().all(|way| message.contains(way));
-        if said["reason"] == "TerminationUnconfirmed" && told { Ok(()) } else { Err(said.to_string()) }
+    site.wait(bed, &format!("an unconfirmed end of a Pod that {pod}"), STEP_TIMEOUT, |object| {
+        let reported = condition(object, OUT_OF_SERVICE);
+        let message = reported["message"].as_str().unwrap_or_default();
+        let has_advice = message.contains(pod) && ways_out.iter().all(|way| message.contains(way));
+        if reported["reason"] == "TerminationUnconfirmed" && has_advice {
+            Ok(())
+        } else {
+            Err(reported.to_string())
+        }
     })
     .await?;
     Ok(())
@@ -127,7 +131,7 @@ async fn start(bed: &Bed, site: &Site) -> Result<&'static Load, Error> {
     if let Some(written) = WRITTEN.get() {
         return Ok(written);
     }
-    site.stand(bed).await?;
+    site.ensure_up(bed).await?;
     let load = Load::new(Arc::new(site.store(&site.members(bed).await?, "before").await?));
     load.write(20, 40_000).await?;
     let written = WRITTEN.get_or_init(|| load);
@@ -151,9 +155,9 @@ async fn a_machine_that_lost_its_power_in_a_hold_is_safe_only_when_its_end_is_ce
     let keep = finalizers("[\"example.com/held\"]");
     bed.kubectl(&["-n", namespace, "patch", "pod", &held.pod, "--type=merge", "-p", &keep]).await?;
     let machine = bed.agent("kn-3")?;
-    machine.overlook_end(namespace, &held.pod)?;
+    machine.ignore_container_exit(namespace, &held.pod)?;
     site.annotate(&bed, HOLD, Some(&name)).await?;
-    said(&bed, &site, OUT_OF_SERVICE, "Terminating", &[&name]).await?;
+    expect_reason(&bed, &site, OUT_OF_SERVICE, "Terminating", &[&name]).await?;
     machine.power_off().await;
 
     // Another machine cannot be held meanwhile, and this one's identity cannot be replaced.
@@ -186,21 +190,21 @@ async fn a_machine_that_lost_its_power_in_a_hold_is_safe_only_when_its_end_is_ce
     unconfirmed(&bed, &site, "disappeared").await?;
     // The administrator looked: the machine is off.
     bed.kubectl(&["taint", "node", "kn-3", &format!("{OFF}=nodeshutdown:NoExecute")]).await?;
-    said(&bed, &site, OUT_OF_SERVICE, "SafeToService", &[&name]).await?;
+    expect_reason(&bed, &site, OUT_OF_SERVICE, "SafeToService", &[&name]).await?;
 
     // While Garage does not answer nobody knows, and what was said is taken back.
     let proxies = rest.iter().map(|member| bed.admin_proxy(member)).collect::<Result<Vec<_>, _>>()?;
     for proxy in &proxies {
         proxy.refuse(true);
     }
-    let unknown = site.wait_reason(&bed, OUT_OF_SERVICE, "NotObserved", STEP).await?;
+    let unknown = site.wait_reason(&bed, OUT_OF_SERVICE, "NotObserved", STEP_TIMEOUT).await?;
     assert_eq!(unknown["status"], "Unknown", "{unknown}");
     let object = site.get(&bed.client).await?.data;
     assert!(object["status"]["nodeLocalService"]["safeSince"].is_null(), "{}", object["status"]);
     for proxy in &proxies {
         proxy.heal();
     }
-    said(&bed, &site, OUT_OF_SERVICE, "SafeToService", &[&name]).await?;
+    expect_reason(&bed, &site, OUT_OF_SERVICE, "SafeToService", &[&name]).await?;
 
     site.swap_disks(&bed, "kn-3")?;
     bed.kubectl(&["taint", "node", "kn-3", &format!("{OFF}-")]).await?;
@@ -234,14 +238,15 @@ async fn a_replacement_survives_failing_calls_a_second_machine_and_a_deleted_pod
     let name = name_on(&bed, &site, "kn-3").await?;
     let old = identity(&bed, &site, &name).await?;
     site.annotate(&bed, HOLD, None).await?;
-    said(&bed, &site, OUT_OF_SERVICE, "DifferentIdentity", &[&format!("{REPLACE}={name}/{old}")]).await?;
+    expect_reason(&bed, &site, OUT_OF_SERVICE, "DifferentIdentity", &[&format!("{REPLACE}={name}/{old}")])
+        .await?;
     // The new process answers as well.
     let new = site.member(&bed, "kn-3").await?;
     proxies.push(bed.admin_proxy(&new)?);
     proxies[2].inject("ClusterLayoutSkipDeadNodes", None, Fault::Status(503));
 
     site.annotate(&bed, REPLACE, Some(&format!("{name}/{old}"))).await?;
-    said(&bed, &site, REPLACED, "Settling", &[&name]).await?;
+    expect_reason(&bed, &site, REPLACED, "Settling", &[&name]).await?;
     for member in &rest {
         assert_eq!(layout_version(&site, member).await?, 2, "one version, however often it failed");
     }
@@ -256,7 +261,7 @@ async fn a_replacement_survives_failing_calls_a_second_machine_and_a_deleted_pod
     let second = identity(&bed, &site, &name_on(&bed, &site, "kn-2").await?).await?;
     let machine = bed.agent("kn-2")?;
     machine.power_off().await;
-    said(&bed, &site, REPLACED, "SettlingBlocked", &[&second[..16], "must be up"]).await?;
+    expect_reason(&bed, &site, REPLACED, "SettlingBlocked", &[&second[..16], "must be up"]).await?;
     for proxy in &proxies {
         proxy.take_calls();
     }
@@ -268,17 +273,17 @@ async fn a_replacement_survives_failing_calls_a_second_machine_and_a_deleted_pod
         assert!(claims::eviction_is_refused(&bed, &site, &first).await?);
     }
     bed.kubectl(&["-n", &site.namespace, "delete", "pod", &new.pod]).await?;
-    let deadline = Instant::now() + STEP;
+    let deadline = Instant::now() + STEP_TIMEOUT;
     while site.member(&bed, "kn-3").await.is_ok_and(|member| member.uid == new.uid)
         || site
-            .ask(&site.member(&bed, "kn-3").await.unwrap_or(new.clone()), "GetClusterHealth")
+            .admin_get(&site.member(&bed, "kn-3").await.unwrap_or(new.clone()), "GetClusterHealth")
             .await
             .is_err()
     {
         assert!(Instant::now() < deadline, "kn-3 does not come back\n{}", bed.state().await);
         sleep(Duration::from_secs(1)).await;
     }
-    let history = site.ask(&rest[0], "GetClusterLayoutHistory").await?.to_string();
+    let history = site.admin_get(&rest[0], "GetClusterLayoutHistory").await?.to_string();
     assert!(history.contains("Draining"), "settled while a second machine was down: {history}");
     let skips =
         proxies.iter().map(|proxy| proxy.count_calls().remove("ClusterLayoutSkipDeadNodes").unwrap_or(0));
@@ -289,7 +294,7 @@ async fn a_replacement_survives_failing_calls_a_second_machine_and_a_deleted_pod
     proxies[0].inject("ClusterLayoutSkipDeadNodes", Some(1), Fault::CutAfterProcessed);
     proxies.truncate(1);
     machine.power_on();
-    said(&bed, &site, REPLACED, "Replaced", &[&old[..16]]).await?;
+    expect_reason(&bed, &site, REPLACED, "Replaced", &[&old[..16]]).await?;
     bed.kubectl(&["uncordon", "kn-3"]).await?;
     let is = identity(&bed, &site, &name).await?;
     let roles = site.role_ids(&rest[0]).await?;
@@ -315,29 +320,29 @@ async fn a_layout_that_was_changed_while_a_member_was_dead_does_not_stop_its_rep
     let machine = bed.agent("kn-2")?;
     machine.power_off().await;
     let first = site.member(&bed, "kn-1").await?;
-    let deadline = Instant::now() + STEP;
-    while site.ask(&first, "GetClusterHealth").await?["status"] == "healthy" {
+    let deadline = Instant::now() + STEP_TIMEOUT;
+    while site.admin_get(&first, "GetClusterHealth").await?["status"] == "healthy" {
         assert!(Instant::now() < deadline, "kn-2 is seen up without power");
         sleep(Duration::from_secs(1)).await;
     }
-    let layout = site.ask(&first, "GetClusterLayout").await?;
+    let layout = site.admin_get(&first, "GetClusterLayout").await?;
     let roles = layout["roles"].as_array().ok_or("no roles")?;
     let mut role = roles.iter().find(|role| role["id"] == old.as_str()).cloned().ok_or("no role")?;
     role["tags"].as_array_mut().ok_or("no tags")?.push(json!("by-another-hand"));
     let role = json!({"id": old, "zone": role["zone"], "capacity": role["capacity"], "tags": role["tags"]});
-    site.tell(&first, "UpdateClusterLayout", json!({"roles": [role]})).await?;
+    site.admin_post(&first, "UpdateClusterLayout", json!({"roles": [role]})).await?;
     let version = layout["version"].as_u64().unwrap_or_default() + 1;
-    site.tell(&first, "ApplyClusterLayout", json!({"version": version})).await?;
+    site.admin_post(&first, "ApplyClusterLayout", json!({"version": version})).await?;
     sleep(Duration::from_secs(15)).await;
     let draining = async || -> Result<bool, Error> {
-        Ok(site.ask(&first, "GetClusterLayoutHistory").await?.to_string().contains("Draining"))
+        Ok(site.admin_get(&first, "GetClusterLayoutHistory").await?.to_string().contains("Draining"))
     };
     assert!(draining().await?, "it settles without kn-2: then all this is not needed");
 
     site.swap_disks(&bed, "kn-2")?;
     machine.power_on();
     site.annotate(&bed, REPLACE, Some(&format!("{name}/{old}"))).await?;
-    said(&bed, &site, REPLACED, "Replaced", &[&old[..16]]).await?;
+    expect_reason(&bed, &site, REPLACED, "Replaced", &[&old[..16]]).await?;
     assert!(!draining().await?);
     Ok(())
 }
@@ -345,7 +350,7 @@ async fn a_layout_that_was_changed_while_a_member_was_dead_does_not_stop_its_rep
 async fn everything_is_there_after_all_of_that(bed: Arc<Bed>) -> TestResult {
     let site = site();
     site.annotate(&bed, REPLACE, None).await?;
-    site.wait_condition(&bed, "NodeLocalPoolsReady", "True", STEP).await?;
+    site.wait_condition(&bed, "NodeLocalPoolsReady", "True", STEP_TIMEOUT).await?;
     let members = site.members(&bed).await?;
     let after = Load::new(Arc::new(site.store(&members, "after").await?));
     after.write(10, 40_000).await?;
@@ -408,9 +413,9 @@ async fn a_proof_launches_no_blocks_repair_while_every_database_is_missing(bed: 
     databases(&bed, &site, "may be lost", |record| record["suspectedLoss"].is_object()).await?;
     site.annotate(&bed, VERIFY, Some(token)).await?;
     site.wait(&bed, "the refusal of the proof", PROOF, |object| {
-        let said = condition(object, "FullyReplicated");
+        let reported = condition(object, "FullyReplicated");
         let is_asked = object["status"]["redundancy"]["verification"]["requestToken"] == token;
-        if is_asked && said["reason"] == "MetadataMayBeLost" { Ok(()) } else { Err(said.to_string()) }
+        if is_asked && reported["reason"] == "MetadataMayBeLost" { Ok(()) } else { Err(reported.to_string()) }
     })
     .await?;
     // Time for a proof that ignores the refusal to reach its first blocks repair.

@@ -25,7 +25,7 @@ const SHELL: &str = "--image docker.io/alpine/kubectl:1.34.2";
 static LOAD: OnceLock<Load> = OnceLock::new();
 
 fn main() -> ExitCode {
-    suite::run_story(
+    suite::run_scenario(
         "snapshots",
         &bed::Options::default(),
         vec![
@@ -48,15 +48,15 @@ fn admin(bed: &Arc<Bed>) -> Admin {
 }
 
 async fn snapshots(admin: &Admin) -> Result<Value> {
-    let said =
+    let output =
         admin.bed.plugin(&["status", "-n", &admin.site.namespace, &admin.site.name, "-o", "json"]).await?;
-    Ok(serde_json::from_str::<Value>(&said.out)?[0]["snapshots"].take())
+    Ok(serde_json::from_str::<Value>(&output.out)?[0]["snapshots"].take())
 }
 
 async fn the_status_shows_the_last_snapshot_of_each_member_and_names_one_that_fails(
     bed: Arc<Bed>,
 ) -> TestResult {
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     let admin = admin(&bed);
     let site = &admin.site;
     site.prepare(&bed).await?;
@@ -84,8 +84,8 @@ async fn the_status_shows_the_last_snapshot_of_each_member_and_names_one_that_fa
         }
     })
     .await?;
-    let said = admin.run("status", 0).await?;
-    assert!(said.contains(&format!("snapshots of {failing} (last success: unknown) fail")), "{said}");
+    let output = admin.run("status", 0).await?;
+    assert!(output.contains(&format!("snapshots of {failing} (last success: unknown) fail")), "{output}");
 
     // Garage retries all the time, which must not cause status writes.
     let versions = "get garagenodes -o jsonpath={.items[*].status.snapshots}";

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_tests::bed::{self, Bed, Disks, assets};
 use holdfast_tests::load::{Load, Pace, content};
-use holdfast_tests::site::{ASKED_EVERY, Pool, Site};
+use holdfast_tests::site::{POLL_INTERVAL, Pool, Site};
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, test};
@@ -17,7 +17,7 @@ use serde_json::json;
 const PROOF: Duration = Duration::from_secs(600);
 
 fn main() -> ExitCode {
-    suite::run_story(
+    suite::run_scenario(
         "traffic",
         &bed::Options::default(),
         vec![
@@ -32,7 +32,7 @@ fn main() -> ExitCode {
 }
 
 async fn sites_of_the_newest_and_the_oldest_garage_come_up(bed: Arc<Bed>) -> TestResult {
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     let (newest, oldest) = (site(0, assets::GARAGE), site(1, assets::OLDEST_GARAGE));
     tokio::try_join!(newest.bring_up(&bed), oldest.bring_up(&bed))?;
     Ok(())
@@ -65,11 +65,11 @@ async fn unfinished_uploads_are_ended_only_after_a_proof_has_synced_the_tables(b
     let (writes, stale) = (&members[0], &members[1]);
     let store = site.store(&members, "uploads").await?;
     let content = content("an-object", 3 << 20);
-    let bucket = site.ask(stale, "GetBucketInfo?globalAlias=uploads").await?;
+    let bucket = site.admin_get(stale, "GetBucketInfo?globalAlias=uploads").await?;
     let bucket = bucket["id"].as_str().ok_or("the bucket has no id")?;
     let end = async || -> Result<serde_json::Value, Error> {
         let all = json!({"bucketId": bucket, "olderThanSecs": 0});
-        Ok(site.tell(stale, "CleanupIncompleteUploads", all).await?["uploadsDeleted"].clone())
+        Ok(site.admin_post(stale, "CleanupIncompleteUploads", all).await?["uploadsDeleted"].clone())
     };
     let keep_apart = |apart: bool| bed.network.isolate(&writes.uid, &stale.uid, apart);
     for synced in [false, true] {
@@ -77,12 +77,12 @@ async fn unfinished_uploads_are_ended_only_after_a_proof_has_synced_the_tables(b
         let once_it_knows = async {
             let deadline = Instant::now() + PROOF;
             while let Err(unknown) =
-                site.ask(stale, &format!("InspectObject?bucketId={bucket}&key={key}")).await
+                site.admin_get(stale, &format!("InspectObject?bucketId={bucket}&key={key}")).await
             {
                 if Instant::now() > deadline {
                     return Err(unknown);
                 }
-                sleep(ASKED_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
             if synced { bed.network.set_pod_link(&stale.uid, false) } else { keep_apart(true) }
         };
@@ -115,9 +115,9 @@ async fn a_member_that_was_without_power_for_days_undoes_nothing_on_the_newest_a
     let one = async |number: usize, garage: &str| -> TestResult {
         let site = site(number, garage);
         let members = site.members(&bed).await?;
-        let away = &members[2];
+        let isolated = &members[2];
         let store = site.store(&members[..1], "away").await?;
-        let agent = bed.agent(&away.node)?;
+        let agent = bed.agent(&isolated.node)?;
         store.finish_without(&agent, "finished").await?;
         agent.set_clock(3)?;
         agent.power_on();
@@ -126,15 +126,15 @@ async fn a_member_that_was_without_power_for_days_undoes_nothing_on_the_newest_a
         sleep(Duration::from_secs(10)).await;
         store.get("finished").await?;
 
-        let logs = agent.pod(&site.namespace, &away.pod).ok_or("its Pod is gone")?.containers;
-        let said = |name: &str| -> Result<String, Error> {
+        let logs = agent.pod(&site.namespace, &isolated.pod).ok_or("its Pod is gone")?.containers;
+        let log_of = |name: &str| -> Result<String, Error> {
             let log = logs.iter().find(|container| container.name == name).and_then(|it| it.log.as_ref());
             let log = log.ok_or_else(|| Error::other(format!("{name} did not run")))?;
             std::fs::read_to_string(log).map_err(|error| Error::other(error.to_string()))
         };
-        let before = said("postpone-lifecycle")?;
+        let before = log_of("postpone-lifecycle")?;
         assert!(before.contains("resumes after"), "{before}");
-        let garage = said("garage")?;
+        let garage = log_of("garage")?;
         assert!(!garage.contains("Lifecycle"), "{garage}");
         Ok(())
     };

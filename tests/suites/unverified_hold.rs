@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 /// A whole proof, with the bed's short waits on a loaded machine.
 const PROOF: Duration = Duration::from_secs(600);
 /// A step of a hold or of a refill.
-const STEP: Duration = Duration::from_secs(300);
+const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 /// Above what Garage keeps in its tables: each object has one block.
 const OBJECT: usize = 40_000;
 
@@ -29,7 +29,7 @@ fn main() -> ExitCode {
         "unverified_hold",
         &bed::Options::default(),
         vec![
-            test!(a_damaged_database_is_serviced_at_night_and_every_object_reads_back),
+            test!(a_damaged_database_is_serviced_without_a_proof_and_every_object_reads_back),
             test!(a_machine_without_power_is_held_and_its_disk_is_kept_until_it_was_seen_to_end),
             test!(a_machine_is_gone_and_the_next_one_has_another_name),
         ],
@@ -43,19 +43,21 @@ fn site() -> Site {
 }
 
 /// What a person types: the plugin, in the site's namespace.
-async fn type_in(
+async fn run_plugin(
     bed: &Bed,
     site: &Site,
     words: &str,
 ) -> Result<(Option<i32>, String), holdfast_tests::Error> {
     let mut line: Vec<&str> = words.split(' ').collect();
     line.extend(["-n", &site.namespace]);
-    let said = bed.plugin(&line).await?;
-    Ok((said.code, said.out + &said.err))
+    let output = bed.plugin(&line).await?;
+    Ok((output.code, output.out + &output.err))
 }
 
-async fn a_damaged_database_is_serviced_at_night_and_every_object_reads_back(bed: Arc<Bed>) -> TestResult {
-    bed.stand().await?;
+async fn a_damaged_database_is_serviced_without_a_proof_and_every_object_reads_back(
+    bed: Arc<Bed>,
+) -> TestResult {
+    bed.ensure_operator().await?;
     let site = site();
     site.bring_up(&bed).await?;
     let members = site.members(&bed).await?;
@@ -70,30 +72,32 @@ async fn a_damaged_database_is_serviced_at_night_and_every_object_reads_back(bed
     load.run(Pace { writers: 1, object_size: OBJECT, pause: Duration::from_millis(200) });
     // Garage calls the member healthy, or ends at once and again at each start; both are said with its name.
     let is_named = |object: &Value| {
-        let said = condition(object, POOLS);
-        let named = said["message"].as_str().is_some_and(|message| message.contains("fast/kn-3"));
-        if said["status"] == "False" && named { Ok(()) } else { Err(said.to_string()) }
+        let reported = condition(object, POOLS);
+        let named = reported["message"].as_str().is_some_and(|message| message.contains("fast/kn-3"));
+        if reported["status"] == "False" && named { Ok(()) } else { Err(reported.to_string()) }
     };
     let what = "the broken member in NodeLocalPoolsReady";
     if site.wait(&bed, what, Duration::from_secs(90), is_named).await.is_err() {
         // The damage spared the tables that Garage's workers read, so the member only misses writes (G18).
         bed.disks.damage_every_page("kn-3", &database)?;
-        site.wait(&bed, what, STEP, is_named).await?;
+        site.wait(&bed, what, STEP_TIMEOUT, is_named).await?;
     }
 
     // A planned hold waits, and says what else there is.
     site.annotate(&bed, HOLD, Some("fast/kn-3")).await?;
-    site.wait(&bed, "the way out in the hold's condition", STEP, |object| {
-        let said = condition(object, OUT_OF_SERVICE);
-        let told = said["message"].as_str().is_some_and(|message| message.contains("--unverified"));
-        if told { Ok(()) } else { Err(said.to_string()) }
+    site.wait(&bed, "the way out in the hold's condition", STEP_TIMEOUT, |object| {
+        let reported = condition(object, OUT_OF_SERVICE);
+        let advises = reported["message"].as_str().is_some_and(|message| message.contains("--unverified"));
+        if advises { Ok(()) } else { Err(reported.to_string()) }
     })
     .await?;
-    let (code, said) = type_in(&bed, &site, &format!("hold {} kn-3 --unverified --yes", site.name)).await?;
-    assert_eq!(code, Some(0), "{said}");
-    let (code, said) = type_in(&bed, &site, &format!("wait {} --for hold --timeout 5m", site.name)).await?;
-    assert_eq!((code, said.contains("Stopped")), (Some(3), true), "{said}");
-    site.wait_reason(&bed, POOLS, "OutOfService", STEP).await?;
+    let (code, reported) =
+        run_plugin(&bed, &site, &format!("hold {} kn-3 --unverified --yes", site.name)).await?;
+    assert_eq!(code, Some(0), "{reported}");
+    let (code, reported) =
+        run_plugin(&bed, &site, &format!("wait {} --for hold --timeout 5m", site.name)).await?;
+    assert_eq!((code, reported.contains("Stopped")), (Some(3), true), "{reported}");
+    site.wait_reason(&bed, POOLS, "OutOfService", STEP_TIMEOUT).await?;
 
     // The others were whole when it broke: once they are proven without it, its disk may be wiped.
     site.annotate(&bed, VERIFY, Some("the-others")).await?;
@@ -102,9 +106,9 @@ async fn a_damaged_database_is_serviced_at_night_and_every_object_reads_back(bed
 
     // Only its database goes; the identity and the blocks stay.
     bed.disks.put_aside("kn-3", &format!("{metadata}/db.lmdb"))?;
-    let (code, said) = type_in(&bed, &site, &format!("release {}", site.name)).await?;
-    assert_eq!(code, Some(0), "{said}");
-    site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP).await?;
+    let (code, reported) = run_plugin(&bed, &site, &format!("release {}", site.name)).await?;
+    assert_eq!(code, Some(0), "{reported}");
+    site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP_TIMEOUT).await?;
     assert_eq!(site.identity(&bed, "kn-3").await?, identity);
     let report = load.stop().await;
     assert!(report.failures.is_empty(), "{:?}", report.failures);
@@ -119,32 +123,33 @@ async fn a_machine_without_power_is_held_and_its_disk_is_kept_until_it_was_seen_
     bed: Arc<Bed>,
 ) -> TestResult {
     let site = site();
-    site.stand(&bed).await?;
+    site.ensure_up(&bed).await?;
     let members = site.members(&bed).await?;
     let load = Load::new(Arc::new(site.store(&members[..1], "dark").await?));
     load.write(20, OBJECT).await?;
     // Not proven since the last disk was in somebody's hands.
     let machine = bed.agent("kn-2")?;
     machine.power_off().await;
-    site.wait_reason(&bed, POOLS, "NodeNotReady", STEP).await?;
-    let (_, said) = type_in(&bed, &site, "status").await?;
-    assert!(said.lines().next().unwrap().contains("Node kn-2 of member fast/kn-2 is down"), "{said}");
-    assert!(!said.contains("next: Wait") && !said.contains("holdfast verify"), "{said}");
-    let (code, said) = type_in(&bed, &site, &format!("hold {} kn-2 --unverified --yes", site.name)).await?;
-    assert_eq!(code, Some(0), "{said}");
-    site.wait_reason(&bed, OUT_OF_SERVICE, "TerminationUnconfirmed", STEP).await?;
+    site.wait_reason(&bed, POOLS, "NodeNotReady", STEP_TIMEOUT).await?;
+    let (_, output) = run_plugin(&bed, &site, "status").await?;
+    assert!(output.lines().next().unwrap().contains("Node kn-2 of member fast/kn-2 is down"), "{output}");
+    assert!(!output.contains("next: Wait") && !output.contains("holdfast verify"), "{output}");
+    let (code, output) =
+        run_plugin(&bed, &site, &format!("hold {} kn-2 --unverified --yes", site.name)).await?;
+    assert_eq!(code, Some(0), "{output}");
+    site.wait_reason(&bed, OUT_OF_SERVICE, "TerminationUnconfirmed", STEP_TIMEOUT).await?;
     // Its new disks are in, and it starts: Garage stays off it.
     let old = site.identity(&bed, "kn-2").await?;
     site.swap_disks(&bed, "kn-2")?;
     machine.power_on();
-    site.wait_reason(&bed, OUT_OF_SERVICE, "Stopped", STEP).await?;
+    site.wait_reason(&bed, OUT_OF_SERVICE, "Stopped", STEP_TIMEOUT).await?;
     assert!(site.members(&bed).await?.iter().all(|member| member.node != "kn-2"));
 
-    let (code, said) = type_in(&bed, &site, &format!("release {}", site.name)).await?;
-    assert_eq!(code, Some(0), "{said}");
-    site.wait_reason(&bed, OUT_OF_SERVICE, "DifferentIdentity", STEP).await?;
+    let (code, output) = run_plugin(&bed, &site, &format!("release {}", site.name)).await?;
+    assert_eq!(code, Some(0), "{output}");
+    site.wait_reason(&bed, OUT_OF_SERVICE, "DifferentIdentity", STEP_TIMEOUT).await?;
     site.annotate(&bed, REPLACE, Some(&format!("fast/kn-2/{old}"))).await?;
-    site.wait_reason(&bed, "NodeLocalIdentityReplaced", "Replaced", STEP).await?;
+    site.wait_reason(&bed, "NodeLocalIdentityReplaced", "Replaced", STEP_TIMEOUT).await?;
     site.verify(&bed, "after-the-dark", PROOF).await?;
     load.store().set_endpoints(&[site.member(&bed, "kn-2").await?.s3()]);
     assert_eq!(load.verify().await?, 20);
@@ -154,7 +159,7 @@ async fn a_machine_without_power_is_held_and_its_disk_is_kept_until_it_was_seen_
 /// By the runbook's section on a machine whose successor has another name, and then the old one comes back after all.
 async fn a_machine_is_gone_and_the_next_one_has_another_name(bed: Arc<Bed>) -> TestResult {
     let mut site = site();
-    site.stand(&bed).await?;
+    site.ensure_up(&bed).await?;
     let members = site.members(&bed).await?;
     let load = Load::new(Arc::new(site.store(&members[..1], "moved").await?));
     load.write(40, OBJECT).await?;
@@ -165,20 +170,21 @@ async fn a_machine_is_gone_and_the_next_one_has_another_name(bed: Arc<Bed>) -> T
     next.pools[0].nodes = vec!["kn-4".to_owned()];
     next.prepare(&bed).await?;
     bed.kubectl(&["delete", "node", "kn-2"]).await?;
-    let told = |words: String| {
+    let advises = |words: String| {
         move |object: &Value| {
-            let said = condition(object, POOLS);
-            let message = said["message"].as_str().unwrap_or_default();
-            if message.contains(&words) { Ok(message.to_owned()) } else { Err(said.to_string()) }
+            let reported = condition(object, POOLS);
+            let message = reported["message"].as_str().unwrap_or_default();
+            if message.contains(&words) { Ok(message.to_owned()) } else { Err(reported.to_string()) }
         }
     };
-    site.wait(&bed, "the annotation to set", STEP, told(format!("{REPLACE}=fast/kn-2/{old}"))).await?;
+    site.wait(&bed, "the annotation to set", STEP_TIMEOUT, advises(format!("{REPLACE}=fast/kn-2/{old}")))
+        .await?;
 
-    let (code, said) = type_in(&bed, &site, &format!("replace {} fast/kn-2 --yes", site.name)).await?;
-    assert_eq!(code, Some(0), "{said}");
-    let (code, said) =
-        type_in(&bed, &site, &format!("wait {} --for replacement --timeout 5m", site.name)).await?;
-    assert_eq!((code, said.contains("Replaced")), (Some(0), true), "{said}");
+    let (code, reported) = run_plugin(&bed, &site, &format!("replace {} fast/kn-2 --yes", site.name)).await?;
+    assert_eq!(code, Some(0), "{reported}");
+    let (code, reported) =
+        run_plugin(&bed, &site, &format!("wait {} --for replacement --timeout 5m", site.name)).await?;
+    assert_eq!((code, reported.contains("Replaced")), (Some(0), true), "{reported}");
     site.pools[0].nodes = ["kn-1", "kn-3", "kn-4"].map(str::to_owned).into();
     site.wait_up(&bed).await?;
     let nodes = "jsonpath={.items[*].spec.kubernetesNodeName}";
@@ -189,19 +195,27 @@ async fn a_machine_is_gone_and_the_next_one_has_another_name(bed: Arc<Bed>) -> T
     site.verify(&bed, "after-the-move", PROOF).await?;
     load.store().set_endpoints(&[site.member(&bed, "kn-4").await?.s3()]);
     assert_eq!(load.verify().await?, 40);
-    let (code, said) = type_in(&bed, &site, &format!("hold {} kn-4", site.name)).await?;
-    assert_eq!(code, Some(0), "{said}");
-    site.wait_reason(&bed, OUT_OF_SERVICE, "SafeToService", STEP).await?;
-    let (code, said) = type_in(&bed, &site, &format!("release {}", site.name)).await?;
-    assert_eq!(code, Some(0), "{said}");
-    site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP).await?;
+    let (code, reported) = run_plugin(&bed, &site, &format!("hold {} kn-4", site.name)).await?;
+    assert_eq!(code, Some(0), "{reported}");
+    site.wait_reason(&bed, OUT_OF_SERVICE, "SafeToService", STEP_TIMEOUT).await?;
+    let (code, reported) = run_plugin(&bed, &site, &format!("release {}", site.name)).await?;
+    assert_eq!(code, Some(0), "{reported}");
+    site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP_TIMEOUT).await?;
 
     // The old disk gets no role, and what the condition says takes the machine away again.
     machine.power_on();
-    site.wait(&bed, "the old disk named", STEP, told("whose role went to another member".to_owned())).await?;
+    site.wait(
+        &bed,
+        "the old disk named",
+        STEP_TIMEOUT,
+        advises("whose role went to another member".to_owned()),
+    )
+    .await?;
     assert!(!site.role_ids(&site.member(&bed, "kn-1").await?).await?.contains(&old));
     bed.kubectl(&["label", "node", "kn-2", &format!("{}-", site.pools[0].label())]).await?;
-    let way_out = site.wait(&bed, "the way out", STEP, told("(kubectl delete garagenode".to_owned())).await?;
+    let way_out = site
+        .wait(&bed, "the way out", STEP_TIMEOUT, advises("(kubectl delete garagenode".to_owned()))
+        .await?;
     let commands = way_out.split_once("(kubectl").and_then(|(_, rest)| rest.split_once(')')).unwrap().0;
     for command in format!("kubectl{commands}").split(", and ") {
         bed.shell(command).await?;

@@ -16,7 +16,7 @@ use serde_json::json;
 
 /// A whole proof, or a wait for Garage's next try of a block, with the bed's short waits on a loaded machine.
 const LONG: Duration = Duration::from_secs(600);
-const STEP: Duration = Duration::from_secs(300);
+const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 /// Above what Garage keeps in its tables: each object has one block.
 const OBJECT: usize = 40_000;
 
@@ -24,7 +24,7 @@ const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
 const REPLICATED: &str = "FullyReplicated";
 
 fn main() -> ExitCode {
-    suite::run_story(
+    suite::run_scenario(
         "writes",
         &bed::Options::default(),
         vec![
@@ -42,7 +42,7 @@ fn site() -> Site {
 
 /// The data disk of kn-3 turns read-only, which health does not show, and a hold of kn-1 is asked for at once.
 async fn a_member_is_not_taken_out_of_service_while_another_misses_writes(bed: Arc<Bed>) -> TestResult {
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     let site = site();
     site.bring_up(&bed).await?;
     let members = site.members(&bed).await?;
@@ -54,10 +54,10 @@ async fn a_member_is_not_taken_out_of_service_while_another_misses_writes(bed: A
     bed.disks.read_only("kn-3", &data, true)?;
     load.write(40, OBJECT).await?;
     site.annotate(&bed, HOLD, Some("fast/kn-1")).await?;
-    site.wait_reason(&bed, OUT_OF_SERVICE, "WaitingForProof", STEP).await?;
-    assert_eq!(site.ask(&members[0], "GetClusterHealth").await?["status"], "healthy");
+    site.wait_reason(&bed, OUT_OF_SERVICE, "WaitingForProof", STEP_TIMEOUT).await?;
+    assert_eq!(site.admin_get(&members[0], "GetClusterHealth").await?["status"], "healthy");
     // Two RPC timeouts later Garage itself says what is missing.
-    site.wait_reason(&bed, REPLICATED, "BlockErrors", STEP).await?;
+    site.wait_reason(&bed, REPLICATED, "BlockErrors", STEP_TIMEOUT).await?;
     let runs = |members: &[Member]| members.iter().map(|member| member.uid.clone()).collect::<Vec<_>>();
     assert_eq!(runs(&site.members(&bed).await?), runs(&members), "a member went");
     assert_eq!(bed.disks.blocks("kn-3", &data)?.len(), 10);
@@ -78,17 +78,17 @@ async fn a_disk_is_not_safe_any_more_when_another_member_lacks_a_block(bed: Arc<
     let member = site.member(&bed, "kn-3").await?;
     Disks::remove_block(&bed.disks.blocks("kn-3", &data)?[0])?;
     bed.disks.read_only("kn-3", &data, true)?;
-    site.tell(&member, "LaunchRepairOperation?node=self", json!({"repairType": "blocks"})).await?;
-    let said = site.wait_reason(&bed, OUT_OF_SERVICE, "WaitingForCopies", STEP).await?;
+    site.admin_post(&member, "LaunchRepairOperation?node=self", json!({"repairType": "blocks"})).await?;
+    let reported = site.wait_reason(&bed, OUT_OF_SERVICE, "WaitingForCopies", STEP_TIMEOUT).await?;
     let id = site.identity(&bed, "kn-3").await?;
-    assert!(said["message"].as_str().unwrap_or_default().contains(&id[..16]), "{said}");
-    assert_eq!(said["status"], "False");
+    assert!(reported["message"].as_str().unwrap_or_default().contains(&id[..16]), "{reported}");
+    assert_eq!(reported["status"], "False");
 
     bed.disks.read_only("kn-3", &data, false)?;
     site.wait_reason(&bed, OUT_OF_SERVICE, "SafeToService", LONG).await?;
     assert_eq!(bed.disks.blocks("kn-3", &data)?.len(), 50);
     site.annotate(&bed, HOLD, None).await?;
-    site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP).await?;
+    site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP_TIMEOUT).await?;
     assert_ne!(condition(&site.get(&bed.client).await?.data, REPLICATED)["status"], "True");
     Ok(())
 }

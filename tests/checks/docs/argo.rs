@@ -34,7 +34,7 @@ fn the_health_check_accepts_only_the_proof_of_the_current_token_and_spec() {
             }
             output => output.unwrap(),
         };
-        let said = [output.stdout, output.stderr].concat();
-        assert_eq!(String::from_utf8_lossy(&said), health, "{object}");
+        let printed = [output.stdout, output.stderr].concat();
+        assert_eq!(String::from_utf8_lossy(&printed), health, "{object}");
     }
 }

@@ -147,9 +147,9 @@ fn the_book_builds_without_a_warning_and_its_links_lead_somewhere() {
         .env_remove("RUST_LOG")
         .output()
         .unwrap();
-    let said =
+    let printed =
         [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
-    assert!(output.status.success() && !said.contains("WARN") && !said.contains("ERROR"), "{said}");
+    assert!(output.status.success() && !printed.contains("WARN") && !printed.contains("ERROR"), "{printed}");
 
     let mut seen = 0;
     for page in pages().iter().filter(|page| !page.ends_with("SUMMARY.md")) {

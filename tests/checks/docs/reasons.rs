@@ -24,7 +24,7 @@ fn declared(conditions: &str) -> Vec<(&str, Vec<&str>)> {
 }
 
 /// A source without comments, without the tests at its end, and without lists of reasons.
-fn product(source: &str) -> String {
+fn production_code(source: &str) -> String {
     let end = regex(r"#\[cfg\(test\)\]\s*(#\[[^\n]*\s*)*mod \w+ \{")
         .find(source)
         .map_or(source.len(), |tests| tests.start());
@@ -33,12 +33,12 @@ fn product(source: &str) -> String {
 }
 
 /// Whether it names the reason for more than to compare with it.
-fn sets(product: &str, of: &str, reason: &str) -> bool {
+fn sets(production_code: &str, of: &str, reason: &str) -> bool {
     let renamed = regex(&format!(r"\b{of} as (\w+)"));
-    let names = renamed.captures_iter(product).map(|name| name[1].to_owned()).chain([of.to_owned()]);
+    let names = renamed.captures_iter(production_code).map(|name| name[1].to_owned()).chain([of.to_owned()]);
     let names = names.collect::<Vec<_>>().join("|");
-    regex(&format!(r"\b({names})::{reason}\b")).find_iter(product).any(|found| {
-        let (before, after) = (product[..found.start()].trim_end(), &product[found.end()..]);
+    regex(&format!(r"\b({names})::{reason}\b")).find_iter(production_code).any(|found| {
+        let (before, after) = (production_code[..found.start()].trim_end(), &production_code[found.end()..]);
         let line = &before[before.rfind('\n').unwrap_or(0)..];
         let is_compared = before.ends_with("==") || before.ends_with("!=") || line.contains("matches!(");
         // Between two alternatives there is a space, and before the last bar of a closure there is none.
@@ -50,7 +50,7 @@ fn sets(product: &str, of: &str, reason: &str) -> bool {
 }
 
 #[test]
-fn every_reason_is_set_by_the_product() {
+fn every_reason_is_set_by_the_operator() {
     let mut files = Files::new();
     read(&super::root(), "", &mut files);
     let sources: Vec<String> = files
@@ -58,7 +58,7 @@ fn every_reason_is_set_by_the_product() {
         .filter(|(path, _)| {
             path.starts_with("reconciler/src/") && !FOR_TESTS.iter().any(|part| path.contains(part))
         })
-        .map(|(_, text)| product(text))
+        .map(|(_, text)| production_code(text))
         .collect();
     let enums = declared(&files["crds/src/conditions.rs"]);
     assert!(enums.iter().map(|(_, reasons)| reasons.len()).sum::<usize>() > 80, "{enums:?}");
@@ -92,6 +92,6 @@ fn a_reason_that_is_only_compared_listed_or_tested_is_set_by_nothing() {
         ("no(Reason::GoneAway, why)", false),
         ("#[cfg(test)]\nmod tests {\n    no(Reason::Gone, why)\n}", false),
     ] {
-        assert_eq!(sets(&product(&format!("{used}{line}")), "PoolsReason", "Gone"), is_set, "{line}");
+        assert_eq!(sets(&production_code(&format!("{used}{line}")), "PoolsReason", "Gone"), is_set, "{line}");
     }
 }

@@ -108,7 +108,7 @@ fn missing(text: &str, files: &Files) -> Vec<String> {
 }
 
 /// What is a comment or prose in a line: where codes are cited.
-fn said<'l>(path: &str, line: &'l str) -> &'l str {
+fn prose<'l>(path: &str, line: &'l str) -> &'l str {
     let mark = match path.rsplit('.').next() {
         Some("md" | "txt") => return line,
         Some("rs" | "go") => "//",
@@ -156,8 +156,8 @@ fn problems(files: &Files) -> Vec<String> {
     for (path, text) in files {
         for (number, line) in text.lines().enumerate() {
             let mut wrong = |what: String| out.push(format!("{path}:{}: {what}", number + 1));
-            let said = said(path, line);
-            let mut rest = said;
+            let prose = prose(path, line);
+            let mut rest = prose;
             while let Some(cited) = code.captures(rest) {
                 let cited = cited.get(1).unwrap();
                 if !known.contains(cited.as_str()) {
@@ -165,11 +165,11 @@ fn problems(files: &Files) -> Vec<String> {
                 }
                 rest = &rest[cited.end()..];
             }
-            if let Some(cited) = elsewhere.find(said) {
+            if let Some(cited) = elsewhere.find(prose) {
                 wrong(format!("{:?} is of no document here", cited.as_str()));
             }
             // In sources also those in texts for people.
-            let named = if is_rust(path) { line } else { said };
+            let named = if is_rust(path) { line } else { prose };
             for name in document.find_iter(named).map(|name| name.as_str()) {
                 // What follows a scheme is somewhere else.
                 if !name.starts_with("//") && !is_there(path, name, files) {

@@ -49,7 +49,7 @@ pub async fn start(plan: &Plan, folder: &Path, netns: &Path) -> Result<Running, 
     let mut started = false;
     if let Some(pipe) = child.stdout.take() {
         let mut lines = BufReader::new(pipe).lines();
-        let told = async {
+        let read_startup = async {
             while let Ok(Some(line)) = lines.next_line().await {
                 if let Some(number) = line.strip_prefix("pid ") {
                     pid = number.parse().ok().map(Pid::from_raw);
@@ -60,7 +60,7 @@ pub async fn start(plan: &Plan, folder: &Path, netns: &Path) -> Result<Running, 
                 }
             }
         };
-        if tokio::time::timeout(START_LIMIT, told).await.is_err() {
+        if tokio::time::timeout(START_LIMIT, read_startup).await.is_err() {
             if let Some(pid) = pid {
                 send(pid, Signal::SIGKILL);
             }

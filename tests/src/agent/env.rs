@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reference_is_expanded_only_from_what_stands_before_it() {
+    fn a_reference_is_expanded_only_from_earlier_variables() {
         let env = built(
             json!({"name": "c", "env": [
                 {"name": "A", "value": "$(B)-$(PATH)"}, {"name": "B", "value": "$$(PATH) $(A) $ $(x"},

@@ -230,7 +230,7 @@ impl Agent {
     }
 
     /// From now on the agent does not notice that the Pod's container ends, and so reports nothing of it.
-    pub fn overlook_end(&self, namespace: &str, name: &str) -> Result<()> {
+    pub fn ignore_container_exit(&self, namespace: &str, name: &str) -> Result<()> {
         let gone = || Error::other(format!("no process of {namespace}/{name} runs on {}", self.node_name()));
         let pid = self.pid_of(namespace, name).ok_or_else(gone)?;
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).map_err(|_| gone())?;

@@ -412,7 +412,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_heartbeat_moves_the_heartbeat_time_alone() {
+    fn a_heartbeat_changes_only_the_heartbeat_time() {
         let at = |second| Timestamp::from_second(second).unwrap();
         let first = condition(&[], "Ready", "True", "r", "m", at(1));
         let second = condition(std::slice::from_ref(&first), "Ready", "True", "r", "m", at(9));

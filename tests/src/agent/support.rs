@@ -80,7 +80,7 @@ const SECURITY: &[&str] = &[
 
 /// What a Pod asks for that a bed has not: refusals, and notes of what is not applied.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Judgement {
+pub struct Validation {
     /// The Pod must not start; one sentence each.
     pub refused: Vec<String>,
     /// The Pod starts without this; one sentence each.
@@ -88,35 +88,35 @@ pub struct Judgement {
 }
 
 /// Judges a Pod's spec.
-pub fn judge(spec: &PodSpec) -> Judgement {
-    let mut judgement = Judgement::default();
+pub fn validate(spec: &PodSpec) -> Validation {
+    let mut validation = Validation::default();
     let Ok(value) = serde_json::to_value(spec) else {
-        judgement.refused.push("the spec cannot be read".to_owned());
-        return judgement;
+        validation.refused.push("the spec cannot be read".to_owned());
+        return validation;
     };
     for (key, value) in set_fields(&value) {
         match key.as_str() {
             known if POD.contains(&known) => {}
-            "dnsPolicy" | "dnsConfig" => note_once(&mut judgement, "a bed has no DNS"),
+            "dnsPolicy" | "dnsConfig" => note_once(&mut validation, "a bed has no DNS"),
             // Turned off is what every Pod here has.
             "hostNetwork" | "hostPID" | "hostIPC" | "shareProcessNamespace" | "setHostnameAsFQDN"
                 if value == &Value::Bool(false) => {}
             "hostUsers" if value == &Value::Bool(true) => {}
-            _ => judgement.refuse(&format!("spec.{key}")),
+            _ => validation.refuse(&format!("spec.{key}")),
         }
     }
-    security(&mut judgement, "spec.securityContext", &value["securityContext"]);
+    security(&mut validation, "spec.securityContext", &value["securityContext"]);
     for volume in list(&value["volumes"]) {
         let name = volume["name"].as_str().unwrap_or_default();
         for (key, _) in set_fields(volume) {
             if !VOLUMES.contains(&key.as_str()) {
-                judgement.refuse(&format!("volume {name}: {key}"));
+                validation.refuse(&format!("volume {name}: {key}"));
             }
         }
         for source in list(&volume["projected"]["sources"]) {
             for (key, _) in set_fields(source) {
                 if !PROJECTIONS.contains(&key.as_str()) {
-                    judgement.refuse(&format!("volume {name}: projected {key}"));
+                    validation.refuse(&format!("volume {name}: projected {key}"));
                 }
             }
         }
@@ -127,74 +127,74 @@ pub fn judge(spec: &PodSpec) -> Judgement {
         );
         for item in downward {
             if item.get("resourceFieldRef").is_some() {
-                judgement.refuse(&format!("volume {name}: resourceFieldRef"));
+                validation.refuse(&format!("volume {name}: resourceFieldRef"));
             }
         }
         let medium = volume["emptyDir"]["medium"].as_str().unwrap_or_default();
         if !matches!(medium, "" | "Memory") {
-            judgement.refuse(&format!("volume {name}: emptyDir medium {medium}"));
+            validation.refuse(&format!("volume {name}: emptyDir medium {medium}"));
         }
     }
     for (kind, is_init) in [("initContainers", true), ("containers", false)] {
         for container in list(&value[kind]) {
-            judge_container(&mut judgement, container, is_init);
+            validate_container(&mut validation, container, is_init);
         }
     }
-    judgement
+    validation
 }
 
-fn judge_container(judgement: &mut Judgement, container: &Value, is_init: bool) {
+fn validate_container(validation: &mut Validation, container: &Value, is_init: bool) {
     let name = container["name"].as_str().unwrap_or_default();
     for (key, value) in set_fields(container) {
         match key.as_str() {
             known if CONTAINER.contains(&known) => {}
             "resources" => {
-                note_once(judgement, "resources are counted by the scheduler and not enforced here");
+                note_once(validation, "resources are counted by the scheduler and not enforced here");
             }
             "stdin" | "stdinOnce" | "tty" if value == &Value::Bool(false) => {}
             "lifecycle" | "livenessProbe" | "readinessProbe" | "startupProbe" if !is_init => {}
-            _ => judgement.refuse(&format!("container {name}: {key}")),
+            _ => validation.refuse(&format!("container {name}: {key}")),
         }
     }
-    security(judgement, &format!("container {name}: securityContext"), &container["securityContext"]);
+    security(validation, &format!("container {name}: securityContext"), &container["securityContext"]);
     for mount in list(&container["volumeMounts"]) {
         for (key, value) in set_fields(mount) {
             let fine = MOUNT.contains(&key.as_str())
                 || (key == "mountPropagation" && value == "None")
                 || (key == "recursiveReadOnly" && value == "Disabled");
             if !fine {
-                judgement.refuse(&format!("container {name}: volumeMount {}: {key}", mount["name"]));
+                validation.refuse(&format!("container {name}: volumeMount {}: {key}", mount["name"]));
             }
         }
     }
     for port in list(&container["ports"]) {
         if port.get("hostPort").is_some_and(|port| port != 0) {
-            judgement.refuse(&format!("container {name}: hostPort"));
+            validation.refuse(&format!("container {name}: hostPort"));
         }
     }
     if container["lifecycle"].get("postStart").is_some() {
-        judgement.refuse(&format!("container {name}: lifecycle.postStart"));
+        validation.refuse(&format!("container {name}: lifecycle.postStart"));
     }
     let stop = &container["lifecycle"]["preStop"];
     if stop.get("tcpSocket").is_some() || container["lifecycle"].get("stopSignal").is_some() {
-        judgement.refuse(&format!("container {name}: this lifecycle"));
+        validation.refuse(&format!("container {name}: this lifecycle"));
     }
     for kind in ["livenessProbe", "readinessProbe", "startupProbe"] {
         let probe = &container[kind];
         if probe.is_object() && !HANDLERS[..3].iter().any(|handler| probe.get(*handler).is_some()) {
-            judgement.refuse(&format!("container {name}: {kind} of this kind"));
+            validation.refuse(&format!("container {name}: {kind} of this kind"));
         }
     }
     for var in list(&container["env"]) {
         for (key, _) in set_fields(&var["valueFrom"]) {
             if !["fieldRef", "secretKeyRef", "configMapKeyRef"].contains(&key.as_str()) {
-                judgement.refuse(&format!("container {name}: env {}: {key}", var["name"]));
+                validation.refuse(&format!("container {name}: env {}: {key}", var["name"]));
             }
         }
     }
 }
 
-fn security(judgement: &mut Judgement, at: &str, context: &Value) {
+fn security(validation: &mut Validation, at: &str, context: &Value) {
     for (key, value) in set_fields(context) {
         match key.as_str() {
             known if SECURITY.contains(&known) => {}
@@ -202,25 +202,25 @@ fn security(judgement: &mut Judgement, at: &str, context: &Value) {
             "procMount" if value == "Default" => {}
             "supplementalGroupsPolicy" if value == "Merge" => {}
             "seccompProfile" | "appArmorProfile" | "seLinuxOptions" => {
-                note_once(judgement, &format!("{key} is not applied in a bed"));
+                note_once(validation, &format!("{key} is not applied in a bed"));
             }
-            _ => judgement.refuse(&format!("{at}.{key}")),
+            _ => validation.refuse(&format!("{at}.{key}")),
         }
     }
     if !list(&context["capabilities"]["add"]).is_empty() {
-        note_once(judgement, "capabilities.add is not applied in a bed: what is not dropped is there");
+        note_once(validation, "capabilities.add is not applied in a bed: what is not dropped is there");
     }
 }
 
-impl Judgement {
+impl Validation {
     fn refuse(&mut self, what: &str) {
         self.refused.push(format!("{what} is not supported by the bed's node agent"));
     }
 }
 
-fn note_once(judgement: &mut Judgement, note: &str) {
-    if !judgement.notes.iter().any(|known| known == note) {
-        judgement.notes.push(note.to_owned());
+fn note_once(validation: &mut Validation, note: &str) {
+    if !validation.notes.iter().any(|known| known == note) {
+        validation.notes.push(note.to_owned());
     }
 }
 
@@ -247,13 +247,13 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn judged(spec: Value) -> Judgement {
-        judge(&serde_json::from_value(spec).unwrap())
+    fn validated(spec: Value) -> Validation {
+        validate(&serde_json::from_value(spec).unwrap())
     }
 
     #[test]
     fn what_an_ordinary_pod_has_is_handled() {
-        let judgement = judged(json!({
+        let validation = validated(json!({
             "nodeName": "a", "restartPolicy": "Always", "hostNetwork": false,
             "volumes": [{"name": "e", "emptyDir": {}}, {"name": "h", "hostPath": {"path": "/x"}},
                 {"name": "t", "projected": {"sources": [{"serviceAccountToken": {"path": "token"}}]}}],
@@ -261,7 +261,7 @@ mod tests {
                 "volumeMounts": [{"name": "e", "mountPath": "/e", "readOnly": true}],
                 "securityContext": {"runAsNonRoot": true, "capabilities": {"drop": ["ALL"]}}}],
         }));
-        assert_eq!(judgement, Judgement::default());
+        assert_eq!(validation, Validation::default());
     }
 
     #[rstest::rstest]
@@ -278,14 +278,14 @@ mod tests {
     #[case(json!({"containers": [{"name": "c", "env": [{"name": "E", "valueFrom":
         {"resourceFieldRef": {"resource": "limits.cpu"}}}]}]}), "container c: env \"E\": resourceFieldRef")]
     fn what_it_does_not_do_is_refused_by_name(#[case] spec: Value, #[case] what: &str) {
-        assert_eq!(judged(spec).refused, [format!("{what} is not supported by the bed's node agent")]);
+        assert_eq!(validated(spec).refused, [format!("{what} is not supported by the bed's node agent")]);
     }
 
     #[test]
     fn what_is_left_out_is_noted() {
-        let judgement = judged(json!({"containers": [{"name": "c",
+        let validation = validated(json!({"containers": [{"name": "c",
             "resources": {"requests": {"cpu": "1"}}, "securityContext": {"seccompProfile": {"type": "RuntimeDefault"}}}]}));
-        assert_eq!(judgement.refused, Vec::<String>::new());
-        assert_eq!(judgement.notes.len(), 2);
+        assert_eq!(validation.refused, Vec::<String>::new());
+        assert_eq!(validation.notes.len(), 2);
     }
 }

@@ -162,12 +162,12 @@ async fn persist(node: &Node, record: &PodRecord, desired: &watch::Receiver<Desi
 async fn live(node: Arc<Node>, record: Arc<PodRecord>, desired: watch::Receiver<Desired>, mut stop: Stop) {
     let pod = desired.borrow().pod.clone();
     let Some(spec) = pod.spec.clone() else { return };
-    let judgement = support::judge(&spec);
-    for note in &judgement.notes {
+    let validation = support::validate(&spec);
+    for note in &validation.notes {
         record.note(note);
     }
-    if !judgement.refused.is_empty() {
-        let message = judgement.refused.join("; ");
+    if !validation.refused.is_empty() {
+        let message = validation.refused.join("; ");
         tracing::error!(pod = pod.name_any(), message, "a pod is refused");
         record.update(|state| {
             for container in state.init.iter_mut().chain(&mut state.main) {
@@ -382,7 +382,7 @@ impl Runner {
                 self.event(false, "Started", &format!("Started container {}", self.container.name));
                 end.exit_code = self.follow(running, target, stop).await;
                 end.reason = Some(if end.exit_code == 0 { "Completed" } else { "Error" }.to_owned());
-                end.message = self.last_words(&plan);
+                end.message = self.termination_message(&plan);
             }
         }
         end.finished_at = Some(Time(whole_seconds(Timestamp::now())));
@@ -395,7 +395,7 @@ impl Runner {
         Some(end)
     }
 
-    fn last_words(&self, plan: &Plan) -> Option<String> {
+    fn termination_message(&self, plan: &Plan) -> Option<String> {
         let mut words = container::tail(&plan.termination_log.source, 4096);
         let from_log = self.container.termination_message_policy.as_deref() == Some("FallbackToLogsOnError");
         if words.is_empty() && from_log {

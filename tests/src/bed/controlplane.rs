@@ -199,7 +199,7 @@ impl ControlPlane {
     }
 
     /// One that takes the first answer.
-    pub async fn client_that_asks_once(&self) -> Result<kube::Client> {
+    pub async fn client_without_retries(&self) -> Result<kube::Client> {
         self.client_that_asks(false).await
     }
 

@@ -326,7 +326,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn block_files_are_told_by_their_hash() {
+    fn block_files_are_recognized_by_their_hash() {
         assert!(is_block(&"0f".repeat(32)));
         assert!(is_block(&format!("{}.zst", "0f".repeat(32))));
         assert!(!is_block(MARKER));

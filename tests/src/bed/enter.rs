@@ -38,7 +38,7 @@ pub fn is_inside() -> bool {
 }
 
 /// Words that run a command in the bed's namespaces from outside, as the same user: `nsenter` with its arguments.
-pub fn way_in() -> Result<Vec<String>> {
+pub fn nsenter_command() -> Result<Vec<String>> {
     let outside = std::env::var(OUTSIDE).map_err(|_| Error::other("this program is not inside a bed"))?;
     // That process is in all of them but the one of processes, without which `/proc` is empty for who enters.
     let processes = format!("--pid=/proc/{outside}/ns/pid_for_children");
@@ -80,8 +80,8 @@ fn outside() -> Result<Infallible> {
     fs::create_dir_all(&root).doing(|| format!("making {}", root.display()))?;
     let (uid, gid) = (Uid::current(), Gid::current());
     let bed = CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID;
-    let alone = if uid.is_root() { unshare(bed) } else { Err(Errno::EPERM) };
-    match alone {
+    let without_user_namespace = if uid.is_root() { unshare(bed) } else { Err(Errno::EPERM) };
+    match without_user_namespace {
         Ok(()) => {}
         // Root without the right to (in a container), or any other user.
         Err(Errno::EPERM) => {
@@ -95,7 +95,7 @@ fn outside() -> Result<Infallible> {
         Err(errno) => return Err(errno).doing(|| "making namespaces"),
     }
     // This process shares the bed's namespaces but its PID one: it is the bed's name to the outside.
-    let status = itself("init", &root)?
+    let status = reexec("init", &root)?
         .env(OUTSIDE, std::process::id().to_string())
         .status()
         .doing(|| "starting the bed")?;
@@ -128,7 +128,7 @@ fn init() -> Result<Infallible> {
         .doing(|| format!("mounting a tmpfs at {}", root.display()))?;
     let temporary = root.join("tmp");
     fs::create_dir(&temporary).doing(|| "making the bed's folder for temporary files")?;
-    let program = itself("inside", &root)?
+    let program = reexec("inside", &root)?
         .env("TMPDIR", &temporary)
         .spawn()
         .doing(|| "starting the program inside the bed")?;
@@ -146,7 +146,7 @@ fn init() -> Result<Infallible> {
     }
 }
 
-fn itself(stage: &str, root: &Path) -> Result<Command> {
+fn reexec(stage: &str, root: &Path) -> Result<Command> {
     let program = std::env::current_exe().doing(|| "finding this program")?;
     let mut command = Command::new(program);
     command.args(std::env::args_os().skip(1)).env(STAGE, stage).env(ROOT, root);

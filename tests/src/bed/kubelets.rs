@@ -34,10 +34,10 @@ const BOOT: Duration = Duration::from_secs(600);
 const SYSTEM_DISK: u64 = 8 << 30;
 
 /// Runs tests that need real kubelets, in order. Where the machine cannot run them, says why and reports them as ignored.
-pub fn run_story(name: &str, tests: Vec<Test>) -> ExitCode {
+pub fn run_scenario(name: &str, tests: Vec<Test>) -> ExitCode {
     let arguments = Arguments::from_args();
     if arguments.list || [SUPERVISED, suite::NO_BED].iter().any(|name| std::env::var_os(name).is_some()) {
-        return suite::run_story(name, &bed::Options::default(), tests);
+        return suite::run_scenario(name, &bed::Options::default(), tests);
     }
     let supervisor = script("run");
     let failure =

@@ -32,7 +32,7 @@ use crate::proxy::AdminProxy;
 use crate::site::{self, Member};
 
 /// The product's image in the bed.
-pub const PRODUCT_IMAGE: &str = "garage-holdfast:bed";
+pub const OPERATOR_IMAGE: &str = "garage-holdfast:bed";
 
 /// The variable that shortens the operator's waits.
 pub const SHORT_TIMES: &str = "HOLDFAST_UNSAFE_SHORT_WAITS";
@@ -235,14 +235,14 @@ fn images(options: &Options) -> Result<ImageTable> {
         let binary = assets::optimized_garage()?;
         images = images.with(&site::garage_image(assets::GARAGE), Image::garage(resolved(&binary)?));
     }
-    let mut image = Image::program(product_program(), "/garage-holdfast");
+    let mut image = Image::program(operator_program(), "/garage-holdfast");
     if !options.real_times {
         image.env.push((SHORT_TIMES.to_owned(), "true".to_owned()));
     }
     // What the chart's own test runs in: a shell, which every container of a bed has, and kubectl.
     let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
     let kubectl = Image::program(resolved(&kubectl)?, "/usr/local/bin/kubectl");
-    Ok(images.with(PRODUCT_IMAGE, image).with(KUBECTL_IMAGE, kubectl))
+    Ok(images.with(OPERATOR_IMAGE, image).with(KUBECTL_IMAGE, kubectl))
 }
 
 /// An asset may be a link to a binary that was there already.
@@ -260,11 +260,11 @@ fn pod_line(pod: &Pod) -> String {
         .into_iter()
         .map(|container| {
             let state = container.state.unwrap_or_default();
-            let said = state.waiting.map(|waiting| {
+            let output = state.waiting.map(|waiting| {
                 format!("{}: {}", waiting.reason.unwrap_or_default(), waiting.message.unwrap_or_default())
             });
             let ended = state.terminated.map(|ended| format!("ended with {}", ended.exit_code));
-            let state = said.or(ended).unwrap_or_else(|| "running".to_owned());
+            let state = output.or(ended).unwrap_or_else(|| "running".to_owned());
             format!(
                 "{} {state} ready={} restarts={}",
                 container.name, container.ready, container.restart_count
@@ -327,7 +327,7 @@ pub fn beside_the_program(name: &str) -> PathBuf {
 }
 
 /// The product that is tested. `make bench` has a release build measured: `HOLDFAST_PROGRAM`.
-pub fn product_program() -> PathBuf {
+pub fn operator_program() -> PathBuf {
     let asked = std::env::var_os("HOLDFAST_PROGRAM").map(PathBuf::from);
     asked.unwrap_or_else(|| tested_program("garage-holdfast"))
 }

@@ -13,7 +13,7 @@ use crate::times::waiting;
 
 /// How a command ended and what it said.
 #[derive(Debug)]
-pub struct Said {
+pub struct CommandOutput {
     /// Its exit code; absent: a signal ended it.
     pub code: Option<i32>,
     /// Standard output.
@@ -35,11 +35,15 @@ impl Bed {
 
     /// Runs kubectl with something on its standard input.
     pub async fn kubectl_with(&self, args: &[&str], input: Option<&str>) -> Result<String> {
-        Ok(self.kubectl_said(args, input).await?.0)
+        Ok(self.kubectl_with_warnings(args, input).await?.0)
     }
 
     /// Runs kubectl and returns what it printed and what it warned of.
-    pub async fn kubectl_said(&self, args: &[&str], input: Option<&str>) -> Result<(String, String)> {
+    pub async fn kubectl_with_warnings(
+        &self,
+        args: &[&str],
+        input: Option<&str>,
+    ) -> Result<(String, String)> {
         let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
         run(self.tool(&kubectl), "kubectl", args, input).await
     }
@@ -55,14 +59,14 @@ impl Bed {
     }
 
     /// Runs the product's own binary outside of any Pod, and returns what it printed.
-    pub async fn product(&self, args: &[&str]) -> Result<String> {
-        let product = tested_program("garage-holdfast");
-        Ok(run(self.tool(&product), "garage-holdfast", args, None).await?.0)
+    pub async fn run_operator(&self, args: &[&str]) -> Result<String> {
+        let operator = tested_program("garage-holdfast");
+        Ok(run(self.tool(&operator), "garage-holdfast", args, None).await?.0)
     }
 
     /// Runs the product's own binary outside of any Pod with a kubeconfig (absent: the administrator's) for a
     /// while, or until it ends. Returns its exit code, if it ended by itself, and all that it printed.
-    pub async fn product_for(
+    pub async fn run_operator_for(
         &self,
         args: &[&str],
         kubeconfig: Option<&Path>,
@@ -72,9 +76,9 @@ impl Bed {
         if let Some(kubeconfig) = kubeconfig {
             command.env("KUBECONFIG", kubeconfig);
         }
-        let said = self.root.join("product-for.log");
-        let log = std::fs::File::create(&said).doing(|| format!("creating {}", said.display()))?;
-        let same = log.try_clone().doing(|| format!("opening {}", said.display()))?;
+        let printed = self.root.join("product-for.log");
+        let log = std::fs::File::create(&printed).doing(|| format!("creating {}", printed.display()))?;
+        let same = log.try_clone().doing(|| format!("opening {}", printed.display()))?;
         let mut child = command
             .args(args)
             .stdin(Stdio::null())
@@ -90,21 +94,21 @@ impl Bed {
             child.kill().await.doing(|| "stopping garage-holdfast")?;
             None
         };
-        let text = std::fs::read_to_string(&said).doing(|| format!("reading {}", said.display()))?;
+        let text = std::fs::read_to_string(&printed).doing(|| format!("reading {}", printed.display()))?;
         Ok((code, text))
     }
 
     /// Runs `kubectl holdfast …`: kubectl finds the plugin on the PATH, beside the product. Its standard input is
     /// empty and nothing is a terminal. Never fails by its exit code, which is what it says.
-    pub async fn plugin(&self, args: &[&str]) -> Result<Said> {
+    pub async fn plugin(&self, args: &[&str]) -> Result<CommandOutput> {
         let output = self.plugin_command()?.args(args).stdin(Stdio::null()).kill_on_drop(true).output();
         let output = waiting(output).await.doing(|| "running kubectl holdfast")?;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        Ok(Said { code: output.status.code(), out: text(&output.stdout), err: text(&output.stderr) })
+        Ok(CommandOutput { code: output.status.code(), out: text(&output.stdout), err: text(&output.stderr) })
     }
 
     /// The same on a terminal of 120 columns: all that it drew, escape sequences included, and its exit code.
-    pub async fn plugin_on_a_terminal(&self, args: &str, answer: &str) -> Result<Said> {
+    pub async fn plugin_on_a_terminal(&self, args: &str, answer: &str) -> Result<CommandOutput> {
         let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
         let seen = self.root.join("terminal.txt");
         let mut command = Command::new("script");
@@ -131,7 +135,7 @@ impl Bed {
             let status = waiting(child.wait()).await.doing(|| "running kubectl holdfast on a terminal")?;
             drop(pipe);
             let text = std::fs::read(&seen).doing(|| format!("reading {}", seen.display()))?;
-            return Ok(Said {
+            return Ok(CommandOutput {
                 code: status.code(),
                 out: String::from_utf8_lossy(&text).into_owned(),
                 err: String::new(),
@@ -192,7 +196,7 @@ impl Bed {
 
 /// A shell script that runs kubectl (or with `--shell` a shell) against the bed from outside of it.
 pub fn wrapper(bed: &Bed) -> Result<String> {
-    let way_in = enter::way_in()?.join(" ");
+    let nsenter_command = enter::nsenter_command()?.join(" ");
     let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
     // kubectl finds the plugin there, and a shell the bed's own program.
     let plugin = tested_program("kubectl-holdfast");
@@ -201,7 +205,7 @@ pub fn wrapper(bed: &Bed) -> Result<String> {
         "#!/bin/sh\n\
          # kubectl in the bed that wrote this; it ends with the bed.\n\
          if [ \"$1\" = --shell ]; then set -- sh -c 'cd \"$0\" && exec sh' '{}'; else set -- '{}' \"$@\"; fi\n\
-         exec {way_in} env KUBECONFIG='{}' HOME='{}' PATH='{}':\"$PATH\" \"$@\"\n",
+         exec {nsenter_command} env KUBECONFIG='{}' HOME='{}' PATH='{}':\"$PATH\" \"$@\"\n",
         bed.root.display(),
         kubectl.display(),
         bed.control_plane.kubeconfig.display(),

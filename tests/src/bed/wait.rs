@@ -49,19 +49,19 @@ pub async fn until<K, T>(
     api: Api<K>,
     waited_for: &str,
     within: Duration,
-    judge: impl FnMut(&Seen<K>) -> Result<T, String>,
+    check: impl FnMut(&Seen<K>) -> Result<T, String>,
 ) -> Result<T>
 where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
 {
-    waiting(watched(api, waited_for, within, judge)).await
+    waiting(watched(api, waited_for, within, check)).await
 }
 
 async fn watched<K, T>(
     api: Api<K>,
     waited_for: &str,
     within: Duration,
-    mut judge: impl FnMut(&Seen<K>) -> Result<T, String>,
+    mut check: impl FnMut(&Seen<K>) -> Result<T, String>,
 ) -> Result<T>
 where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
@@ -104,7 +104,7 @@ where
                 seen.0.remove(&key(&object));
             }
         }
-        match judge(&seen) {
+        match check(&seen) {
             Ok(value) => return Ok(value),
             Err(sentence) => missing = sentence,
         }

@@ -127,11 +127,11 @@ fn ready(arguments: &Arguments) -> Result<()> {
     if matches!(arguments.command, What::Up { bare: true, .. }) {
         return Ok(());
     }
-    let product = bed::beside_the_program("garage-holdfast");
-    if product.exists() {
+    let operator = bed::beside_the_program("garage-holdfast");
+    if operator.exists() {
         return Ok(());
     }
-    Err(Error::other(format!("{} is missing: cargo build --workspace --bins", product.display())))
+    Err(Error::other(format!("{} is missing: cargo build --workspace --bins", operator.display())))
 }
 
 fn play(arguments: &Arguments, root: &Path) -> Result<()> {

@@ -40,7 +40,7 @@ pub async fn run(root: &Path, options: &Options) -> Result<()> {
     let bed_options = bed::Options { real_times: options.real_times, ..bed::Options::default() };
     let bed = Arc::new(Bed::start(root, &bed_options).await?);
     show.done(&format!("Kubernetes {} is ready", bed.control_plane.version()));
-    match story(&bed, options, &mut show).await {
+    match scenario(&bed, options, &mut show).await {
         Ok(()) => {}
         Err(error) => {
             let logs = bed::beside_the_program("bed-logs").join("demo");
@@ -58,7 +58,7 @@ pub async fn run(root: &Path, options: &Options) -> Result<()> {
     if options.keep { keep(&bed).await } else { Ok(()) }
 }
 
-async fn story(bed: &Bed, options: &Options, show: &mut Display) -> Result<()> {
+async fn scenario(bed: &Bed, options: &Options, show: &mut Display) -> Result<()> {
     let mut site = Site::new(&options.garage);
     if !options.real_times {
         // Garage checks a new block reference twice this time after it arrived; its default is 300 s.

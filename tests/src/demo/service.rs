@@ -65,7 +65,7 @@ pub async fn verify(bed: &Bed, site: &Site, show: &mut Display, token: &str, wit
 }
 
 /// How long a step of a hold or of a refill may take.
-const STEP: Duration = Duration::from_secs(300);
+const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Takes a machine out of service, swaps its disks and refills it under its new identity, under load.
 pub async fn service(bed: &Bed, site: &Site, show: &mut Display, load: &mut Load) -> Result<()> {
@@ -115,7 +115,7 @@ pub async fn service(bed: &Bed, site: &Site, show: &mut Display, load: &mut Load
 
 /// Waits for the reason of a condition, and shows what it says until then.
 async fn wait_for(bed: &Bed, site: &Site, show: &mut Display, kind: &str, reason: &str) -> Result<()> {
-    site.wait(bed, &format!("{kind}/{reason}"), STEP, |object| {
+    site.wait(bed, &format!("{kind}/{reason}"), STEP_TIMEOUT, |object| {
         let condition = condition(object, kind);
         show.progress(&sentence(condition));
         if condition["reason"] == reason { Ok(()) } else { Err(condition.to_string()) }

@@ -13,7 +13,7 @@ use kube::Api;
 use kube::api::ListParams;
 use tokio::time::{Instant, timeout};
 
-use super::judge::{Invariant, Judge};
+use super::invariants::{Invariant, Recorder};
 use super::world::SITE;
 use crate::error::{Doing as _, Error, Result};
 use crate::load::{Load, Store};
@@ -93,7 +93,7 @@ struct State {
 
 pub(super) struct Clients {
     slices: Api<EndpointSlice>,
-    judge: Arc<Judge>,
+    recorder: Arc<Recorder>,
     witness: Load,
     state: Mutex<State>,
 }
@@ -111,8 +111,8 @@ fn store(app: &str, credentials: &Credentials, endpoint: SocketAddr) -> Store {
 }
 
 impl Clients {
-    pub(super) fn new(slices: Api<EndpointSlice>, judge: Arc<Judge>, witness: Load) -> Self {
-        Self { slices, judge, witness, state: Mutex::default() }
+    pub(super) fn new(slices: Api<EndpointSlice>, recorder: Arc<Recorder>, witness: Load) -> Self {
+        Self { slices, recorder, witness, state: Mutex::default() }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -187,14 +187,14 @@ impl Clients {
             match round {
                 Ok(endpoint) => {
                     if !had_quorum {
-                        self.judge.note("# requests succeed again");
+                        self.recorder.note("# requests succeed again");
                     }
                     self.app_round(endpoint).await;
                 }
                 Err(error) if is_fault => self
-                    .judge
+                    .recorder
                     .fail(Invariant::Quorum, format!("every request has failed for {LASTING:?}: {error}")),
-                Err(error) if had_quorum => self.judge.note(&format!("# requests fail: {error}")),
+                Err(error) if had_quorum => self.recorder.note(&format!("# requests fail: {error}")),
                 Err(_) => {}
             }
             tokio::time::sleep(Duration::from_secs(2)).await;
@@ -232,7 +232,7 @@ impl Clients {
                 if !is_refused || app.expected != Expected::Working {
                     app.refused_since = None;
                 } else if app.refused_since.get_or_insert_with(Instant::now).elapsed() >= LASTING {
-                    self.judge.fail(
+                    self.recorder.fail(
                         Invariant::Credentials,
                         format!("{} has been locked out for {LASTING:?}: {answer:?}", app.name),
                     );

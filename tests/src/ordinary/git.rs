@@ -207,8 +207,8 @@ impl World {
         if let Some(line) = dry_run
             && let Err(refusal) = self.bed.shell(&line).await
         {
-            self.judge.note(line.as_str());
-            self.judge.note_refusal(&refusal);
+            self.recorder.note(line.as_str());
+            self.recorder.note_refusal(&refusal);
             return Ok(false);
         }
         if prunes_first {

@@ -7,7 +7,7 @@
 mod actions;
 mod clients;
 mod git;
-mod judge;
+mod invariants;
 mod plan;
 mod provisioner;
 mod recovery;
@@ -21,7 +21,7 @@ use futures::future::join_all;
 use tokio::sync::{Mutex, RwLock};
 use tokio::time::Instant;
 
-pub use judge::{Fault, Invariant};
+pub use invariants::{Fault, Invariant};
 pub use plan::Plan;
 use world::{Lane, World};
 
@@ -66,7 +66,7 @@ pub struct Player {
 impl Player {
     /// Installs the operator, and adds the Nodes for so many sites at once.
     pub async fn new(bed: Arc<Bed>, at_once: usize) -> Result<Self> {
-        bed.stand().await?;
+        bed.ensure_operator().await?;
         let operator = Arc::new(RwLock::new(()));
         let mut lanes = Vec::new();
         for name in ('a'..='z').take(at_once.max(1)) {
@@ -111,9 +111,9 @@ impl Player {
             let begun = Instant::now();
             let mut world = World::new(self.bed.clone(), lane.clone(), &plan)?;
             let played = play(&mut world, &plan).await;
-            let fault = world.judge.fault().or_else(|| played.err().map(Fault::of_the_test));
+            let fault = world.recorder.fault().or_else(|| played.err().map(Fault::of_the_test));
             world.keep_evidence(&bed::beside_the_program("bed-logs").join("ordinary")).await?;
-            let outcome = Outcome { plan, fault, script: world.judge.script(), took: begun.elapsed() };
+            let outcome = Outcome { plan, fault, script: world.recorder.script(), took: begun.elapsed() };
             println!("{outcome}");
             outcomes.push(outcome);
             world.clear().await?;
@@ -138,12 +138,12 @@ async fn play(world: &mut World, plan: &Plan) -> Result<()> {
     let taken = take_steps(world, plan).await;
     world.restore_operator().await?;
     taken?;
-    if world.judge.fault().is_none() {
+    if world.recorder.fault().is_none() {
         recovery::recover(world).await?;
     }
-    if world.judge.fault().is_none() {
+    if world.recorder.fault().is_none() {
         let _turn = world.lane.operator.clone().read_owned().await;
-        judge::at_the_end(world).await?;
+        invariants::at_the_end(world).await?;
     }
     Ok(())
 }
@@ -152,12 +152,12 @@ async fn play(world: &mut World, plan: &Plan) -> Result<()> {
 async fn take_steps(world: &mut World, plan: &Plan) -> Result<()> {
     let (operator, mut steps_without_operator) = (world.lane.operator.clone(), 0);
     for step in &plan.steps {
-        if world.judge.fault().is_some() {
+        if world.recorder.fault().is_some() {
             break;
         }
-        let is_alone = world.is_operator_down() || step.disturbs_the_operator();
-        let _turn = if is_alone { None } else { Some(operator.read().await) };
-        world.judge.note(&format!("\n# {step}"));
+        let is_exclusive = world.is_operator_down() || step.disturbs_the_operator();
+        let _turn = if is_exclusive { None } else { Some(operator.read().await) };
+        world.recorder.note(&format!("\n# {step}"));
         world.notice_removal().await?;
         let mut pick = step.pick;
         let pause = *pick.of(&[0, 5, 20]);

@@ -94,18 +94,18 @@ impl Pick {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Step {
+pub(super) struct PlannedAction {
     pub(super) action: &'static Action,
     pub(super) pick: Pick,
 }
 
-impl Step {
+impl PlannedAction {
     pub(super) fn disturbs_the_operator(&self) -> bool {
         Topic::Operator.actions().iter().any(|one| one.name == self.action.name)
     }
 }
 
-impl fmt::Display for Step {
+impl fmt::Display for PlannedAction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.action.name, self.pick.0)
     }
@@ -117,7 +117,7 @@ pub struct Plan {
     /// The seed that it was generated from.
     pub seed: Option<u64>,
     pub(super) shape: Shape,
-    pub(super) steps: Vec<Step>,
+    pub(super) steps: Vec<PlannedAction>,
 }
 
 impl Plan {
@@ -139,7 +139,7 @@ impl Plan {
         let steps = drawn.into_iter().filter_map(|topic| {
             let possible: Vec<&Action> =
                 topic.actions().iter().filter(|action| (action.fits)(&shape)).collect();
-            Some(Step { action: possible.choose(&mut rng)?, pick: Pick(rng.random_range(0..1000)) })
+            Some(PlannedAction { action: possible.choose(&mut rng)?, pick: Pick(rng.random_range(0..1000)) })
         });
         Self { seed: Some(seed), steps: steps.collect(), shape }
     }
@@ -204,7 +204,7 @@ impl FromStr for Plan {
                 .ok_or_else(|| Error::other(format!("{name:?} is not an action for this kind of site")))?;
             let pick =
                 pick.parse().map_err(|_| Error::other(format!("{word:?} needs a number after the colon")))?;
-            Ok(Step { action, pick: Pick(pick) })
+            Ok(PlannedAction { action, pick: Pick(pick) })
         });
         Ok(Self { seed: None, steps: steps.collect::<Result<_>>()?, shape })
     }

@@ -9,7 +9,7 @@ use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 
-use super::judge::{Invariant, Judge};
+use super::invariants::{Invariant, Recorder};
 use crate::bed::Bed;
 use crate::error::{Doing as _, Error, Result};
 
@@ -38,7 +38,7 @@ struct Volumes {
 /// Serves the StorageClass that is named after a namespace.
 pub(super) struct Provisioner {
     bed: Arc<Bed>,
-    judge: Arc<Judge>,
+    recorder: Arc<Recorder>,
     namespace: String,
     names_paths: bool,
     volumes: Mutex<Volumes>,
@@ -49,8 +49,8 @@ fn gibibytes(quantity: &Value) -> Option<u64> {
 }
 
 impl Provisioner {
-    pub(super) fn new(bed: Arc<Bed>, judge: Arc<Judge>, namespace: &str, names_paths: bool) -> Self {
-        Self { bed, judge, namespace: namespace.to_owned(), names_paths, volumes: Mutex::default() }
+    pub(super) fn new(bed: Arc<Bed>, recorder: Arc<Recorder>, namespace: &str, names_paths: bool) -> Self {
+        Self { bed, recorder, namespace: namespace.to_owned(), names_paths, volumes: Mutex::default() }
     }
 
     pub(super) fn class(&self) -> Value {
@@ -82,14 +82,14 @@ impl Provisioner {
     pub(super) async fn serve(self: Arc<Self>) {
         loop {
             // A conflict or a deleted object ends a pass, and the next one sees the new state.
-            if let Err(error) = self.pass().await {
-                self.judge.note(&format!("# the provisioner retries: {error}"));
+            if let Err(error) = self.reconcile().await {
+                self.recorder.note(&format!("# the provisioner retries: {error}"));
             }
             tokio::time::sleep(Duration::from_secs(2)).await;
         }
     }
 
-    async fn pass(&self) -> Result<()> {
+    async fn reconcile(&self) -> Result<()> {
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(self.bed.client.clone(), &self.namespace);
         for claim in claims.list(&ListParams::default()).await.doing(|| "listing claims")? {
             self.serve_claim(&claims, &json!(claim)).await?;
@@ -165,12 +165,12 @@ impl Provisioner {
     fn erase(&self, name: &str, objects: &[PersistentVolume]) -> Result<()> {
         let mut volumes = self.lock();
         let Some(volume) = volumes.all.remove(name) else { return Ok(()) };
-        self.judge.note(&format!("# the provisioner erases {name}, the volume of {}", volume.claim));
+        self.recorder.note(&format!("# the provisioner erases {name}, the volume of {}", volume.claim));
         // The scheduler can ask for a volume just before the claim binds to a reserved one. Such a spare was never used.
         let directory = self.bed.disks.path(&volume.node, &volume.path);
         let is_used = std::fs::read_dir(directory).doing(|| format!("reading {name}"))?.next().is_some();
         if is_used && !volumes.given_up.contains(name) {
-            self.judge.fail(
+            self.recorder.fail(
                 Invariant::Data,
                 format!("the volume of claim {} was erased, and nobody asked for that", volume.claim),
             );
@@ -183,7 +183,7 @@ impl Provisioner {
         if let Some(used) =
             objects.iter().find(shares_the_path).filter(|used| !volumes.given_up.contains(&used.name_any()))
         {
-            self.judge.fail(
+            self.recorder.fail(
                 Invariant::Safe,
                 format!(
                     "{name} could be deleted, but {} is bound and has the same directory",

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::actions::{operations, volumes};
 use super::git::namespace_of;
-use super::judge::Invariant;
+use super::invariants::Invariant;
 use super::world::{MINUTE, SITE, World, is_removing};
 use crate::error::{Error, Result};
 use crate::times::sleep;
@@ -68,28 +68,29 @@ fn printed_commands(text: &str) -> Vec<String> {
 
 /// Only a member that the plan has damaged may be given new disks or a new identity.
 fn remedies(text: &str, damaged: Option<&str>, leaving: Option<&str>) -> Vec<Remedy> {
-    let says = |words: &[&str]| words.iter().any(|words| text.contains(words));
+    let mentions = |words: &[&str]| words.iter().any(|words| text.contains(words));
     let mut all: Vec<Remedy> = printed_commands(text).into_iter().map(Remedy::Run).collect();
     all.extend(
         leaving
-            .filter(|_| says(&["MemberRemoved Refused"]))
+            .filter(|_| mentions(&["MemberRemoved Refused"]))
             .map(|member| Remedy::Withdraw(member.to_owned())),
     );
     // The manual allows that only after a proof has synced the metadata.
-    let is_synced = says(&["proof    Settling", "proof    ScanningBlocks"]);
-    all.extend((is_synced && says(&["FullyReplicated BlockErrors"])).then_some(Remedy::CleanUpUploads));
+    let is_synced = mentions(&["proof    Settling", "proof    ScanningBlocks"]);
+    all.extend((is_synced && mentions(&["FullyReplicated BlockErrors"])).then_some(Remedy::CleanUpUploads));
     let Some(member) = damaged.filter(|member| text.contains(member)).map(str::to_owned) else { return all };
     if leaving == Some(&member)
-        && says(&["MemberRemoved MemberDown", "MemberRemoved Stalled"])
-        && says(&["--lost"])
+        && mentions(&["MemberRemoved MemberDown", "MemberRemoved Stalled"])
+        && mentions(&["--lost"])
     {
         all.push(Remedy::GiveUp(member));
-    } else if says(&[&format!("do not restart {member}: its claim")]) {
+    } else if mentions(&[&format!("do not restart {member}: its claim")]) {
         all.push(Remedy::Rescue(member));
-    } else if says(&["holdfast replace ", "node-local-replace-identity="]) && !says(&["WaitingForNewProcess"])
+    } else if mentions(&["holdfast replace ", "node-local-replace-identity="])
+        && !mentions(&["WaitingForNewProcess"])
     {
         all.push(Remedy::Replace(member));
-    } else if says(&["--unverified", "replace its claims", "new claims", "marker file", "exit code"]) {
+    } else if mentions(&["--unverified", "replace its claims", "new claims", "marker file", "exit code"]) {
         all.push(Remedy::NewDisks(member));
     }
     all
@@ -121,7 +122,7 @@ async fn report(world: &World) -> Result<Report> {
     }
     let status = world.bed.plugin(&["status", "-n", &world.site.namespace, SITE]).await?;
     report.text += &(status.out + &status.err);
-    world.judge.note_output(&report.text);
+    world.recorder.note_output(&report.text);
     Ok(report)
 }
 
@@ -130,7 +131,7 @@ fn text_of(value: &Value) -> &str {
 }
 
 async fn apply(world: &mut World, remedy: &Remedy) -> Result<()> {
-    world.judge.note(&format!("# following the message: {remedy:?}"));
+    world.recorder.note(&format!("# following the message: {remedy:?}"));
     match remedy {
         Remedy::Run(line) => world.run(line).await.map(drop),
         Remedy::Rescue(member) => volumes::rescue(world, member).await,
@@ -151,10 +152,14 @@ async fn clean_up_uploads(world: &World) -> Result<()> {
     let members = world.site.members(&world.bed).await?;
     let member = members.first().ok_or_else(|| Error::other("no member runs"))?;
     let site = world.site_as_known_to(member).await?;
-    let bucket = site.ask(member, "GetBucketInfo?globalAlias=witness").await?;
-    site.tell(member, "CleanupIncompleteUploads", json!({"bucketId": bucket["id"], "olderThanSecs": 40}))
-        .await?;
-    site.tell(member, "RetryBlockResync?node=*", json!({"all": true})).await.map(drop)
+    let bucket = site.admin_get(member, "GetBucketInfo?globalAlias=witness").await?;
+    site.admin_post(
+        member,
+        "CleanupIncompleteUploads",
+        json!({"bucketId": bucket["id"], "olderThanSecs": 40}),
+    )
+    .await?;
+    site.admin_post(member, "RetryBlockResync?node=*", json!({"all": true})).await.map(drop)
 }
 
 /// Releases a hold, runs the commands that undo a step, and keeps those that fail for the next round.
@@ -207,12 +212,12 @@ async fn delete_kept_volumes(world: &World) -> Result<()> {
 }
 
 pub(super) async fn recover(world: &mut World) -> Result<()> {
-    world.judge.note("\n# The mistakes are undone.");
+    world.recorder.note("\n# The mistakes are undone.");
     world.restore_nodes().await?;
     let (mut is_reverted, mut is_requested) = (false, false);
     let (mut due, mut reasons) = (BTreeMap::<Remedy, Instant>::new(), String::new());
     let (mut stuck_at, mut deadline) = (Instant::now() + STUCK, Instant::now() + AT_MOST);
-    while world.judge.fault().is_none() {
+    while world.recorder.fault().is_none() {
         // No time counts while another plan has the operator.
         let (operator, waiting) = (world.lane.operator.clone(), Instant::now());
         let _turn = operator.read().await;
@@ -231,7 +236,7 @@ pub(super) async fn recover(world: &mut World) -> Result<()> {
             && prove(world, &mut is_requested).await?
             && !world.lacks_an_object().await
         {
-            world.judge.note("# the site is proven");
+            world.recorder.note("# the site is proven");
             world.notice_removal().await?;
             return delete_kept_volumes(world).await;
         }
@@ -241,7 +246,7 @@ pub(super) async fn recover(world: &mut World) -> Result<()> {
             } else {
                 "the revert is refused"
             };
-            world.judge.fail(Invariant::Recovery, format!("{what}:\n{}", report.text));
+            world.recorder.fail(Invariant::Recovery, format!("{what}:\n{}", report.text));
         }
         let advised = remedies(
             &report.text,

@@ -15,13 +15,13 @@ use tokio::time::Instant;
 
 use super::clients::{Clients, Credentials, NOTICED_WITHIN};
 use super::git::{CLUSTER, Intent, Manifests, NODE, namespace_of};
-use super::judge::Judge;
+use super::invariants::Recorder;
 use super::plan::{Pick, Plan, Shape, Trait};
 use super::provisioner::Provisioner;
 use crate::bed::{self, Bed, assets};
 use crate::error::{Doing as _, Error, Result};
 use crate::load::Load;
-use crate::product::NAMESPACE;
+use crate::operator::NAMESPACE;
 use crate::site::{Member, Pool, Site, condition};
 use crate::times::sleep;
 
@@ -55,7 +55,7 @@ pub(super) struct World {
     pub(super) lane: Lane,
     pub(super) shape: Shape,
     pub(super) site: Site,
-    pub(super) judge: Arc<Judge>,
+    pub(super) recorder: Arc<Recorder>,
     pub(super) provisioner: Arc<Provisioner>,
     clients: Option<Arc<Clients>>,
     tasks: JoinSet<()>,
@@ -98,9 +98,9 @@ impl World {
         site.token = format!("first-admin-token-of-run-{run}");
         let count = if shape.has(Trait::Four) { 4 } else { 3 };
         let members: Vec<String> = (0..count).map(|index| member_name(&shape, &lane, index)).collect();
-        let (judge, manifests) = (Arc::new(Judge::new()), Manifests::new(&site, &shape, &members));
+        let (recorder, manifests) = (Arc::new(Recorder::new()), Manifests::new(&site, &shape, &members));
         let provisioner =
-            Provisioner::new(bed.clone(), judge.clone(), &site.namespace, shape.has(Trait::NamedPaths));
+            Provisioner::new(bed.clone(), recorder.clone(), &site.namespace, shape.has(Trait::NamedPaths));
         std::fs::create_dir_all(bed.root.join(&site.namespace)).doing(|| "making the working directory")?;
         Ok(Self {
             tokens: vec![site.token.clone()],
@@ -122,7 +122,7 @@ impl World {
             lane,
             shape,
             site,
-            judge,
+            recorder,
             members,
         })
     }
@@ -152,7 +152,7 @@ impl World {
         self.first_roles = self.retry(SET_UP_WITHIN, || self.healthy_roles()).await?;
         let store = self.site.store(&self.site.members(&self.bed).await?, "witness").await?;
         let slices = Api::namespaced(self.bed.client.clone(), &self.site.namespace);
-        let clients = Arc::new(Clients::new(slices, self.judge.clone(), Load::new(Arc::new(store))));
+        let clients = Arc::new(Clients::new(slices, self.recorder.clone(), Load::new(Arc::new(store))));
         clients.prepare().await?;
         for app in ["photos", "orders"] {
             self.retry(SET_UP_WITHIN, || async { clients.add_app(app, &self.credentials(app).await?).await })
@@ -182,7 +182,7 @@ impl World {
         match self.must(line).await {
             Ok(output) => Ok(Some(output)),
             Err(refusal @ Error::Command { .. }) => {
-                self.judge.note_refusal(&refusal);
+                self.recorder.note_refusal(&refusal);
                 Ok(None)
             }
             Err(error) => Err(error),
@@ -191,12 +191,12 @@ impl World {
 
     /// Runs a line without which the test cannot go on.
     pub(super) async fn must(&self, line: &str) -> Result<String> {
-        self.judge.note(line);
+        self.recorder.note(line);
         let output = self
             .bed
             .shell(&format!("cd '{}'\n{line}", self.bed.root.join(&self.site.namespace).display()))
             .await?;
-        self.judge.note_output(&output);
+        self.recorder.note_output(&output);
         Ok(output)
     }
 
@@ -233,7 +233,7 @@ impl World {
 
     pub(super) async fn pause(&self, seconds: u64) {
         if seconds > 0 {
-            self.judge.note(&format!("sleep {seconds}"));
+            self.recorder.note(&format!("sleep {seconds}"));
             sleep(Duration::from_secs(seconds)).await;
         }
     }
@@ -247,7 +247,7 @@ impl World {
         let deadline = Instant::now() + within;
         loop {
             match attempt().await {
-                Err(_) if Instant::now() < deadline && self.judge.fault().is_none() => {
+                Err(_) if Instant::now() < deadline && self.recorder.fault().is_none() => {
                     sleep(Duration::from_secs(3)).await;
                 }
                 result => return result,
@@ -267,7 +267,7 @@ impl World {
     pub(super) fn may_damage(&mut self, member: &str) -> bool {
         let is_allowed = self.damaged.get_or_insert_with(|| member.to_owned()) == member;
         if !is_allowed {
-            self.judge.note("# skipped: another member is damaged already");
+            self.recorder.note("# skipped: another member is damaged already");
         }
         is_allowed
     }
@@ -347,7 +347,7 @@ impl World {
         if !is_removing(removal)
             && removal["removed"].as_array().into_iter().flatten().any(|one| one["nodeId"] == *identity)
         {
-            self.judge.note(&format!("# {member} is removed"));
+            self.recorder.note(&format!("# {member} is removed"));
             self.members.retain(|other| *other != member);
             self.removed.insert(identity);
             self.commit(Intent::Meant, |git| git.remove(NODE, &member)).await?;
@@ -413,7 +413,7 @@ impl World {
     pub(super) async fn power(&self, node: &str, is_on: bool) -> Result<()> {
         let agent = self.bed.agent(node)?;
         if agent.is_online() != is_on {
-            self.judge.note(&format!("# switch {node} {}", if is_on { "on" } else { "off" }));
+            self.recorder.note(&format!("# switch {node} {}", if is_on { "on" } else { "off" }));
             if is_on { agent.power_on() } else { agent.power_off().await }
         }
         Ok(())
@@ -440,7 +440,7 @@ impl World {
     pub(super) async fn healthy_roles(&self) -> Result<BTreeSet<String>> {
         let members = self.site.members(&self.bed).await?;
         for member in &members {
-            let health = self.site_as_known_to(member).await?.ask(member, "GetClusterHealth").await?;
+            let health = self.site_as_known_to(member).await?.admin_get(member, "GetClusterHealth").await?;
             if health["status"] != "healthy" || health["storageNodes"] != members.len() {
                 return Err(Error::other(format!(
                     "{} Pods run, and {} says {health}",
@@ -457,7 +457,7 @@ impl World {
     pub(super) async fn site_as_known_to(&self, member: &Member) -> Result<Site> {
         for token in self.tokens.iter().rev() {
             let site = Site { token: token.clone(), ..self.site.clone() };
-            if site.ask(member, "GetClusterHealth").await.is_ok() {
+            if site.admin_get(member, "GetClusterHealth").await.is_ok() {
                 return Ok(site);
             }
         }
@@ -483,7 +483,7 @@ impl World {
     pub(super) async fn install_operator(&mut self, set: &[&str]) -> Result<()> {
         self.begin_outage().await;
         let values: String = set.iter().flat_map(|value| [" --set ", value]).collect();
-        self.judge.note(&format!("helm upgrade --install {NAMESPACE} charts/{NAMESPACE} -n {NAMESPACE} --force-conflicts --wait{values}"));
+        self.recorder.note(&format!("helm upgrade --install {NAMESPACE} charts/{NAMESPACE} -n {NAMESPACE} --force-conflicts --wait{values}"));
         self.bed.reinstall(set).await?;
         self.outage = None;
         self.noticed_within(MINUTE);
@@ -515,8 +515,8 @@ impl World {
         for (name, log) in self.logs(&[NAMESPACE, namespace]) {
             write(&name.replace('/', "_"), &std::fs::read(log).unwrap_or_default())?;
         }
-        self.judge.note(&format!("# the objects and logs are in {}", to.display()));
-        write("script.sh", self.judge.script().as_bytes())
+        self.recorder.note(&format!("# the objects and logs are in {}", to.display()));
+        write("script.sh", self.recorder.script().as_bytes())
     }
 
     /// Removes the site, and leaves the Nodes as they were before it.

@@ -55,7 +55,7 @@ pub async fn an_import_shows_no_confidential_entry(bed: Arc<Bed>) -> TestResult 
 
     // Whoever may change the Secret can allow it.
     world.create(&[object(KEY, "reads-user", entries("database", "username", "password"))]).await?;
-    let failed = world.says(KEY, "reads-user", "may be confidential").await?;
+    let failed = world.wait_message(KEY, "reads-user", "may be confidential").await?;
     world.delete(KEY, "reads-password").await?;
     world.gone(KEY, "reads-password").await?;
     world
@@ -64,7 +64,10 @@ pub async fn an_import_shows_no_confidential_entry(bed: Arc<Bed>) -> TestResult 
         .await?;
     world.poke(KEY, "reads-user").await?;
     let is_old = world.site.image.contains("2.0.");
-    world.says(KEY, "reads-user", if is_old { "rejects the format" } else { "Key is ready" }).await.map(drop)
+    world
+        .wait_message(KEY, "reads-user", if is_old { "rejects the format" } else { "Key is ready" })
+        .await
+        .map(drop)
 }
 
 pub async fn a_value_that_was_shown_as_an_id_is_removed_and_its_key_keeps_working(
@@ -99,13 +102,13 @@ pub async fn a_value_that_was_shown_as_an_id_is_removed_and_its_key_keeps_workin
         world.create(&[copy]).await?;
     }
     world
-        .tell(
+        .admin_post(
             "ImportKey",
             json!({"accessKeyId": TOKEN, "secretAccessKey": "a-value-beside-the-token", "name": "old"}),
         )
         .await?;
     world
-        .tell(
+        .admin_post(
             "AllowBucketKey",
             json!({"bucketId": bucket, "accessKeyId": TOKEN, "permissions": {"read": true, "write": true}}),
         )
@@ -163,7 +166,7 @@ pub async fn a_label_does_not_defeat_the_withdrawal_of_a_grant(bed: Arc<Bed>) ->
     world.patch(KEY, "visitor/labelled", json!({"metadata": {"labels": {COSI: "true"}}})).await?;
     world.delete(GRANT, "exhibit").await?;
     refused(&store).await?;
-    let id = text(&world.says(KEY, "visitor/labelled", "B3").await?, "accessKeyId").to_owned();
+    let id = text(&world.wait_message(KEY, "visitor/labelled", "B3").await?, "accessKeyId").to_owned();
     world.delete(KEY, "visitor/labelled").await?;
     world.gone(KEY, "visitor/labelled").await?;
     world.key_deleted(&id).await
@@ -180,7 +183,7 @@ pub async fn nothing_in_the_losing_namespace_prevents_a_revocation(bed: Arc<Bed>
             json!([{"kind": "GarageCluster", "bucketScope": "Cluster"}, {"kind": BUCKET, "name": "gallery"}]),
         )])
         .await?;
-    world.tell("CreateBucket", json!({"globalAlias": "unmanaged"})).await?;
+    world.admin_post("CreateBucket", json!({"globalAlias": "unmanaged"})).await?;
     let by_alias = json!({"bucketPermissions": [{"globalAlias": "unmanaged", "read": true, "write": true}]});
     let specs = [
         shared.clone(),
@@ -230,14 +233,14 @@ pub async fn an_import_does_not_revive_a_key_with_access_to_other_buckets(bed: A
     world.tenant("borrower").await?;
     world.settle(&[object(BUCKET, "lent-out", json!({}))]).await?;
     let ((id, key), bucket) = (credentials("lent"), world.get(BUCKET, "lent-out").await?);
-    world.tell("ImportKey", json!({"accessKeyId": id, "secretAccessKey": key})).await?;
+    world.admin_post("ImportKey", json!({"accessKeyId": id, "secretAccessKey": key})).await?;
     world
-        .tell(
+        .admin_post(
             "AllowBucketKey",
             json!({"bucketId": text(&bucket, "bucketId"), "accessKeyId": id, "permissions": {"read": true}}),
         )
         .await?;
-    world.tell(&format!("UpdateKey?id={id}"), json!({"expiration": "2020-01-01T00:00:00Z"})).await?;
+    world.admin_post(&format!("UpdateKey?id={id}"), json!({"expiration": "2020-01-01T00:00:00Z"})).await?;
     let mut import = object(KEY, "borrower/lent", with(importing("login"), &json!({"neverExpires": true})));
     // With this annotation, the object claims to have created the key.
     import["metadata"]["annotations"] = json!({"garage.rajsingh.info/resolved-import-access-key-id": id});

@@ -65,5 +65,5 @@ fn main() -> ExitCode {
         test!(a_key_that_is_renamed_while_the_operator_is_down_is_not_destroyed),
         test!(admission_does_not_list_many_buckets_again_for_each_object),
     ];
-    suite::run_side_by_side("access", &bed::Options::default(), 3, tests)
+    suite::run_parallel("access", &bed::Options::default(), 3, tests)
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use holdfast_tests::bed::Bed;
 use holdfast_tests::load::content;
-use holdfast_tests::product::NAMESPACE;
+use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::site::condition;
 use holdfast_tests::suite::TestResult;
 use serde_json::json;
@@ -132,7 +132,7 @@ pub async fn a_mistyped_or_reverted_rename_destroys_no_key(bed: Arc<Bed>) -> Tes
 }
 
 pub async fn a_key_that_is_renamed_while_the_operator_is_down_is_not_destroyed(bed: Arc<Bed>) -> TestResult {
-    let world = Shared::alone(bed.clone()).await?;
+    let world = Shared::exclusive(bed.clone()).await?;
     world.settle(&[object(BUCKET, "outage", json!({})), object(KEY, "outage", writer_of("outage"))]).await?;
     let store = world.client_of("outage", "outage").await?;
     accepted(&store).await?;
@@ -252,7 +252,7 @@ pub async fn without_consent_nothing_moves_and_nothing_is_destroyed(bed: Arc<Bed
     let advice = condition(&blocked, "DeletionBlocked")["message"].as_str().unwrap();
     assert!(advice.contains(text(&blocked, "bucketId")) && !advice.contains("empty it"), "{advice}");
     for (kind, name) in [(BUCKET, "theirs/diary"), (KEY, "theirs/pen")] {
-        let waiting = world.says(kind, name, "handOver: true").await?;
+        let waiting = world.wait_message(kind, name, "handOver: true").await?;
         assert!(
             waiting["status"]["bucketId"].is_null() && waiting["status"]["accessKeyId"].is_null(),
             "{waiting}"
@@ -290,14 +290,14 @@ pub async fn a_retained_bucket_and_key_are_taken_up_again_by_their_namespace(bed
     let command = message.split_once("run: ").ok_or(message)?.1;
     world.bed.shell(command).await?;
     world.gone(BUCKET, "shop/orders").await?;
-    world.says(KEY, "shop/orders", "does not exist").await?;
+    world.wait_message(KEY, "shop/orders", "does not exist").await?;
     world.patch(KEY, "shop/orders", json!({"spec": {"deletionPolicy": "Retain"}})).await?;
     world.delete(KEY, "shop/orders").await?;
     world.gone(KEY, "shop/orders").await?;
     assert!(world.secret("shop/orders").await?.metadata.owner_references.is_none());
 
     world.create(&[object(BUCKET, "rival/orders", json!({}))]).await?;
-    world.says(BUCKET, "rival/orders", "another bucket has the alias").await?;
+    world.wait_message(BUCKET, "rival/orders", "another bucket has the alias").await?;
     world.settle(&[key, bucket]).await?;
     assert_eq!(text(&world.get(BUCKET, "shop/orders").await?, "bucketId"), text(&blocked, "bucketId"));
     world.owns_secret("shop/orders", "shop/orders").await?;
@@ -316,7 +316,7 @@ pub async fn a_bucket_with_only_an_unfinished_upload_is_not_deleted(bed: Arc<Bed
     let store = world.client_of("first-upload", "first-upload").await?;
     let upload = eventually("an upload", || async { Ok(store.begin_upload("large").await?) }).await?;
     eventually("Garage to count it", || async {
-        let info = world.ask("GetBucketInfo?globalAlias=first-upload").await?;
+        let info = world.admin_get("GetBucketInfo?globalAlias=first-upload").await?;
         if info["unfinishedMultipartUploads"] == 1 { Ok(()) } else { Err(info.to_string().into()) }
     })
     .await?;
@@ -329,7 +329,7 @@ pub async fn a_bucket_with_only_an_unfinished_upload_is_not_deleted(bed: Arc<Bed
     assert!(
         condition(&left, "DeletionBlocked")["message"]
             .as_str()
-            .is_some_and(|said| said.contains("unfinished uploads")),
+            .is_some_and(|message| message.contains("unfinished uploads")),
         "{left}"
     );
     store.put_part("large", &upload, content("large", 10_000)).await?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use holdfast_crds::buckets::{Name, names};
 use holdfast_tests::bed::Bed;
-use holdfast_tests::product::is_products_own;
+use holdfast_tests::operator::is_operator_request;
 use holdfast_tests::proxy::{AdminProxy, Fault};
 use holdfast_tests::suite::TestResult;
 use nix::sys::signal::Signal;
@@ -133,7 +133,7 @@ async fn calls(world: &Shared, proxies: &[AdminProxy], round: u32) -> Result<BTr
 }
 
 pub async fn a_bucket_and_its_key_take_six_calls(bed: Arc<Bed>) -> TestResult {
-    let world = Shared::alone(bed).await?;
+    let world = Shared::exclusive(bed).await?;
     let proxies = world.proxies()?;
     let mut counts = calls(&world, &proxies, 1).await?;
     if counts.values().sum::<usize>() > 6 * PAIRS {
@@ -151,7 +151,7 @@ pub async fn a_bucket_and_its_key_take_six_calls(bed: Arc<Bed>) -> TestResult {
 
 pub async fn admission_does_not_list_many_buckets_again_for_each_object(bed: Arc<Bed>) -> TestResult {
     const PINNED: usize = 20;
-    let world = Shared::alone(bed.clone()).await?;
+    let world = Shared::exclusive(bed.clone()).await?;
     // The label spares Garage.
     let ignored = |name: String, spec: Value| {
         let mut bucket = object(BUCKET, &name, spec);
@@ -167,7 +167,9 @@ pub async fn admission_does_not_list_many_buckets_again_for_each_object(bed: Arc
         .map(|index| ignored(format!("pinned-{index}"), json!({"bucketId": format!("{index:064}")})));
     world.create(&pinned.collect::<Vec<_>>()).await?;
     let is_list = |event: &&Value| {
-        is_products_own(event) && event["verb"] == "list" && event["objectRef"]["resource"] == "garagebuckets"
+        is_operator_request(event)
+            && event["verb"] == "list"
+            && event["objectRef"]["resource"] == "garagebuckets"
     };
     let lists = bed.audited_since(mark)?.iter().filter(is_list).count();
     assert!(lists < PINNED / 2, "{lists} lists");
@@ -181,7 +183,7 @@ pub async fn admission_does_not_list_many_buckets_again_for_each_object(bed: Arc
 }
 
 pub async fn a_key_whose_deletion_is_slow_stops_working_first_and_is_deleted(bed: Arc<Bed>) -> TestResult {
-    let world = Shared::alone(bed).await?;
+    let world = Shared::exclusive(bed).await?;
     world.settle(&[object(BUCKET, "slow", json!({})), object(KEY, "slow", writer_of("slow"))]).await?;
     let (store, key) = (world.client_of("slow", "slow").await?, world.get(KEY, "slow").await?);
     accepted(&store).await?;
@@ -197,7 +199,7 @@ pub async fn a_key_whose_deletion_is_slow_stops_working_first_and_is_deleted(bed
 
 pub async fn a_revocation_goes_ahead_of_queued_work(bed: Arc<Bed>) -> TestResult {
     const QUEUED: usize = 40;
-    let world = Shared::alone(bed).await?;
+    let world = Shared::exclusive(bed).await?;
     world.tenant("hurry").await?;
     let shared = json!({"bucketPermissions": [{"bucketRef": {"name": "urgent", "namespace": "objects"}, "read": true, "write": true}]});
     let keys = [
@@ -237,7 +239,7 @@ pub async fn a_revocation_goes_ahead_of_queued_work(bed: Arc<Bed>) -> TestResult
 }
 
 pub async fn a_key_is_derived_from_the_rpc_secret_that_the_site_uses(bed: Arc<Bed>) -> TestResult {
-    let world = Shared::alone(bed).await?;
+    let world = Shared::exclusive(bed).await?;
     let used = holdfast_crds::names::parse_rpc_secret(&world.data("site-a-rpc-secret").await?["rpc-secret"])
         .unwrap();
     let source = |value| json!({"spec": {"network": {"rpcSecretRef": value}}});
@@ -257,7 +259,7 @@ pub async fn a_key_is_derived_from_the_rpc_secret_that_the_site_uses(bed: Arc<Be
 }
 
 pub async fn a_revocation_needs_no_list_and_no_quorum_of_every_partition(bed: Arc<Bed>) -> TestResult {
-    let world = Shared::alone(bed.clone()).await?;
+    let world = Shared::exclusive(bed.clone()).await?;
     let by_alias = |write: bool| {
         object(
             KEY,
@@ -275,11 +277,11 @@ pub async fn a_revocation_needs_no_list_and_no_quorum_of_every_partition(bed: Ar
     let (aliased, deleted) = (world.get(KEY, "aliased").await?, world.get(KEY, "degraded").await?);
     let agent = bed.agent(&world.members[2].node)?;
     // The others notice at once that a process has ended, and only after minutes that a machine is silent.
-    agent.overlook_end("objects", &world.members[2].pod)?;
+    agent.ignore_container_exit("objects", &world.members[2].pod)?;
     agent.signal("objects", &world.members[2].pod, Signal::SIGKILL)?;
     let result = async {
         eventually("the loss of a quorum", || async {
-            let health = world.ask("GetClusterHealth").await?;
+            let health = world.admin_get("GetClusterHealth").await?;
             if health["partitionsQuorum"] == health["partitions"] {
                 Err(health.to_string().into())
             } else {
@@ -300,7 +302,7 @@ pub async fn a_revocation_needs_no_list_and_no_quorum_of_every_partition(bed: Ar
         world.gone(KEY, "degraded").await?;
         proxies.iter().for_each(AdminProxy::heal);
         world.poke(BUCKET, "too-early").await?;
-        world.says(BUCKET, "too-early", "no quorum").await.map(drop)
+        world.wait_message(BUCKET, "too-early", "no quorum").await.map(drop)
     };
     let result = result.await;
     agent.power_off().await;

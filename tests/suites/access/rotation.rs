@@ -39,19 +39,19 @@ pub async fn a_key_is_rotated_without_a_failed_request(bed: Arc<Bed>) -> TestRes
         ])
         .await?;
     let old = world.data("mail/app").await?["access-key-id"].clone();
-    let by_hand = world.tell("CreateBucket", json!({"globalAlias": "mail-archive"})).await?;
+    let unmanaged = world.admin_post("CreateBucket", json!({"globalAlias": "mail-archive"})).await?;
     world
-        .tell(
+        .admin_post(
             "AllowBucketKey",
-            json!({"bucketId": by_hand["id"], "accessKeyId": old, "permissions": {"read": true}}),
+            json!({"bucketId": unmanaged["id"], "accessKeyId": old, "permissions": {"read": true}}),
         )
         .await?;
     let first = world.application("mail/app", "inbox").await?;
     // An entry that Garage refuses does not hold up the rotation.
-    let spam = world.tell("CreateBucket", json!({"globalAlias": "spam"})).await?["id"].clone();
+    let spam = world.admin_post("CreateBucket", json!({"globalAlias": "spam"})).await?["id"].clone();
     let listed = grant("mail-spam", "mail", json!([{"kind": "GarageCluster", "bucketIds": [spam]}]));
     world.settle(&[listed, object(BUCKET, "mail/spam", json!({"bucketId": spam}))]).await?;
-    world.tell(&format!("DeleteBucket?id={}", spam.as_str().unwrap()), json!({})).await?;
+    world.admin_post(&format!("DeleteBucket?id={}", spam.as_str().unwrap()), json!({})).await?;
 
     world.create(&[key(&["letters", "drafts", "spam"], json!({"revision": 1}))]).await?;
     let second = reloaded(&world, "mail/app", "inbox", &old).await?;
@@ -61,7 +61,7 @@ pub async fn a_key_is_rotated_without_a_failed_request(bed: Arc<Bed>) -> TestRes
     let new = text(&rotated, "accessKeyId");
     assert_eq!(world.permissions("mail-archive", new).await?, "r");
     assert!(
-        world.ask(&format!("GetKeyInfo?id={old}")).await?["expiration"].is_string(),
+        world.admin_get(&format!("GetKeyInfo?id={old}")).await?["expiration"].is_string(),
         "Garage ends the overlap without the operator"
     );
 
@@ -114,7 +114,7 @@ pub async fn a_changed_import_is_reported_and_rotated_on_request(bed: Arc<Bed>) 
     assert_eq!(text(&world.ready(KEY, "vault/app").await?, "accessKeyId"), credentials("second").0);
     // The revision may arrive before the Secret.
     world.create(&[key(json!({"revision": 2}))]).await?;
-    world.says(KEY, "vault/app", "already uses").await?;
+    world.wait_message(KEY, "vault/app", "already uses").await?;
     let stores = [first.finish().await?, second.finish().await?];
     world.delete(KEY, "vault/app").await?;
     for (store, seed) in stores.iter().zip(["first", "second"]) {

@@ -49,7 +49,7 @@ impl Shared {
         Self::new(bed, Box::new(USE.read().await)).await
     }
 
-    pub async fn alone(bed: Arc<Bed>) -> Result<Self> {
+    pub async fn exclusive(bed: Arc<Bed>) -> Result<Self> {
         Self::new(bed, Box::new(USE.write().await)).await
     }
 
@@ -58,7 +58,7 @@ impl Shared {
             Site::on_claims(&std::env::var("HOLDFAST_GARAGE").unwrap_or_else(|_| assets::GARAGE.to_owned()));
         // With two copies, one member that is down takes the quorum of some partitions.
         site.spec = json!({"replication": {"factor": 2}});
-        UP.get_or_try_init(|| site.stand(&bed)).await?;
+        UP.get_or_try_init(|| site.ensure_up(&bed)).await?;
         let members = site.members(&bed).await?;
         Ok(Self { world: World { bed, site, members }, _use: guard })
     }
@@ -161,7 +161,7 @@ impl Shared {
 
     /// Whether Garage has a key.
     pub async fn has_key(&self, id: &str) -> Result<bool> {
-        Ok(self.ask("ListKeys").await?.as_array().unwrap().iter().any(|key| key["id"] == id))
+        Ok(self.admin_get("ListKeys").await?.as_array().unwrap().iter().any(|key| key["id"] == id))
     }
 
     pub async fn key_deleted(&self, id: &str) -> Result {

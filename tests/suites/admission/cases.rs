@@ -22,7 +22,7 @@ pub async fn the_installed_webhooks_answer_at_once_without_a_leader(bed: Arc<Bed
     for node in ["infra-1", "infra-2"] {
         bed.add_node(node, &[("bed/role", "infra")]).await?;
     }
-    support::keep_everybody_from_leading(&bed).await?;
+    support::block_leader_election(&bed).await?;
     bed.install(&["nodeSelector.bed/role=infra"]).await?;
     // The first request after `helm --wait`, with no second try.
     let refused = bed.apply(&support::probe("default", "not-a-pair").to_string()).await;
@@ -52,7 +52,7 @@ pub async fn every_case_gets_its_verdict_from_the_real_api_server(bed: Arc<Bed>)
     support::without_admission(&bed, prepare_all(&bed, &listed)).await?;
     wait_for_the_caches(&bed, &listed).await?;
     // A verdict that is put off is an answer too.
-    let client = bed.control_plane.client_that_asks_once().await?;
+    let client = bed.control_plane.client_without_retries().await?;
     let mut differences = Vec::new();
     let mut coverage = Coverage::default();
     ask_all(&client, &listed, &mut differences, &mut coverage).await;
@@ -129,30 +129,30 @@ fn differs(case: &Case, outcome: &Outcome) -> Vec<String> {
         ..outcome.clone()
     };
     found.extend(case.differs(&outcome));
-    let alone = verdict(case, None, Some(&namespace(case)));
-    if alone.allowed() != outcome.allowed {
-        found.push(format!("the rules alone say {:?}", alone.message()));
+    let offline = verdict(case, None, Some(&namespace(case)));
+    if offline.allowed() != outcome.allowed {
+        found.push(format!("the rules alone say {:?}", offline.message()));
     }
     if outcome.allowed {
-        if alone.warnings != outcome.warnings {
-            found.push(format!("warned {:?}, the rules alone {:?}", outcome.warnings, alone.warnings));
+        if offline.warnings != outcome.warnings {
+            found.push(format!("warned {:?}, the rules alone {:?}", outcome.warnings, offline.warnings));
         }
         return found;
     }
-    let said = outcome.message.split_once("denied the request: ").map_or("", |(_, said)| said);
+    let message = outcome.message.split_once("denied the request: ").map_or("", |(_, message)| message);
     // The schema's defaults count where the API server has set them.
-    let without_sizes = |text: &str| match alone.rule() {
+    let without_sizes = |text: &str| match offline.rule() {
         Some(Rule::V12) if text.contains("bytes of annotations") => {
             text.replace(|c: char| c.is_ascii_digit(), "")
         }
         _ => text.to_owned(),
     };
-    if without_sizes(said) != without_sizes(alone.message()) {
-        found.push(format!("said {said:?}, the rules alone {:?}", alone.message()));
+    if without_sizes(message) != without_sizes(offline.message()) {
+        found.push(format!("said {message:?}, the rules alone {:?}", offline.message()));
     }
     // A refusal fits on a terminal: one line, and not a long one.
-    if said.chars().count() > MAX_MESSAGE || said.contains('\n') {
-        found.push(format!("too long or of several lines: {said:?}"));
+    if message.chars().count() > MAX_MESSAGE || message.contains('\n') {
+        found.push(format!("too long or of several lines: {message:?}"));
     }
     found
 }
@@ -214,9 +214,10 @@ pub async fn the_printed_crds_applied_over_those_of_the_chart_leave_conversion_a
     let before = bed.kubectl(&conversion).await?;
     assert!(before.contains("caBundle"), "{before}");
     for print in [&["crds"][..], &["crds", "--conversion-service", "garage-holdfast/garage-holdfast"]] {
-        let crds = bed.product(print).await?;
-        let (said, warned) = bed.kubectl_said(&["apply", "--server-side", "-f", "-"], Some(&crds)).await?;
-        assert_eq!(said.matches("serverside-applied").count(), 5, "{said}");
+        let crds = bed.run_operator(print).await?;
+        let (output, warned) =
+            bed.kubectl_with_warnings(&["apply", "--server-side", "-f", "-"], Some(&crds)).await?;
+        assert_eq!(output.matches("serverside-applied").count(), 5, "{output}");
         assert_eq!(warned, "");
         assert_eq!(bed.kubectl(&conversion).await?, before, "{print:?}");
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use holdfast_tests::bed::{Bed, wait};
-use holdfast_tests::product::{NAMESPACE, is_products_own};
+use holdfast_tests::operator::{NAMESPACE, is_operator_request};
 use holdfast_tests::suite::TestResult;
 use holdfast_tests::times::sleep;
 use holdfast_tests::webhook_client::{Failure, WebhookClient};
@@ -21,7 +21,9 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use crate::support::{Place, bundle, clusters, let_one_lead, post, replicas, request, webhook_client};
+use crate::support::{
+    Place, allow_leader_election, bundle, clusters, post, replicas, request, webhook_client,
+};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const DEPLOYMENT: &str = "deployment/garage-holdfast";
@@ -30,12 +32,12 @@ const CA_SECRET: &str = "garage-holdfast-ca";
 const LEAF_SECONDS: &str = "60";
 
 pub async fn an_idle_leader_does_not_read_the_bundles(bed: Arc<Bed>) -> TestResult {
-    let_one_lead(&bed).await?;
+    allow_leader_election(&bed).await?;
     let begun = Instant::now();
     loop {
         let mark = bed.audit_mark()?;
         let reads = |resources: &[&str]| -> holdfast_tests::Result<usize> {
-            let events = bed.audited_since(mark)?.into_iter().filter(is_products_own);
+            let events = bed.audited_since(mark)?.into_iter().filter(is_operator_request);
             let events = events.filter(|event| event["verb"] == "get" || event["verb"] == "list");
             Ok(events
                 .filter(|event| resources.iter().any(|resource| event["objectRef"]["resource"] == *resource))
@@ -58,7 +60,7 @@ pub async fn an_idle_leader_does_not_read_the_bundles(bed: Arc<Bed>) -> TestResu
 }
 
 pub async fn a_stale_bundle_in_one_of_the_two_places_is_repaired(bed: Arc<Bed>) -> TestResult {
-    let_one_lead(&bed).await?;
+    allow_leader_election(&bed).await?;
     let right = bundle(&bed, Place::Crd).await?;
     assert_eq!(bundle(&bed, Place::Configuration).await?, right);
     // Of an authority that nobody knows.
@@ -84,20 +86,20 @@ pub async fn a_stale_bundle_in_one_of_the_two_places_is_repaired(bed: Arc<Bed>) 
     let how = bed.kubectl(&["get", place.kind(), place.name(), "--show-managed-fields", "-o", how]).await?;
     assert_eq!(how.trim(), "Update");
     // Both work again.
-    let said = bed.apply(&crate::support::probe("default", "not-a-pair").to_string()).await;
-    assert!(said.is_err_and(|e| e.to_string().contains("V1 (")));
+    let output = bed.apply(&crate::support::probe("default", "not-a-pair").to_string()).await;
+    assert!(output.is_err_and(|e| e.to_string().contains("V1 (")));
     bed.kubectl(&["-n", "many", "get", "garageclusters.v1beta1.garage.rajsingh.info"]).await?;
     Ok(())
 }
 
 pub async fn certificates_rotate_under_load_without_a_failed_request(bed: Arc<Bed>) -> TestResult {
-    let_one_lead(&bed).await?;
+    allow_leader_election(&bed).await?;
     let load = Load::start(&bed).await?;
     // A rolling update, to leaves that live for a minute.
     let lifetime = format!("HOLDFAST_CERTS_LEAF_LIFETIME={LEAF_SECONDS}");
     bed.kubectl(&["-n", NAMESPACE, "set", "env", DEPLOYMENT, &lifetime]).await?;
     bed.kubectl(&["-n", NAMESPACE, "rollout", "status", DEPLOYMENT, "--timeout=400s"]).await?;
-    let_one_lead(&bed).await?;
+    allow_leader_election(&bed).await?;
 
     let secrets: Api<Secret> = Api::namespaced(bed.client.clone(), NAMESPACE);
     let data = |secret: &Secret, key: &str| secret.data.as_ref().and_then(|data| data.get(key)).cloned();

@@ -139,10 +139,10 @@ pub async fn a_manifest_moves_to_v1beta2_by_server_side_apply(bed: Arc<Bed>) -> 
             .await?;
         apply(name, "v1beta2", labelled, spec).await?;
         apply(&format!("{name}-anew"), "v1beta2", labelled, spec).await?;
-        let (moved, anew) = (get(&bed, &path).await?, get(&bed, &format!("{path}-anew")).await?);
-        assert_eq!(moved["spec"], anew["spec"], "{name}");
+        let (moved, recreated) = (get(&bed, &path).await?, get(&bed, &format!("{path}-anew")).await?);
+        assert_eq!(moved["spec"], recreated["spec"], "{name}");
         for field in ["labels", "annotations"] {
-            assert_eq!(moved["metadata"][field], anew["metadata"][field], "{name}");
+            assert_eq!(moved["metadata"][field], recreated["metadata"][field], "{name}");
         }
         assert_eq!(moved["status"], status["status"], "{name}");
     }
@@ -245,7 +245,8 @@ async fn convert(
     let file = bed.root.join(format!("to-convert-to-{version}.json"));
     let text: Vec<String> = objects.iter().map(Value::to_string).collect();
     std::fs::write(&file, text.join("\n"))?;
-    let converted = bed.product(&["convert", "-f", &file.display().to_string(), "--to", version]).await?;
+    let converted =
+        bed.run_operator(&["convert", "-f", &file.display().to_string(), "--to", version]).await?;
     let values: std::result::Result<Vec<Value>, _> =
         serde_json::Deserializer::from_str(&converted).into_iter().collect();
     Ok(values?)
@@ -308,7 +309,7 @@ pub async fn an_unknown_version_and_a_damaged_carrier_fail_by_name(bed: Arc<Bed>
 }
 
 /// It needs no leader, no cache and no API server (kubernetes issues 110720 and 118357: else nothing can be deleted).
-pub async fn conversion_answers_while_the_api_server_is_away(bed: Arc<Bed>) -> TestResult {
+pub async fn conversion_answers_while_the_api_server_is_down(bed: Arc<Bed>) -> TestResult {
     let (client, replicas) = (webhook_client(&bed).await?, replicas(&bed).await?);
     assert_eq!(replicas.len(), 2, "{replicas:?}");
     let review = json!({

@@ -16,9 +16,7 @@ const HOLD: &str = "garage.rajsingh.info/node-local-out-of-service";
 const APPLY: [&str; 6] =
     ["apply", "--server-side", "--force-conflicts", "--field-manager=kustomize-controller", "-f", "-"];
 
-pub async fn who_holds_a_member_by_plain_kubectl_is_told_that_flux_takes_it_back(
-    bed: Arc<Bed>,
-) -> TestResult {
+pub async fn a_hold_by_plain_kubectl_gets_a_warning_that_flux_reverts_it(bed: Arc<Bed>) -> TestResult {
     let mut case = load()?.into_iter().find(|case| case.name == "v1-hold-well-formed").unwrap();
     "from-git".clone_into(&mut case.name);
     prepare(&bed.client, &case).await?;
@@ -31,7 +29,7 @@ pub async fn who_holds_a_member_by_plain_kubectl_is_told_that_flux_takes_it_back
     let hold = format!("{HOLD}=fast/kn-1");
     let annotate = async |more: &[&str]| {
         let args = ["-n", &namespace, "annotate", "--overwrite", "garagecluster", "site-a"];
-        bed.kubectl_said(&[&args, more].concat(), None).await
+        bed.kubectl_with_warnings(&[&args, more].concat(), None).await
     };
     let deadline = Instant::now() + Duration::from_secs(30);
     let warned = loop {

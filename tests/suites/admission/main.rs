@@ -27,16 +27,16 @@ use conversion::{
     a_manifest_moves_to_v1beta2_by_server_side_apply,
     a_terminating_object_keeps_its_finalizers_in_both_versions,
     a_v1beta1_client_edits_an_object_with_pools_and_a_gateway_and_nothing_is_lost,
-    an_unknown_version_and_a_damaged_carrier_fail_by_name, conversion_answers_while_the_api_server_is_away,
+    an_unknown_version_and_a_damaged_carrier_fail_by_name, conversion_answers_while_the_api_server_is_down,
 };
-use flux::who_holds_a_member_by_plain_kubectl_is_told_that_flux_takes_it_back;
+use flux::a_hold_by_plain_kubectl_gets_a_warning_that_flux_reverts_it;
 use holdfast_tests::suite;
 use holdfast_tests::{admission_cases, bed, test};
 use nulls::lint_names_exactly_the_nulls_that_a_server_side_apply_refuses;
 use unserved::an_object_stored_as_v1alpha1_survives_an_upgrade_and_no_conversion_fails;
 
 fn main() -> ExitCode {
-    suite::run_story(
+    suite::run_scenario(
         "admission",
         &bed::Options::default(),
         vec![
@@ -45,13 +45,13 @@ fn main() -> ExitCode {
             test!(an_object_stored_as_v1alpha1_survives_an_upgrade_and_no_conversion_fails),
             test!(lint_names_exactly_the_nulls_that_a_server_side_apply_refuses),
             test!(every_case_gets_its_verdict_from_the_real_api_server),
-            test!(who_holds_a_member_by_plain_kubectl_is_told_that_flux_takes_it_back),
+            test!(a_hold_by_plain_kubectl_gets_a_warning_that_flux_reverts_it),
             test!(a_v1beta1_client_edits_an_object_with_pools_and_a_gateway_and_nothing_is_lost),
             test!(a_manifest_moves_to_v1beta2_by_server_side_apply),
             test!(a_list_of_500_objects_is_whole_in_both_versions_with_one_damaged),
             test!(a_terminating_object_keeps_its_finalizers_in_both_versions),
             test!(an_unknown_version_and_a_damaged_carrier_fail_by_name),
-            test!(conversion_answers_while_the_api_server_is_away),
+            test!(conversion_answers_while_the_api_server_is_down),
             test!(the_printed_crds_applied_over_those_of_the_chart_leave_conversion_alone),
             test!(an_idle_leader_does_not_read_the_bundles),
             test!(a_stale_bundle_in_one_of_the_two_places_is_repaired),

@@ -79,13 +79,13 @@ pub async fn lint_names_exactly_the_nulls_that_a_server_side_apply_refuses(bed: 
                 let applied =
                     request(&bed.client, Method::PATCH, &path, "application/apply-patch+yaml", Some(&object));
                 // These objects lack required fields too. Only a refusal of the null counts.
-                let said = applied.await.err().map(|error| error.to_string()).unwrap_or_default();
+                let output = applied.await.err().map(|error| error.to_string()).unwrap_or_default();
                 let rejects_null = ["must be of type", "null element", "explicit null"]
                     .iter()
-                    .any(|words| said.contains(words));
+                    .any(|words| output.contains(words));
                 let report = lint("nulls.json", &object.to_string(), &Offline);
                 let findings = report.findings.iter().filter(|finding| finding.rule == "null").count();
-                assert_eq!(findings, usize::from(rejects_null), "{object}\n{said}\n{}", report.to_text());
+                assert_eq!(findings, usize::from(rejects_null), "{object}\n{output}\n{}", report.to_text());
                 *(if rejects_null { &mut refused } else { &mut accepted }) += 1;
             }
         }

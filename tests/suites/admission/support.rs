@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use base64::Engine as _;
 use holdfast_tests::bed::Bed;
-use holdfast_tests::product::NAMESPACE;
+use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::webhook_client::WebhookClient;
 use holdfast_tests::{Error, Result};
 use http::Method;
@@ -25,7 +25,7 @@ pub const SERVICE: &str = "garage-holdfast.garage-holdfast.svc";
 const NOBODY: &str = "nobody-of-the-admission-suite";
 
 /// Makes a Lease that nobody will renew and no replica takes over: the webhooks must do without a leader.
-pub async fn keep_everybody_from_leading(bed: &Bed) -> Result<()> {
+pub async fn block_leader_election(bed: &Bed) -> Result<()> {
     let lease = json!({
         "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
         "metadata": {"name": NAMESPACE, "namespace": NAMESPACE},
@@ -37,7 +37,7 @@ pub async fn keep_everybody_from_leading(bed: &Bed) -> Result<()> {
 }
 
 /// Lets the replicas elect one of them; returns when it leads. Does nothing when one leads already.
-pub async fn let_one_lead(bed: &Bed) -> Result<()> {
+pub async fn allow_leader_election(bed: &Bed) -> Result<()> {
     let of_nobody = || async {
         let holder = ["-n", NAMESPACE, "get", "lease", NAMESPACE, "-o", "jsonpath={.spec.holderIdentity}"];
         Ok::<_, Error>(bed.kubectl(&holder).await? == NOBODY)
@@ -133,7 +133,8 @@ pub async fn without_admission<T>(bed: &Bed, work: impl Future<Output = Result<T
     until_answer(bed, &malformed, Result::is_ok).await?;
     let done = work.await;
     bed.kubectl_with(&["create", "-f", "-"], Some(&saved.to_string())).await?;
-    until_answer(bed, &malformed, |said| said.as_ref().is_err_and(|e| e.to_string().contains("V1"))).await?;
+    until_answer(bed, &malformed, |output| output.as_ref().is_err_and(|e| e.to_string().contains("V1")))
+        .await?;
     done
 }
 
@@ -153,13 +154,13 @@ pub fn probe(namespace: &str, hold: &str) -> Value {
 async fn until_answer(bed: &Bed, object: &Value, wanted: impl Fn(&Result<String>) -> bool) -> Result<()> {
     let deadline = tokio::time::Instant::now() + std::time::Duration::from_secs(30);
     loop {
-        let said =
+        let output =
             bed.kubectl_with(&["create", "--dry-run=server", "-f", "-"], Some(&object.to_string())).await;
-        if wanted(&said) {
+        if wanted(&output) {
             return Ok(());
         }
         if tokio::time::Instant::now() > deadline {
-            return Err(Error::other(format!("the API server still answers {said:?}")));
+            return Err(Error::other(format!("the API server still answers {output:?}")));
         }
         holdfast_tests::times::sleep(std::time::Duration::from_millis(100)).await;
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use holdfast_tests::bed::{Bed, tools};
-use holdfast_tests::product::NAMESPACE;
+use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::suite::TestResult;
 use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, Result};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use holdfast_tests::bed::{Bed, wait};
-use holdfast_tests::product::NAMESPACE;
+use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::suite::TestResult;
 use holdfast_tests::times::sleep;
 use kube::api::{DeleteParams, DynamicObject, ListParams, PostParams};
@@ -42,9 +42,9 @@ pub async fn many_buckets_and_keys_are_measured(bed: Arc<Bed>) -> TestResult {
         let refusal = async {
             world.delete(KEY, &everywhere).await?;
             eventually("a refusal", || async {
-                let said =
+                let output =
                     store.get("nothing").await.err().map(|error| error.to_string()).unwrap_or_default();
-                if said.contains("403") { Ok(()) } else { Err(said.into()) }
+                if output.contains("403") { Ok(()) } else { Err(output.into()) }
             })
             .await
         };

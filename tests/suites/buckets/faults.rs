@@ -24,7 +24,7 @@ pub async fn failing_and_empty_members_cause_no_second_bucket_and_no_revocation(
         }
         for (kind, name) in [(BUCKET, "plain"), (KEY, "writer")] {
             world.poke(kind, name).await?;
-            world.says(kind, name, &format!("HTTP {status}")).await?;
+            world.wait_message(kind, name, &format!("HTTP {status}")).await?;
         }
     }
     let empty = |proxy: &holdfast_tests::proxy::AdminProxy| {
@@ -47,14 +47,14 @@ pub async fn failing_and_empty_members_cause_no_second_bucket_and_no_revocation(
         }
         let name = format!("twin-{full}");
         world.apply(&[object(BUCKET, &name, json!({"globalAlias": "plain"}))]).await?;
-        world.says(BUCKET, &name, "another bucket has the alias").await?;
+        world.wait_message(BUCKET, &name, "another bucket has the alias").await?;
         world.delete(BUCKET, &name).await?;
         world.gone(BUCKET, &name).await?;
     }
     // The only member with the data does not answer.
     proxies[1].inject("GetBucketInfo", None, Fault::Status(500));
     world.poke(BUCKET, "plain").await?;
-    world.says(BUCKET, "plain", "HTTP 500").await?;
+    world.wait_message(BUCKET, "plain", "HTTP 500").await?;
     for proxy in &proxies {
         proxy.heal();
     }
@@ -86,7 +86,7 @@ pub async fn lost_responses_and_crashes_leave_no_duplicate_and_no_orphan(bed: Ar
     .await?;
     // A kill within the call can leave a bucket without a name (B8).
     eventually("the end of the call", || async {
-        let listed = world.ask("ListBuckets").await?.to_string();
+        let listed = world.admin_get("ListBuckets").await?.to_string();
         if ["garage-rsv-", "fragile"].iter().any(|alias| listed.contains(alias)) {
             Ok(())
         } else {
@@ -99,7 +99,7 @@ pub async fn lost_responses_and_crashes_leave_no_duplicate_and_no_orphan(bed: Ar
     world.ready(KEY, "fragile").await?;
     assert_eq!(world.counts().await?, (buckets + 1, keys + 1));
     assert_eq!(
-        world.ask(&format!("GetBucketInfo?id={}", text(&bucket, "bucketId"))).await?["globalAliases"],
+        world.admin_get(&format!("GetBucketInfo?id={}", text(&bucket, "bucketId"))).await?["globalAliases"],
         json!(["fragile"])
     );
     world.put("fragile", "fragile").await?;
@@ -112,7 +112,7 @@ pub async fn lost_responses_and_crashes_leave_no_duplicate_and_no_orphan(bed: Ar
     }
     world.apply(&[object(BUCKET, "torn", json!({}))]).await?;
     world.ready(BUCKET, "torn").await?;
-    assert_eq!(world.ask("GetBucketInfo?globalAlias=torn").await?["globalAliases"], json!(["torn"]));
+    assert_eq!(world.admin_get("GetBucketInfo?globalAlias=torn").await?["globalAliases"], json!(["torn"]));
     world.delete(BUCKET, "torn").await?;
     world.gone(BUCKET, "torn").await?;
 
@@ -153,10 +153,10 @@ pub async fn a_bucket_with_content_is_never_emptied_and_its_deletion_backs_off(b
 
     world.patch(BUCKET, "photos", json!({"spec": {"deletionPolicy": "Retain"}})).await?;
     world.gone(BUCKET, "photos").await?;
-    assert_eq!(world.ask("GetBucketInfo?globalAlias=photos").await?["objects"], 1);
+    assert_eq!(world.admin_get("GetBucketInfo?globalAlias=photos").await?["objects"], 1);
     world.s3("fragile", "fragile").await?.delete("object").await?;
     world.gone(BUCKET, "fragile").await?;
-    assert!(world.ask("GetBucketInfo?globalAlias=fragile").await.is_err());
+    assert!(world.admin_get("GetBucketInfo?globalAlias=fragile").await.is_err());
     Ok(())
 }
 
@@ -168,7 +168,7 @@ pub async fn a_deleted_key_is_revoked_first_and_comes_back_with_new_credentials(
     }
     world.delete(KEY, "later").await?;
     world.wait_permissions("plain", text(&old, "accessKeyId"), "").await?;
-    world.says(KEY, "later", "(Garage: no answer in time)").await?;
+    world.wait_message(KEY, "later", "(Garage: no answer in time)").await?;
     for proxy in &proxies {
         proxy.heal();
     }
@@ -188,7 +188,7 @@ pub async fn a_deleted_key_is_revoked_first_and_comes_back_with_new_credentials(
         format!("DeleteKey?id={}", text(&new, "accessKeyId")),
         format!("DeleteBucket?id={}", text(&cache, "bucketId")),
     ] {
-        world.tell(&call, json!({})).await?;
+        world.admin_post(&call, json!({})).await?;
     }
     world.poke(KEY, "later").await?;
     world.poke(BUCKET, "cache").await?;

@@ -64,7 +64,7 @@ pub async fn a_handle_manages_buckets_and_keys_over_http_and_https(bed: Arc<Bed>
         on_handle(KEY, "remote/backups", writer_of("backups")),
     );
     world.apply(&[secret.clone(), handle, bucket, key]).await?;
-    world.says(BUCKET, "remote/backups", "not signed by a trusted CA").await?;
+    world.wait_message(BUCKET, "remote/backups", "not signed by a trusted CA").await?;
     secret["stringData"]["ca.crt"] = json!(ca);
     world.apply(&[secret]).await?;
     world.until(CLUSTER, "remote/nas", |handle| handle["status"]["phase"] == "Running").await?;
@@ -75,7 +75,7 @@ pub async fn a_handle_manages_buckets_and_keys_over_http_and_https(bed: Arc<Bed>
 
     let http = format!("http://{}", world.members[2].admin());
     world.patch(CLUSTER, "remote/nas", json!({"spec": {"connectTo": {"adminApiEndpoint": http}}})).await?;
-    let existing = world.tell("CreateBucket", json!({"globalAlias": "existing"})).await?;
+    let existing = world.admin_post("CreateBucket", json!({"globalAlias": "existing"})).await?;
     world
         .apply(&[on_handle(
             BUCKET,
@@ -100,14 +100,15 @@ pub async fn a_handle_manages_buckets_and_keys_over_http_and_https(bed: Arc<Bed>
         ])
         .await?;
     assert!(
-        world.says(KEY, "remote/all", "names another namespace").await?["status"]["accessKeyId"].is_null()
+        world.wait_message(KEY, "remote/all", "names another namespace").await?["status"]["accessKeyId"]
+            .is_null()
     );
 
     world.delete(CLUSTER, "remote/nas").await?;
     world.delete(BUCKET, "remote/existing").await?;
     world.gone(BUCKET, "remote/existing").await?;
     assert_eq!(
-        world.ask("GetBucketInfo?globalAlias=existing").await?["id"],
+        world.admin_get("GetBucketInfo?globalAlias=existing").await?["id"],
         existing["id"],
         "without its cluster, nothing is deleted"
     );
@@ -120,9 +121,9 @@ pub async fn inherited_objects_change_nothing_until_their_differences_are_accept
 ) -> TestResult {
     const IGNORED: &str = "garage.rajsingh.info/cosi-managed";
     let world = World::new(bed).await?;
-    let bucket = world.tell("CreateBucket", json!({"globalAlias": "legacy"})).await?;
+    let bucket = world.admin_post("CreateBucket", json!({"globalAlias": "legacy"})).await?;
     let bucket = bucket["id"].as_str().unwrap();
-    world.tell(&format!("UpdateBucket?id={bucket}"), json!({"quotas": {"maxObjects": 5}})).await?;
+    world.admin_post(&format!("UpdateBucket?id={bucket}"), json!({"quotas": {"maxObjects": 5}})).await?;
     let ready = json!([{"type": "Ready", "status": "True", "reason": "Ready", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
     let leave = async |kind: &str, name: &str, spec: Value, mut status: Value| -> Result<Value> {
         // The label keeps the operator away until the object is complete.
@@ -139,10 +140,10 @@ pub async fn inherited_objects_change_nothing_until_their_differences_are_accept
     leave(BUCKET, "legacy", json!({}), json!({"bucketId": bucket, "managedGlobalAlias": "legacy"})).await?;
     let mut ids = Vec::new();
     for (name, is_owner) in [("matching", false), ("drifted", true)] {
-        let key = world.tell("CreateKey", json!({"name": name})).await?;
+        let key = world.admin_post("CreateKey", json!({"name": name})).await?;
         let permissions = json!({"read": true, "write": true, "owner": is_owner});
         world
-            .tell(
+            .admin_post(
                 "AllowBucketKey",
                 json!({"bucketId": bucket, "accessKeyId": key["accessKeyId"], "permissions": permissions}),
             )

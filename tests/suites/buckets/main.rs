@@ -60,7 +60,11 @@ fn main() -> ExitCode {
             test!(no_secret_is_shown_and_every_bucket_permission_is_used),
         ]
     };
-    suite::run_story("buckets", &bed::Options { real_times: is_benchmark, ..bed::Options::default() }, tests)
+    suite::run_scenario(
+        "buckets",
+        &bed::Options { real_times: is_benchmark, ..bed::Options::default() },
+        tests,
+    )
 }
 
 const BUCKETS: [&str; 3] = ["plain", "site", "cache"];
@@ -82,7 +86,7 @@ async fn existing_manifests_become_ready_and_their_secrets_work_with_s3(bed: Arc
             world.ready(kind, name).await?;
         }
     }
-    let writes = bed.product_writes_since(mark)?;
+    let writes = bed.operator_writes_since(mark)?;
     let failed: Vec<_> = writes.iter().filter(|(_, body)| body["status"]["phase"] == "Failed").collect();
     assert!(failed.is_empty(), "a key that waits for its bucket has not failed: {failed:?}");
 
@@ -142,7 +146,7 @@ async fn existing_manifests_become_ready_and_their_secrets_work_with_s3(bed: Arc
     let usage = json!({"objectCount": 1, "objectLimit": 1000, "sizeBytes": 20_000, "sizeLimit": 1 << 30});
     assert_eq!(site["status"]["quotaUsage"], usage);
     assert_eq!(site["status"]["managedKeyGrants"], json!([text(&templated, "accessKeyId")]));
-    assert_eq!(world.ask("GetBucketInfo?globalAlias=www").await?["globalAliases"], json!(["www"]));
+    assert_eq!(world.admin_get("GetBucketInfo?globalAlias=www").await?["globalAliases"], json!(["www"]));
     let stores_rules = !world.site.image.contains("2.0.");
     let cache = world.get(BUCKET, "cache").await?;
     assert_eq!(
@@ -174,7 +178,7 @@ async fn a_settled_object_causes_no_write_and_foreign_labels_stay(bed: Arc<Bed>)
     bed.kubectl(&["-n", "objects", "label", "secret", "site-s3", "reflector=on"]).await?;
     bed.kubectl(&["-n", "objects", "annotate", "secret", "site-s3", "reloader=on"]).await?;
     reconcile_all().await?;
-    let mut writes = bed.product_writes_since(mark)?;
+    let mut writes = bed.operator_writes_since(mark)?;
     writes.retain(|(write, _)| {
         ["garagebuckets", "garagekeys", "secrets"].iter().any(|kind| write.contains(kind))
             && !write.ends_with(" photos")
@@ -222,11 +226,11 @@ async fn drift_is_repaired_and_reported_and_removed_settings_are_cleared(bed: Ar
     let (site, plain, writer) =
         (text(&site, "bucketId"), text(&plain, "bucketId"), text(&writer, "accessKeyId"));
     let pair = |bucket: &str, flag: &str| json!({"bucketId": bucket, "accessKeyId": writer, "permissions": {flag: true}});
-    world.tell("AllowBucketKey", pair(site, "read")).await?;
-    world.tell("DenyBucketKey", pair(plain, "write")).await?;
-    world.tell("AllowBucketKey", pair(plain, "owner")).await?;
+    world.admin_post("AllowBucketKey", pair(site, "read")).await?;
+    world.admin_post("DenyBucketKey", pair(plain, "write")).await?;
+    world.admin_post("AllowBucketKey", pair(plain, "owner")).await?;
     world
-        .tell(
+        .admin_post(
             &format!("UpdateBucket?id={site}"),
             json!({"quotas": {"maxObjects": 5}, "websiteAccess": {"enabled": false}}),
         )
@@ -241,7 +245,7 @@ async fn drift_is_repaired_and_reported_and_removed_settings_are_cleared(bed: Ar
     })
     .await?;
     assert_eq!(world.permissions("www", writer).await?, "r", "a pair that no object declares is left alone");
-    let info = world.ask(&format!("GetBucketInfo?id={site}")).await?;
+    let info = world.admin_get(&format!("GetBucketInfo?id={site}")).await?;
     assert_eq!((&info["websiteAccess"], &info["quotas"]["maxObjects"]), (&json!(true), &json!(1000)));
 
     let spec = json!({"website": null, "quotas": null, "keyPermissions": null, "globalAlias": "web"});
@@ -254,7 +258,7 @@ async fn drift_is_repaired_and_reported_and_removed_settings_are_cleared(bed: Ar
         .await?;
     let stored = world.ready(BUCKET, "site").await?;
     assert!(stored["metadata"]["annotations"].get("garage.rajsingh.info/cleanup-mpu").is_none());
-    let info = world.ask(&format!("GetBucketInfo?id={site}")).await?;
+    let info = world.admin_get(&format!("GetBucketInfo?id={site}")).await?;
     assert_eq!(
         json!([info["websiteAccess"], info["quotas"]["maxSize"], info["globalAliases"]]),
         json!([false, null, ["web"]])
@@ -262,7 +266,7 @@ async fn drift_is_repaired_and_reported_and_removed_settings_are_cleared(bed: Ar
     world.wait_permissions("web", text(&world.get(KEY, "templated").await?, "accessKeyId"), "w").await?;
     world.patch(BUCKET, "cache", json!({"spec": {"lifecycle": null}})).await?;
     assert!(condition(&world.ready(BUCKET, "cache").await?, "LifecycleConfigured").is_null());
-    assert!(world.ask("GetBucketInfo?globalAlias=cache").await?["lifecycleRules"].is_null());
+    assert!(world.admin_get("GetBucketInfo?globalAlias=cache").await?["lifecycleRules"].is_null());
     world
         .patch(KEY, "auditor", json!({"spec": {"allBuckets": null, "expiresAt": "2020-01-01T00:00:00Z"}}))
         .await?;
@@ -309,7 +313,8 @@ async fn no_namespace_reaches_the_buckets_keys_or_secrets_of_another(bed: Arc<Be
         assert!(refusal.contains(&format!("{rule}: spec.")), "{spec}: {refusal}");
     }
     let exposed = yaml(&[object(BUCKET, "other", json!({"websiteExposure": {"hostnames": ["a.example"]}}))])?;
-    let (_, warning) = bed.kubectl_said(&["apply", "--dry-run=server", "-f", "-"], Some(&exposed)).await?;
+    let (_, warning) =
+        bed.kubectl_with_warnings(&["apply", "--dry-run=server", "-f", "-"], Some(&exposed)).await?;
     assert!(warning.contains("websiteExposure is not supported"), "{warning}");
 
     // Admission allows these. Asking for an alias does not lead to the bucket that has it.
@@ -319,20 +324,20 @@ async fn no_namespace_reaches_the_buckets_keys_or_secrets_of_another(bed: Arc<Be
             bucket
         }))
         .await?;
-    world.tell("CreateBucket", json!({"globalAlias": "by-hand"})).await?;
+    world.admin_post("CreateBucket", json!({"globalAlias": "by-hand"})).await?;
     world
         .apply(&[
             object(KEY, "apps/shadow", reads("globalAlias", json!("by-hand"))),
             object(BUCKET, "apps/cache", json!({})),
         ])
         .await?;
-    world.says(BUCKET, "apps/cache", "another bucket has the alias").await?;
-    let shadow = world.says(KEY, "apps/shadow", "B4").await?;
+    world.wait_message(BUCKET, "apps/cache", "another bucket has the alias").await?;
+    let shadow = world.wait_message(KEY, "apps/shadow", "B4").await?;
     assert_eq!(world.permissions("by-hand", text(&shadow, "accessKeyId")).await?, "");
 
     let theirs = world.data("old-credentials").await?;
     world.apply(&[object(KEY, "clash", json!({"secretTemplate": {"name": "old-credentials"}}))]).await?;
-    world.says(KEY, "clash", "Secret objects/old-credentials exists and does not belong").await?;
+    world.wait_message(KEY, "clash", "Secret objects/old-credentials exists and does not belong").await?;
     assert_eq!(world.data("old-credentials").await?, theirs);
 
     // A grant is checked at every reconcile.
@@ -352,7 +357,7 @@ async fn no_namespace_reaches_the_buckets_keys_or_secrets_of_another(bed: Arc<Be
         world.delete(kind, name).await?;
         world.gone(kind, name).await?;
     }
-    assert_eq!(world.ask("GetBucketInfo?globalAlias=cache").await?["id"], cache);
+    assert_eq!(world.admin_get("GetBucketInfo?globalAlias=cache").await?["id"], cache);
     Ok(())
 }
 
@@ -366,7 +371,7 @@ async fn a_malformed_object_does_not_stop_the_others(bed: Arc<Bed>) -> TestResul
             json!({"bucketPermissions": [{"bucketRef": "plain", "read": true}]}),
         )])
         .await?;
-    world.says(KEY, "garage-holdfast/old", "cannot be parsed").await?;
+    world.wait_message(KEY, "garage-holdfast/old", "cannot be parsed").await?;
     world.apply(&[object(KEY, "later", writer_of("plain"))]).await?;
     world.ready(KEY, "later").await?;
     world.put("later", "plain").await

@@ -63,7 +63,8 @@ async fn ids(world: &World, objects: &[Value]) -> Result<Vec<String>> {
 
 /// The entries of the handle in a namespace.
 async fn entries(world: &World, place: &str) -> Result<Vec<String>> {
-    let (tokens, prefix) = (world.ask("ListAdminTokens").await?, format!("garage-holdfast/1 {place}/nas "));
+    let (tokens, prefix) =
+        (world.admin_get("ListAdminTokens").await?, format!("garage-holdfast/1 {place}/nas "));
     let names =
         tokens.as_array().unwrap().iter().filter_map(|token| token["name"].as_str()?.strip_prefix(&prefix));
     Ok(names.map(str::to_owned).collect())
@@ -172,9 +173,9 @@ pub async fn buckets_and_keys_come_back_from_their_manifests_alone(bed: Arc<Bed>
 
 pub async fn a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command(bed: Arc<Bed>) -> TestResult {
     let world = World::new(bed.clone()).await?;
-    let bucket = world.tell("CreateBucket", json!({"globalAlias": "archive"})).await?;
-    let key = world.tell("CreateKey", json!({"name": "archivist"})).await?;
-    world.tell("CreateKey", json!({"name": "visitor"})).await?;
+    let bucket = world.admin_post("CreateBucket", json!({"globalAlias": "archive"})).await?;
+    let key = world.admin_post("CreateKey", json!({"name": "archivist"})).await?;
+    world.admin_post("CreateKey", json!({"name": "visitor"})).await?;
     // After a change of the handle, the operator reuses no list from before.
     world
         .patch(CLUSTER, "git/nas", json!({"spec": {"s3Api": {"publicEndpoint": "https://s3.nas.example"}}}))
@@ -195,7 +196,7 @@ pub async fn a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command(
     assert!(changes(&proxies).iter().all(|call| !call.contains("Create") && !call.contains("Import")));
     "kubectl annotate garagekey visitor -n shop garage.rajsingh.info/new-key=true"
         .clone_into(&mut commands[2]);
-    world.says(KEY, "shop/visitor", &commands[2]).await?;
+    world.wait_message(KEY, "shop/visitor", &commands[2]).await?;
     bed.shell(&commands.join(" && ")).await?;
     assert_eq!(json!(ids(&world, &objects).await?[..2]), json!([bucket["id"], key["accessKeyId"]]));
     assert_eq!(world.data("shop/archivist").await?["secret-access-key"], key["secretAccessKey"]);
@@ -236,7 +237,7 @@ pub async fn an_outdated_manifest_gets_neither_an_empty_bucket_nor_a_key_that_ha
     prune(&world, &["old"]).await?;
     bed.kubectl(&["-n", "old", "delete", "secrets", "--all"]).await?;
     let entry = format!("garage-holdfast/1 old/nas key elsewhere/moved {}", before[1]);
-    world.tell("CreateAdminToken", json!({"name": entry, "scope": []})).await?;
+    world.admin_post("CreateAdminToken", json!({"name": entry, "scope": []})).await?;
 
     objects[0]["spec"]["globalAlias"] = json!("pictures");
     world.apply(&[&site[..], &objects].concat()).await?;
@@ -312,7 +313,7 @@ pub async fn an_empty_garage_is_not_covered_up(bed: Arc<Bed>) -> TestResult {
     for place in ["scoped", "spare"] {
         point(place, &empty.url).await?;
         world
-            .says(
+            .wait_message(
                 BUCKET,
                 &format!("{place}/{}", if place == "spare" { "only" } else { "unrecorded" }),
                 "does not find",

@@ -85,7 +85,7 @@ impl World {
                 .remove("bucketRef");
             bed.apply(&crd.to_string()).await?;
         }
-        site.stand(&bed).await?;
+        site.ensure_up(&bed).await?;
         let members = site.members(&bed).await?;
         Ok(Self { bed, site, members })
     }
@@ -110,7 +110,7 @@ impl World {
             error.contains("cannot be validated now") || error.contains("failed calling webhook")
         };
         let decided = eventually("a decision of the webhook", || async {
-            match self.bed.kubectl_said(&["apply", "-f", "-"], Some(manifest)).await {
+            match self.bed.kubectl_with_warnings(&["apply", "-f", "-"], Some(manifest)).await {
                 Err(error) if is_undecided(&error.to_string()) => Err(error.into()),
                 result => Ok(result),
             }
@@ -174,9 +174,9 @@ impl World {
     }
 
     /// Waits until the message of `Ready` contains these words.
-    pub async fn says(&self, kind: &str, name: &str, words: &str) -> Result<Value> {
+    pub async fn wait_message(&self, kind: &str, name: &str, words: &str) -> Result<Value> {
         self.until(kind, name, |object| {
-            condition(object, "Ready")["message"].as_str().is_some_and(|said| said.contains(words))
+            condition(object, "Ready")["message"].as_str().is_some_and(|message| message.contains(words))
         })
         .await
     }
@@ -226,17 +226,17 @@ impl World {
         .await
     }
 
-    pub async fn ask(&self, call: &str) -> Result<Value> {
-        Ok(self.site.ask(&self.members[0], call).await?)
+    pub async fn admin_get(&self, call: &str) -> Result<Value> {
+        Ok(self.site.admin_get(&self.members[0], call).await?)
     }
 
-    pub async fn tell(&self, call: &str, body: Value) -> Result<Value> {
-        Ok(self.site.tell(&self.members[0], call, body).await?)
+    pub async fn admin_post(&self, call: &str, body: Value) -> Result<Value> {
+        Ok(self.site.admin_post(&self.members[0], call, body).await?)
     }
 
     /// The permissions that Garage has for a pair, such as `rw`.
     pub async fn permissions(&self, alias: &str, key: &str) -> Result<String> {
-        let info = self.ask(&format!("GetBucketInfo?globalAlias={alias}")).await?;
+        let info = self.admin_get(&format!("GetBucketInfo?globalAlias={alias}")).await?;
         let entry = info["keys"].as_array().unwrap().iter().find(|entry| entry["accessKeyId"] == key);
         let flags = ["read", "write", "owner"]
             .into_iter()
@@ -255,7 +255,7 @@ impl World {
     /// How many buckets and keys Garage has.
     pub async fn counts(&self) -> Result<(usize, usize)> {
         let length = |list: Value| list.as_array().map_or(0, Vec::len);
-        Ok((length(self.ask("ListBuckets").await?), length(self.ask("ListKeys").await?)))
+        Ok((length(self.admin_get("ListBuckets").await?), length(self.admin_get("ListKeys").await?)))
     }
 
     /// The sum of the leader's series of a metric that contain `label`.
@@ -281,7 +281,7 @@ impl World {
             eventually("a reconcile", || async {
                 let is_read = self.bed.audited_since(mark)?.iter().any(|event| {
                     let target = &event["objectRef"];
-                    holdfast_tests::product::is_products_own(event)
+                    holdfast_tests::operator::is_operator_request(event)
                         && event["verb"] == "get"
                         && target["name"] == split(name).1
                         && target["resource"] == format!("{}s", kind.to_lowercase())

@@ -26,7 +26,7 @@ const OBJECTS: usize = 20;
 static WRITTEN: OnceLock<Load> = OnceLock::new();
 
 fn main() -> ExitCode {
-    suite::run_story(
+    suite::run_scenario(
         "claims",
         &bed::Options::default(),
         vec![
@@ -65,7 +65,7 @@ fn blocks(bed: &Bed, node: &str, set: &str) -> Result<usize> {
 async fn the_example_comes_up_and_its_members_find_each_other_after_a_restart_of_all(
     bed: Arc<Bed>,
 ) -> TestResult {
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     let admin = admin(&bed);
     let site = &admin.site;
     site.prepare(&bed).await?;
@@ -76,7 +76,8 @@ async fn the_example_comes_up_and_its_members_find_each_other_after_a_restart_of
     // A proof waits for two RPC timeouts, which are 300 s by default.
     let example =
         std::fs::read_to_string(workspace().join("examples/claims.yaml"))? + "  network: {rpcTimeout: 10s}\n";
-    let (_, warnings) = bed.kubectl_said(&["apply", "--server-side", "-f", "-"], Some(&example)).await?;
+    let (_, warnings) =
+        bed.kubectl_with_warnings(&["apply", "--server-side", "-f", "-"], Some(&example)).await?;
     assert_eq!(warnings, "");
     site.wait_up_within(&bed, WITHIN).await?;
     let load = write(&admin).await?;
@@ -196,7 +197,7 @@ async fn claims_are_expanded_and_the_group_grows_but_does_not_lose_members(bed: 
 }
 
 async fn an_existing_claim_beside_a_pool_is_replaced_when_its_node_is_deleted(bed: Arc<Bed>) -> TestResult {
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     let mut site = Site::new(assets::GARAGE);
     "mixed".clone_into(&mut site.namespace);
     site.pools = vec![Pool::new("fast", &["kn-11"])];

@@ -6,7 +6,7 @@ use std::time::Duration;
 use holdfast_tests::bed::Bed;
 use holdfast_tests::claims;
 use holdfast_tests::load::Load;
-use holdfast_tests::site::{ASKED_EVERY, Site};
+use holdfast_tests::site::{POLL_INTERVAL, Site};
 use holdfast_tests::times::sleep;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -27,7 +27,7 @@ pub async fn eventually<T, F: Future<Output = Result<T>>>(what: &str, attempt: i
             }
             Err(_) => {}
         }
-        sleep(ASKED_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -42,12 +42,12 @@ impl Admin {
     pub async fn run(&self, words: &str, code: i32) -> Result<String> {
         let mut args: Vec<&str> = words.split(' ').collect();
         args.splice(1..1, ["-n", &self.site.namespace, &self.site.name]);
-        let said = self.bed.plugin(&args).await?;
-        println!("$ kubectl holdfast {}\n{}{}", args.join(" "), said.out, said.err);
-        if said.code == Some(code) {
-            Ok(said.out + &said.err)
+        let output = self.bed.plugin(&args).await?;
+        println!("$ kubectl holdfast {}\n{}{}", args.join(" "), output.out, output.err);
+        if output.code == Some(code) {
+            Ok(output.out + &output.err)
         } else {
-            Err(format!("kubectl holdfast {words}: {said:?}").into())
+            Err(format!("kubectl holdfast {words}: {output:?}").into())
         }
     }
 
@@ -111,11 +111,11 @@ impl Admin {
     /// Waits until `status` shows these kept volumes, and only these, in a state.
     pub async fn kept(&self, volumes: &[&str], state: &str) -> Result<()> {
         eventually(&format!("{volumes:?} are {state}"), async || {
-            let said = self
+            let output = self
                 .bed
                 .plugin(&["status", "-n", &self.site.namespace, &self.site.name, "-o", "json"])
                 .await?;
-            let sites: Value = serde_json::from_str(&said.out)?;
+            let sites: Value = serde_json::from_str(&output.out)?;
             let kept = sites[0]["keptVolumes"].as_array().cloned().unwrap_or_default();
             assert!(
                 state == "MayBeDeleted" || kept.iter().all(|it| it["state"] != "MayBeDeleted"),
@@ -126,7 +126,7 @@ impl Admin {
             if kept.len() == volumes.len() && json!(shown) == json!(volumes) {
                 Ok(())
             } else {
-                Err(said.out.into())
+                Err(output.out.into())
             }
         })
         .await
@@ -156,7 +156,7 @@ impl Admin {
         eventually("all members are back", async || {
             let members = site.members(bed).await?;
             for member in &members {
-                let health = site.ask(member, "GetClusterHealth").await?;
+                let health = site.admin_get(member, "GetClusterHealth").await?;
                 if health["status"] != "healthy" {
                     return Err(health.to_string().into());
                 }

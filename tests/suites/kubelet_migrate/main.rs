@@ -33,9 +33,9 @@ const SECOND: &str = "second";
 const FIRST_OBJECTS: usize = 40;
 
 /// What the tests hand on to each other. A test that fails does not put it back.
-static STORY: Mutex<Option<Story>> = Mutex::const_new(None);
+static SCENARIO: Mutex<Option<Scenario>> = Mutex::const_new(None);
 
-struct Story {
+struct Scenario {
     admin: Admin,
     nodes: Kubelets,
     load: Load,
@@ -44,7 +44,7 @@ struct Story {
 }
 
 fn main() -> ExitCode {
-    kubelets::run_story(
+    kubelets::run_scenario(
         "kubelet_migrate",
         vec![
             test!(a_site_is_migrated_under_load_by_the_printed_steps),
@@ -56,14 +56,14 @@ fn main() -> ExitCode {
     )
 }
 
-async fn story() -> Result<Story> {
-    Ok(STORY.lock().await.take().ok_or("not run: an earlier test failed")?)
+async fn scenario() -> Result<Scenario> {
+    Ok(SCENARIO.lock().await.take().ok_or("not run: an earlier test failed")?)
 }
 
 /// Runs `kubectl holdfast migrate`, and expects an exit code.
 async fn migrate(bed: &Bed, args: &[&str], code: i32) -> Result<String> {
-    let said = bed.plugin(&[&["migrate"], args].concat()).await?;
-    if said.code == Some(code) { Ok(said.out) } else { Err(format!("migrate: {said:?}").into()) }
+    let output = bed.plugin(&[&["migrate"], args].concat()).await?;
+    if output.code == Some(code) { Ok(output.out) } else { Err(format!("migrate: {output:?}").into()) }
 }
 
 /// The commands in a report.
@@ -198,14 +198,14 @@ async fn a_site_is_migrated_under_load_by_the_printed_steps(bed: Arc<Bed>) -> Te
     assert!(uninstall.as_ref().is_err_and(|error| error.to_string().contains("not found")), "{uninstall:?}");
     admin.wait_for("redundancy").await?;
     let member = site.member(&bed, "kn-1").await?;
-    let tokens = site.ask(&member, "ListAdminTokens").await?;
+    let tokens = site.admin_get(&member, "ListAdminTokens").await?;
     // The entries of the ledger have no scope.
     assert_eq!(
         tokens.as_array().unwrap().iter().filter(|it| it["scope"] != json!([])).count(),
         1,
         "{tokens}"
     );
-    assert_eq!(site.ask(&member, "GetClusterLayout").await?["version"], 1);
+    assert_eq!(site.admin_get(&member, "GetClusterLayout").await?["version"], 1);
     let before: Vec<String> = before.into_iter().filter(|line| !line.contains("garage-operator-")).collect();
     assert_eq!(unchanged(&admin).await?, before);
     let cluster = site.get(&bed.client).await?.data;
@@ -214,13 +214,13 @@ async fn a_site_is_migrated_under_load_by_the_printed_steps(bed: Arc<Bed>) -> Te
     let report = load.report();
     assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
 
-    *STORY.lock().await = Some(Story { admin, nodes, load, before });
+    *SCENARIO.lock().await = Some(Scenario { admin, nodes, load, before });
     Ok(())
 }
 
 async fn a_migrated_member_is_refilled_and_the_others_keep_their_pods(bed: Arc<Bed>) -> TestResult {
-    let mut story = story().await?;
-    let admin = &story.admin;
+    let mut scenario = scenario().await?;
+    let admin = &scenario.admin;
     let member = admin.member_on("kn-2").await?;
     admin.run(&format!("hold {member}"), 0).await?;
     admin.wait_for("hold").await?;
@@ -230,11 +230,11 @@ async fn a_migrated_member_is_refilled_and_the_others_keep_their_pods(bed: Arc<B
     admin.prove().await?;
 
     let find = format!("find {} -type f -size +60k", claims::path(SECOND, "data"));
-    assert_eq!(story.nodes.shell("kn-2", &find).await?.lines().count(), FIRST_OBJECTS);
+    assert_eq!(scenario.nodes.shell("kn-2", &find).await?.lines().count(), FIRST_OBJECTS);
     let of_others = |lines: &[String]| -> Vec<String> {
         lines.iter().filter(|it| !it.contains(&member)).cloned().collect()
     };
-    assert_eq!(of_others(&unchanged(admin).await?), of_others(&story.before));
+    assert_eq!(of_others(&unchanged(admin).await?), of_others(&scenario.before));
 
     // garage-operator would refuse a claim whose UID is not on record.
     let recorded =
@@ -243,18 +243,18 @@ async fn a_migrated_member_is_refilled_and_the_others_keep_their_pods(bed: Arc<B
         format!("get pvc data-{member}-0 metadata-{member}-0 -o jsonpath={{.items[*].metadata.uid}}");
     assert_eq!(recorded, admin.kubectl(&claims).await?);
 
-    let report = story.load.stop().await;
+    let report = scenario.load.stop().await;
     println!("{report:?}");
     assert!(report.failures.is_empty(), "{report:?}");
-    story.admin.read_back(&story.load).await?;
-    *STORY.lock().await = Some(story);
+    scenario.admin.read_back(&scenario.load).await?;
+    *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }
 
 async fn the_way_back_leaves_no_condition_of_this_operator(bed: Arc<Bed>) -> TestResult {
     const REVISION: &str = "garage.rajsingh.info/static-credentials-revision";
-    let story = story().await?;
-    let admin = &story.admin;
+    let scenario = scenario().await?;
+    let admin = &scenario.admin;
     // The copy of the tokens, as an earlier release created it.
     let copy = "secret/garage-credentials-6ba21b2169815c93";
     admin.kubectl(&format!("annotate {copy} {REVISION}-")).await?;
@@ -280,17 +280,17 @@ async fn the_way_back_leaves_no_condition_of_this_operator(bed: Arc<Bed>) -> Tes
     let cluster = annotations("garagecluster/garage").await?;
     assert_eq!(annotations(copy).await?[REVISION], cluster[REVISION]);
     assert!(RequestKind::all().all(|kind| cluster[kind.key()].is_null()), "{cluster}");
-    *STORY.lock().await = Some(story);
+    *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }
 
 async fn a_second_migration_reviews_the_buckets_again(bed: Arc<Bed>) -> TestResult {
-    let story = story().await?;
-    let (admin, site) = (&story.admin, &story.admin.site);
+    let scenario = scenario().await?;
+    let (admin, site) = (&scenario.admin, &scenario.admin.site);
     let member = site.member(&bed, "kn-1").await?;
     let id = admin.kubectl("get garagebucket plain -o jsonpath={.status.bucketId}").await?;
     let quotas = json!({"maxSize": null, "maxObjects": 100_000});
-    site.tell(&member, &format!("UpdateBucket?id={id}"), json!({"quotas": quotas})).await?;
+    site.admin_post(&member, &format!("UpdateBucket?id={id}"), json!({"quotas": quotas})).await?;
 
     // The API server drops the unknown fields from storage only when garage-operator writes the status.
     let status = json!({"status": {"buildInfo": {"version": "cargo:2.5.0"}}});
@@ -307,15 +307,15 @@ async fn a_second_migration_reviews_the_buckets_again(bed: Arc<Bed>) -> TestResu
         if is_waiting && report.contains("garage/garage: adopted") { Ok(()) } else { Err(report.into()) }
     })
     .await?;
-    assert_eq!(site.ask(&member, &format!("GetBucketInfo?id={id}")).await?["quotas"], quotas);
+    assert_eq!(site.admin_get(&member, &format!("GetBucketInfo?id={id}")).await?["quotas"], quotas);
     site.wait_reason(&bed, "FullyReplicated", "NotVerified", steps::WITHIN).await?;
-    *STORY.lock().await = Some(story);
+    *SCENARIO.lock().await = Some(scenario);
     Ok(())
 }
 
 async fn a_migrated_site_is_deleted_and_keeps_its_claims(_: Arc<Bed>) -> TestResult {
-    let story = story().await?;
-    let admin = &story.admin;
+    let scenario = scenario().await?;
+    let admin = &scenario.admin;
     admin.kubectl("delete garagecluster garage --timeout=10m").await?;
     eventually("its members are gone", async || {
         let left = admin.kubectl("get garagenodes,statefulsets -o name").await?;

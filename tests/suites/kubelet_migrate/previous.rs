@@ -151,12 +151,12 @@ pub async fn build(bed: &Bed, site: &Site) -> Result<Store> {
         members.push(member);
     }
     let first = &members[0];
-    site.tell(first, "UpdateClusterLayout", json!({"roles": roles})).await?;
-    site.tell(first, "ApplyClusterLayout", json!({"version": 1})).await?;
+    site.admin_post(first, "UpdateClusterLayout", json!({"roles": roles})).await?;
+    site.admin_post(first, "ApplyClusterLayout", json!({"version": 1})).await?;
     for member in &members {
         eventually("the members are connected", async || {
-            site.tell(member, "ConnectClusterNodes", json!(peers)).await?;
-            let health = site.ask(member, "GetClusterHealth").await?;
+            site.admin_post(member, "ConnectClusterNodes", json!(peers)).await?;
+            let health = site.admin_get(member, "GetClusterHealth").await?;
             if health["status"] == "healthy" && health["storageNodes"] == 3 {
                 Ok(())
             } else {
@@ -166,21 +166,26 @@ pub async fn build(bed: &Bed, site: &Site) -> Result<Store> {
         .await?;
     }
 
-    let token =
-        site.tell(first, "CreateAdminToken", json!({"name": "garage-operator", "scope": ["*"]})).await?;
+    let token = site
+        .admin_post(first, "CreateAdminToken", json!({"name": "garage-operator", "scope": ["*"]}))
+        .await?;
     let id = token["id"].as_str().ok_or("no token")?;
     builder.values.insert(TOKEN_ID.to_owned(), id.to_owned());
     site.annotate(bed, "garage.rajsingh.info/operator-admin-token-id", Some(id)).await?;
 
     site.store(&members, "plain").await?;
-    let bucket = site.ask(first, "GetBucketInfo?globalAlias=plain").await?["id"].clone();
+    let bucket = site.admin_get(first, "GetBucketInfo?globalAlias=plain").await?["id"].clone();
     let objects = documents(BUCKET)?;
     let [id, secret] = ["access-key-id", "secret-access-key"]
         .map(|key| objects[2]["stringData"][key].as_str().unwrap().to_owned());
-    site.tell(first, "ImportKey", json!({"accessKeyId": id, "secretAccessKey": secret, "name": "writer"}))
-        .await?;
+    site.admin_post(
+        first,
+        "ImportKey",
+        json!({"accessKeyId": id, "secretAccessKey": secret, "name": "writer"}),
+    )
+    .await?;
     let allow = json!({"bucketId": bucket, "accessKeyId": id, "permissions": {"read": true, "write": true}});
-    site.tell(first, "AllowBucketKey", allow).await?;
+    site.admin_post(first, "AllowBucketKey", allow).await?;
     builder.values.insert("BUCKET_ID".to_owned(), bucket.as_str().unwrap().to_owned());
     builder.create(objects).await?;
     builder.write_status().await?;
@@ -209,7 +214,7 @@ fn shorten_rpc_timeout(objects: &mut [Value], values: &mut BTreeMap<String, Stri
 
 async fn identity(bed: &Bed, site: &Site, name: &str) -> Result<(Member, String)> {
     let member = site.claim_member(bed, name).await?;
-    let info = site.ask(&member, "GetNodeInfo?node=self").await?;
+    let info = site.admin_get(&member, "GetNodeInfo?node=self").await?;
     let id =
         info["success"].as_object().and_then(|nodes| nodes.keys().next()).ok_or_else(|| info.to_string())?;
     Ok((member, id.clone()))

@@ -9,7 +9,7 @@ use holdfast_tests::suite::TestResult;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::{STEP, site};
+use super::{STEP_TIMEOUT, site};
 
 /// Changes the site's spec, and returns the warnings.
 async fn patch(bed: &Bed, spec: Value) -> holdfast_tests::Result<String> {
@@ -19,14 +19,14 @@ async fn patch(bed: &Bed, spec: Value) -> holdfast_tests::Result<String> {
 async fn patch_with(bed: &Bed, spec: &Value, flag: &str) -> holdfast_tests::Result<String> {
     let change = json!({ "spec": spec }).to_string();
     let args = ["-n", "objects", "patch", "garagecluster", "site-a", "--type=merge", "-p", &change, flag];
-    Ok(bed.kubectl_said(&args, None).await?.1)
+    Ok(bed.kubectl_with_warnings(&args, None).await?.1)
 }
 
 /// Waits until a condition has this reason for the current spec, or is gone. Returns its message.
 async fn wait_for(bed: &Bed, kind: &str, reason: Option<&str>) -> holdfast_tests::Result<String> {
     let site = site();
     let generation = site.get(&bed.client).await?.metadata.generation;
-    site.wait(bed, &format!("{kind} with the reason {reason:?}"), STEP, |object| {
+    site.wait(bed, &format!("{kind} with the reason {reason:?}"), STEP_TIMEOUT, |object| {
         let found = condition(object, kind);
         let is_current = reason.is_none() || found["observedGeneration"].as_i64() == generation;
         let message = found["message"].as_str().unwrap_or_default().to_owned();
@@ -36,10 +36,10 @@ async fn wait_for(bed: &Bed, kind: &str, reason: Option<&str>) -> holdfast_tests
 }
 
 pub async fn an_unsupported_field_gets_a_warning_and_a_condition(bed: Arc<Bed>) -> TestResult {
-    site().stand(&bed).await?;
+    site().ensure_up(&bed).await?;
     let spec = json!({"publicEndpoint": {"type": "NodePort"}});
     // The API server skips this webhook if it responds late.
-    let deadline = Instant::now() + STEP;
+    let deadline = Instant::now() + STEP_TIMEOUT;
     loop {
         let warnings = patch_with(&bed, &spec, "--dry-run=server").await?;
         if warnings.contains("spec.publicEndpoint is not supported") {
@@ -122,6 +122,6 @@ pub async fn a_service_monitor_follows_the_spec_once_its_crd_exists(bed: Arc<Bed
     patch(&bed, json!({"monitoring": null})).await?;
     wait_for(&bed, KIND, None).await?;
     assert_eq!(get(&bed, MONITORS).await?["items"], json!([]));
-    bed.wait_at_rest(&site(), STEP).await?;
+    bed.wait_until_idle(&site(), STEP_TIMEOUT).await?;
     Ok(())
 }

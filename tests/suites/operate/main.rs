@@ -18,7 +18,7 @@ use holdfast_tests::Error;
 use holdfast_tests::bed::tools::workspace;
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::load::Load;
-use holdfast_tests::product::NAMESPACE;
+use holdfast_tests::operator::NAMESPACE;
 use holdfast_tests::prometheus::{Prometheus, Target};
 use holdfast_tests::queries::{Query, of_dashboard, of_documentation};
 use holdfast_tests::roles::Permission;
@@ -31,18 +31,18 @@ use kube::api::ListParams;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-const STEP: Duration = Duration::from_secs(300);
+const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 const CRD: &str = "garageclusters.garage.rajsingh.info";
 const NODE: &str = "kn-3";
 
 fn main() -> ExitCode {
-    suite::run_story(
+    suite::run_scenario(
         "operate",
         &bed::Options::default(),
         vec![
             test!(the_chart_installs_with_its_defaults_and_its_own_test_passes),
             test!(the_plugin_shows_and_proves_a_site),
-            test!(lint_judges_by_the_cluster_what_it_cannot_offline),
+            test!(lint_validates_against_the_cluster_what_it_cannot_offline),
             test!(a_disk_is_swapped_with_nothing_but_the_plugin),
             test!(the_plugin_gives_no_answer_while_the_operator_is_stopped),
             test!(the_dashboard_and_the_documentation_find_what_they_look_for_on_the_site),
@@ -73,25 +73,25 @@ async fn the_chart_installs_with_its_defaults_and_its_own_test_passes(bed: Arc<B
     }
     bed.install(&[]).await?;
     assert_eq!(bed.replicas().await?.len(), 2);
-    let said = bed.helm(&["test", NAMESPACE, "--namespace", NAMESPACE, "--timeout", "3m"]).await?;
+    let output = bed.helm(&["test", NAMESPACE, "--namespace", NAMESPACE, "--timeout", "3m"]).await?;
     // Its Pod ends well only when the API server got a verdict from the webhooks.
-    says(&said, &["garage-holdfast-test", "Succeeded"]);
-    assert!(!said.contains("Failed"), "{said}");
+    assert_contains(&output, &["garage-holdfast-test", "Succeeded"]);
+    assert!(!output.contains("Failed"), "{output}");
     Ok(())
 }
 
 /// Runs the plugin, which must end with a code, and returns what it said.
 async fn plugin(bed: &Bed, args: &str, code: i32) -> Result<String, Error> {
     let words: Vec<&str> = args.split(' ').collect();
-    let said = bed.plugin(&words).await?;
-    if said.code == Some(code) {
-        return Ok(format!("{}{}", said.out, said.err));
+    let output = bed.plugin(&words).await?;
+    if output.code == Some(code) {
+        return Ok(format!("{}{}", output.out, output.err));
     }
-    Err(Error::other(format!("kubectl holdfast {args} ended with {:?}, not {code}: {said:?}", said.code)))
+    Err(Error::other(format!("kubectl holdfast {args} ended with {:?}, not {code}: {output:?}", output.code)))
 }
 
 /// Asserts that a text has all of these words.
-fn says(text: &str, words: &[&str]) {
+fn assert_contains(text: &str, words: &[&str]) {
     for word in words {
         assert!(text.contains(word), "{word:?} is not in:\n{text}");
     }
@@ -106,18 +106,18 @@ async fn the_plugin_shows_and_proves_a_site(bed: Arc<Bed>) -> TestResult {
     let site = site();
     site.bring_up(&bed).await?;
     let table = plugin(&bed, "status -n objects", 0).await?;
-    says(&table, &["site-a", "NotVerified"]);
+    assert_contains(&table, &["site-a", "NotVerified"]);
     let one = plugin(&bed, "status -n objects site-a", 0).await?;
-    says(&one, &["fast/kn-1", "fast/kn-2", "fast/kn-3"]);
+    assert_contains(&one, &["fast/kn-1", "fast/kn-2", "fast/kn-3"]);
     assert!(!one.contains('\u{1b}'), "colours without a terminal: {one}");
     let sites: Value = serde_json::from_str(&plugin(&bed, "status -A -o json", 0).await?)?;
     assert_eq!(sites.as_array().map(Vec::len), Some(1), "{sites}");
     let yaml: Value = serde_norway::from_str(&plugin(&bed, "status -n objects site-a -o yaml", 0).await?)?;
     assert_eq!(yaml[0]["name"], sites[0]["name"]);
-    says(&plugin(&bed, "status -n objects site-b", 1).await?, &["site-b"]);
-    says(&plugin(&bed, "status -n objects --context nobody", 1).await?, &["nobody"]);
-    says(&plugin(&bed, "status -n objects --kubeconfig /nowhere", 1).await?, &["/nowhere"]);
-    says(&plugin(&bed, "hold site-a", 2).await?, &["<MEMBER>"]);
+    assert_contains(&plugin(&bed, "status -n objects site-b", 1).await?, &["site-b"]);
+    assert_contains(&plugin(&bed, "status -n objects --context nobody", 1).await?, &["nobody"]);
+    assert_contains(&plugin(&bed, "status -n objects --kubeconfig /nowhere", 1).await?, &["/nowhere"]);
+    assert_contains(&plugin(&bed, "hold site-a", 2).await?, &["<MEMBER>"]);
 
     // Nobody asked for anything yet.
     for goal in ["redundancy", "hold", "replacement"] {
@@ -129,11 +129,14 @@ async fn the_plugin_shows_and_proves_a_site(bed: Arc<Bed>) -> TestResult {
     Load::new(Arc::new(site.store(&site.members(&bed).await?, "scanned").await?)).write(5, 40_000).await?;
     plugin(&bed, "verify -n objects site-a --dry-run", 0).await?;
     assert_eq!(annotations(&bed, &site).await?.get("garage.rajsingh.info/verify-redundancy"), None);
-    says(&plugin(&bed, "verify -n objects site-a", 0).await?, &["kubectl holdfast wait -n objects site-a"]);
-    says(&plugin(&bed, "wait -n objects site-a --timeout 1s", 4).await?, &["objects/site-a"]);
+    assert_contains(
+        &plugin(&bed, "verify -n objects site-a", 0).await?,
+        &["kubectl holdfast wait -n objects site-a"],
+    );
+    assert_contains(&plugin(&bed, "wait -n objects site-a --timeout 1s", 4).await?, &["objects/site-a"]);
     let seen = bed.plugin_on_a_terminal("wait -n objects site-a --timeout 15m", "").await?;
     assert_eq!(seen.code, Some(0), "{seen:?}");
-    says(&seen.out, &["Scanning", "fast/kn-1", "█", "\u{1b}[", "Verified"]);
+    assert_contains(&seen.out, &["Scanning", "fast/kn-1", "█", "\u{1b}[", "Verified"]);
     let kept = bed::beside_the_program("terminal-wait.txt");
     std::fs::write(&kept, &seen.out)?;
     let object = site.get(&bed.client).await?.data;
@@ -141,7 +144,7 @@ async fn the_plugin_shows_and_proves_a_site(bed: Arc<Bed>) -> TestResult {
     Ok(())
 }
 
-async fn lint_judges_by_the_cluster_what_it_cannot_offline(bed: Arc<Bed>) -> TestResult {
+async fn lint_validates_against_the_cluster_what_it_cannot_offline(bed: Arc<Bed>) -> TestResult {
     let file = bed::beside_the_program("to-lint.json");
     let lint = async |hold: &str, more: &[&str]| {
         let mut manifest = site().garage_cluster();
@@ -149,24 +152,24 @@ async fn lint_judges_by_the_cluster_what_it_cannot_offline(bed: Arc<Bed>) -> Tes
         std::fs::write(&file, manifest.to_string()).unwrap();
         let file = file.display().to_string();
         let args = [&["lint", &file], more].concat();
-        bed.product_for(&args, None, Duration::from_secs(60)).await
+        bed.run_operator_for(&args, None, Duration::from_secs(60)).await
     };
     let context = ["--context", "bed"];
-    let (code, said) = lint("fast/kn-9", &[]).await?;
-    assert_eq!(code, Some(0), "{said}");
-    let (code, said) = lint("fast/kn-9", &context).await?;
-    assert_eq!(code, Some(1), "{said}");
-    says(&said, &["V4", "kn-9", "kn-1"]);
-    let (code, said) = lint("fast/kn-1", &context).await?;
-    assert_eq!(code, Some(0), "{said}");
+    let (code, output) = lint("fast/kn-9", &[]).await?;
+    assert_eq!(code, Some(0), "{output}");
+    let (code, output) = lint("fast/kn-9", &context).await?;
+    assert_eq!(code, Some(1), "{output}");
+    assert_contains(&output, &["V4", "kn-9", "kn-1"]);
+    let (code, output) = lint("fast/kn-1", &context).await?;
+    assert_eq!(code, Some(0), "{output}");
     Ok(())
 }
 
 /// What somebody wrote stays theirs: a GitOps tool would find a conflict over it (kubernetes issue 136919).
-async fn the_users_annotations_are_not_the_products(bed: &Bed, site: &Site) -> TestResult {
+async fn the_operator_does_not_own_the_users_annotations(bed: &Bed, site: &Site) -> TestResult {
     let managed = site.get(&bed.client).await?.metadata.managed_fields.unwrap_or_default();
     let ours: Vec<_> = managed.iter().filter(|f| f.manager.as_deref() == Some("garage-holdfast")).collect();
-    assert!(!ours.is_empty(), "the product wrote nothing: {managed:?}");
+    assert!(!ours.is_empty(), "the operator wrote nothing: {managed:?}");
     for entry in ours {
         let fields = json!(entry.fields_v1).to_string();
         for request in ["verify-redundancy", "node-local-out-of-service", "node-local-replace-identity"] {
@@ -181,7 +184,7 @@ const SCHEDULING: &str = r#"{.items[*].status.conditions[?(@.type=="PodScheduled
 
 /// Waits until a field of the site's Pods with a label has a value.
 async fn pod_is(bed: &Bed, label: &str, path: &str, value: &str) -> TestResult {
-    let deadline = Instant::now() + STEP;
+    let deadline = Instant::now() + STEP_TIMEOUT;
     loop {
         let found = bed
             .kubectl(&["-n", "objects", "get", "pods", "-l", label, "-o", &format!("jsonpath={path}")])
@@ -197,12 +200,18 @@ async fn pod_is(bed: &Bed, label: &str, path: &str, value: &str) -> TestResult {
 async fn a_disk_is_swapped_with_nothing_but_the_plugin(bed: Arc<Bed>) -> TestResult {
     let site = site();
     let old = site.identity(&bed, NODE).await?;
-    says(&plugin(&bed, "hold -n objects site-a kn-9", 1).await?, &["kn-9", "fast/kn-3"]);
-    says(&plugin(&bed, "hold -n objects site-a kn-3 --dry-run", 0).await?, &["fast/kn-3"]);
+    assert_contains(&plugin(&bed, "hold -n objects site-a kn-9", 1).await?, &["kn-9", "fast/kn-3"]);
+    assert_contains(&plugin(&bed, "hold -n objects site-a kn-3 --dry-run", 0).await?, &["fast/kn-3"]);
     assert_eq!(annotations(&bed, &site).await?.get("garage.rajsingh.info/node-local-out-of-service"), None);
-    says(&plugin(&bed, "hold -n objects site-a kn-3", 0).await?, &["--for hold", "do not touch the disk"]);
-    says(&plugin(&bed, "wait -n objects site-a --for hold --timeout 5m", 0).await?, &["SafeToService"]);
-    says(&plugin(&bed, "status -n objects site-a", 0).await?, &["SafeToService", "fast/kn-3"]);
+    assert_contains(
+        &plugin(&bed, "hold -n objects site-a kn-3", 0).await?,
+        &["--for hold", "do not touch the disk"],
+    );
+    assert_contains(
+        &plugin(&bed, "wait -n objects site-a --for hold --timeout 5m", 0).await?,
+        &["SafeToService"],
+    );
+    assert_contains(&plugin(&bed, "status -n objects site-a", 0).await?, &["SafeToService", "fast/kn-3"]);
     assert!(site.members(&bed).await?.iter().all(|member| member.node != NODE));
     // A second one is refused, by the plugin already.
     plugin(&bed, "hold -n objects site-a kn-2", 3).await?;
@@ -218,8 +227,8 @@ async fn a_disk_is_swapped_with_nothing_but_the_plugin(bed: Arc<Bed>) -> TestRes
     plugin(&bed, "release -n objects site-a", 0).await?;
     pod_is(&bed, "garage.rajsingh.info/cluster", SCHEDULING, "Unschedulable").await?;
     bed.kubectl(&delete).await?;
-    let said = plugin(&bed, "wait -n objects site-a --for release --timeout 5m", 3).await?;
-    says(&said, &["DifferentIdentity", &old]);
+    let output = plugin(&bed, "wait -n objects site-a --for release --timeout 5m", 3).await?;
+    assert_contains(&output, &["DifferentIdentity", &old]);
     // One that is created after the release gets no Node.
     create().await?;
     pod_is(&bed, "job-name", SCHEDULING, "Unschedulable").await?;
@@ -233,21 +242,24 @@ async fn a_disk_is_swapped_with_nothing_but_the_plugin(bed: Arc<Bed>) -> TestRes
         {wait}
         kubectl -n objects get "$job" -o yaml"#
     );
-    says(&bed.shell(&ended).await?, &["DeadlineExceeded"]);
+    assert_contains(&bed.shell(&ended).await?, &["DeadlineExceeded"]);
     bed.kubectl(&delete).await?;
-    says(&plugin(&bed, "replace -n objects site-a kn-3 --dry-run", 0).await?, &[&old]);
-    says(&plugin(&bed, "replace -n objects site-a kn-3", 3).await?, &["--yes"]);
+    assert_contains(&plugin(&bed, "replace -n objects site-a kn-3 --dry-run", 0).await?, &[&old]);
+    assert_contains(&plugin(&bed, "replace -n objects site-a kn-3", 3).await?, &["--yes"]);
     let no = bed.plugin_on_a_terminal("replace -n objects site-a kn-3", "n\n").await?;
     assert_eq!(no.code, Some(3), "{no:?}");
-    says(&no.out, &[&old, "[y/N]", "nothing was changed"]);
+    assert_contains(&no.out, &[&old, "[y/N]", "nothing was changed"]);
     let yes = bed.plugin_on_a_terminal("replace -n objects site-a kn-3", "y\n").await?;
     assert_eq!(yes.code, Some(0), "{yes:?}");
-    says(&plugin(&bed, "wait -n objects site-a --for replacement --timeout 5m", 0).await?, &["Replaced"]);
+    assert_contains(
+        &plugin(&bed, "wait -n objects site-a --for replacement --timeout 5m", 0).await?,
+        &["Replaced"],
+    );
     assert_ne!(site.identity(&bed, NODE).await?, old);
 
     plugin(&bed, "verify -n objects site-a", 0).await?;
-    says(&plugin(&bed, "wait -n objects site-a --timeout 15m", 0).await?, &["Verified"]);
-    the_users_annotations_are_not_the_products(&bed, &site).await
+    assert_contains(&plugin(&bed, "wait -n objects site-a --timeout 15m", 0).await?, &["Verified"]);
+    the_operator_does_not_own_the_users_annotations(&bed, &site).await
 }
 
 /// As a user with no more than the role that the manual gives.
@@ -272,19 +284,25 @@ async fn the_plugin_gives_no_answer_while_the_operator_is_stopped(bed: Arc<Bed>)
     let scale = async |to: &str| {
         bed.kubectl(&["-n", NAMESPACE, "scale", "deployment", NAMESPACE, "--replicas", to]).await
     };
-    says(&pipeline("wait --for next --timeout 5m", 0).await?, &["AllCaughtUp"]);
+    assert_contains(&pipeline("wait --for next --timeout 5m", 0).await?, &["AllCaughtUp"]);
 
     scale("0").await?;
     wait_until_the_operator_is_gone(&bed).await?;
     assert_eq!(condition(&site().get(&bed.client).await?.data, "DisruptionAllowed")["status"], "True");
     for goal in ["next", "redundancy", "release", "replacement"] {
-        says(&pipeline(&format!("wait --for {goal} --timeout 1s"), 4).await?, &["No operator is running"]);
+        assert_contains(
+            &pipeline(&format!("wait --for {goal} --timeout 1s"), 4).await?,
+            &["No operator is running"],
+        );
     }
     let status = pipeline("status", 0).await?;
-    says(status.lines().next().unwrap(), &["No operator is running", "garage-holdfast/garage-holdfast"]);
+    assert_contains(
+        status.lines().next().unwrap(),
+        &["No operator is running", "garage-holdfast/garage-holdfast"],
+    );
 
     scale("2").await?;
-    says(&pipeline("wait --for next --timeout 5m", 0).await?, &["AllCaughtUp"]);
+    assert_contains(&pipeline("wait --for next --timeout 5m", 0).await?, &["AllCaughtUp"]);
     bed.kubectl(&["-n", NAMESPACE, "rollout", "status", "deployment", NAMESPACE, "--timeout=2m"]).await?;
     Ok(())
 }
@@ -303,7 +321,7 @@ async fn the_dashboard_and_the_documentation_find_what_they_look_for_on_the_site
         targets.push(Target { token: Some(site.token.clone()), ..Target::new("garage", member.admin()) });
     }
     let prometheus = Prometheus::start(&targets, None).await?.unwrap();
-    let deadline = Instant::now() + STEP;
+    let deadline = Instant::now() + STEP_TIMEOUT;
     loop {
         let there = prometheus.names().await?;
         let (mut asked, mut empty) = (0, Vec::new());
@@ -331,41 +349,41 @@ async fn the_dashboard_and_the_documentation_find_what_they_look_for_on_the_site
 
 /// What must be as it was after something was done to the product alone.
 #[derive(Debug, PartialEq, Eq)]
-struct Standing {
+struct SiteSnapshot {
     launches: (usize, usize),
     replicated: Value,
     pods: BTreeSet<String>,
     layout: Value,
 }
 
-async fn standing(bed: &Bed, site: &Site) -> Result<Standing, Error> {
+async fn site_snapshot(bed: &Bed, site: &Site) -> Result<SiteSnapshot, Error> {
     let object = site.get(&bed.client).await?.data;
     let members = site.members(bed).await?;
     let launches = site.launches(bed)?;
-    Ok(Standing {
+    Ok(SiteSnapshot {
         launches: (launches.tables, launches.blocks),
         replicated: condition(&object, "FullyReplicated").clone(),
         pods: members.iter().map(|member| member.uid.clone()).collect(),
-        layout: site.ask(&members[0], "GetClusterLayout").await?["version"].clone(),
+        layout: site.admin_get(&members[0], "GetClusterLayout").await?["version"].clone(),
     })
 }
 
 async fn an_upgrade_and_a_rollback_start_no_repair_and_void_nothing(bed: Arc<Bed>) -> TestResult {
     let site = site();
-    let before = standing(&bed, &site).await?;
+    let before = site_snapshot(&bed, &site).await?;
     assert_eq!(before.replicated["status"], "True");
     let pods: BTreeSet<String> = bed.replicas().await?.into_iter().map(|replica| replica.pod).collect();
     bed.install(&["log.level=debug"]).await?;
     let upgraded: BTreeSet<String> = bed.replicas().await?.into_iter().map(|replica| replica.pod).collect();
     assert!(pods.is_disjoint(&upgraded), "the upgrade changed no Pod: {pods:?}");
-    bed.wait_at_rest(&site, STEP).await?;
-    assert_eq!(standing(&bed, &site).await?, before);
+    bed.wait_until_idle(&site, STEP_TIMEOUT).await?;
+    assert_eq!(site_snapshot(&bed, &site).await?, before);
 
     bed.helm(&["rollback", NAMESPACE, "1", "--namespace", NAMESPACE, "--wait", "--timeout", "3m"]).await?;
     let again: BTreeSet<String> = bed.replicas().await?.into_iter().map(|replica| replica.pod).collect();
     assert!(upgraded.is_disjoint(&again), "the rollback changed no Pod: {upgraded:?}");
-    bed.wait_at_rest(&site, STEP).await?;
-    assert_eq!(standing(&bed, &site).await?, before);
+    bed.wait_until_idle(&site, STEP_TIMEOUT).await?;
+    assert_eq!(site_snapshot(&bed, &site).await?, before);
     // Both webhooks answer with the authority that they had.
     let old = bed
         .kubectl(&[
@@ -378,10 +396,10 @@ async fn an_upgrade_and_a_rollback_start_no_repair_and_void_nothing(bed: Arc<Bed
             "name",
         ])
         .await?;
-    says(&old, &["site-a"]);
+    assert_contains(&old, &["site-a"]);
     let refused =
         site.annotate(&bed, "garage.rajsingh.info/node-local-out-of-service", Some("fast/kn-9")).await;
-    says(&refused.unwrap_err().to_string(), &["denied the request", "kn-9"]);
+    assert_contains(&refused.unwrap_err().to_string(), &["denied the request", "kn-9"]);
     Ok(())
 }
 
@@ -391,29 +409,35 @@ async fn beside_another_operator_a_site_is_proven_and_a_member_is_held_and_retur
 ) -> TestResult {
     bed.install(&["pools.manage=false"]).await?;
     plugin(&bed, "verify -n objects site-a", 0).await?;
-    says(&plugin(&bed, "wait -n objects site-a --timeout 15m", 0).await?, &["Verified"]);
+    assert_contains(&plugin(&bed, "wait -n objects site-a --timeout 15m", 0).await?, &["Verified"]);
     // The request of the disk that was swapped before is spent, and goes by itself.
     let spent = "garage.rajsingh.info/node-local-replace-identity";
     assert!(annotations(&bed, &site()).await?.get(spent).is_some());
-    says(&plugin(&bed, "hold -n objects site-a kn-3", 0).await?, &[spent, "removed"]);
+    assert_contains(&plugin(&bed, "hold -n objects site-a kn-3", 0).await?, &[spent, "removed"]);
     assert_eq!(annotations(&bed, &site()).await?.get(spent), None);
-    says(&plugin(&bed, "wait -n objects site-a --for hold --timeout 5m", 0).await?, &["SafeToService"]);
+    assert_contains(
+        &plugin(&bed, "wait -n objects site-a --for hold --timeout 5m", 0).await?,
+        &["SafeToService"],
+    );
     assert!(site().members(&bed).await?.iter().all(|member| member.node != NODE));
     plugin(&bed, "release -n objects site-a", 0).await?;
     // The hold puts the activation back; the Pod's gate is opened by whoever runs the pools.
-    let deadline = Instant::now() + STEP;
-    let said = loop {
+    let deadline = Instant::now() + STEP_TIMEOUT;
+    let reported = loop {
         let object = site().get(&bed.client).await?.data;
-        let said =
+        let reported =
             condition(&object, "NodeLocalOutOfService")["message"].as_str().unwrap_or_default().to_owned();
-        if said.contains("scheduling gate") || Instant::now() > deadline {
-            break said;
+        if reported.contains("scheduling gate") || Instant::now() > deadline {
+            break reported;
         }
         holdfast_tests::times::sleep(Duration::from_secs(1)).await;
     };
-    says(&said, &["fast/kn-3", "waits for its scheduling gate"]);
+    assert_contains(&reported, &["fast/kn-3", "waits for its scheduling gate"]);
     bed.install(&["pools.manage=true"]).await?;
-    says(&plugin(&bed, "wait -n objects site-a --for release --timeout 5m", 0).await?, &["InService"]);
+    assert_contains(
+        &plugin(&bed, "wait -n objects site-a --for release --timeout 5m", 0).await?,
+        &["InService"],
+    );
     Ok(())
 }
 
@@ -434,23 +458,23 @@ async fn after_an_uninstall_garage_runs_on_and_a_new_installation_takes_up_the_s
 ) -> TestResult {
     let site = site();
     // If the member missed a write when it stopped, its return is followed by a proof.
-    bed.wait_at_rest(&site, STEP).await?;
-    if standing(&bed, &site).await?.replicated["reason"] == "Verifying" {
-        says(&plugin(&bed, "wait -n objects site-a --timeout 15m", 0).await?, &["Verified"]);
+    bed.wait_until_idle(&site, STEP_TIMEOUT).await?;
+    if site_snapshot(&bed, &site).await?.replicated["reason"] == "Verifying" {
+        assert_contains(&plugin(&bed, "wait -n objects site-a --timeout 15m", 0).await?, &["Verified"]);
     }
-    let before = standing(&bed, &site).await?;
+    let before = site_snapshot(&bed, &site).await?;
     uninstall(&bed).await?;
     let left = bed.kubectl(&["get", "crd", CRD, "-o", "name"]).await?;
-    says(&left, &[CRD]);
-    assert_eq!(standing(&bed, &site).await?, before, "Garage, its Pods and the object are as they were");
+    assert_contains(&left, &[CRD]);
+    assert_eq!(site_snapshot(&bed, &site).await?, before, "Garage, its Pods and the object are as they were");
     // Without its webhook the other version cannot be read (upgrade.md says how to leave for good).
     let old =
         bed.kubectl(&["-n", "objects", "get", "garageclusters.v1beta1.garage.rajsingh.info", "site-a"]).await;
-    says(&old.unwrap_err().to_string(), &["conversion webhook"]);
+    assert_contains(&old.unwrap_err().to_string(), &["conversion webhook"]);
 
     bed.install(&[]).await?;
-    bed.wait_at_rest(&site, STEP).await?;
-    assert_eq!(standing(&bed, &site).await?, before);
+    bed.wait_until_idle(&site, STEP_TIMEOUT).await?;
+    assert_eq!(site_snapshot(&bed, &site).await?, before);
     bed.kubectl(&["-n", "objects", "get", "garageclusters.v1beta1.garage.rajsingh.info", "site-a"]).await?;
     Ok(())
 }
@@ -466,7 +490,7 @@ async fn who_leaves_for_good_by_the_documentation_leaves_only_the_disks(bed: Arc
         let script = block.strip_prefix("sh\n").unwrap();
         println!("{script}\n{}", bed.shell(&format!("set -eu\n{script}")).await?);
     }
-    let deadline = Instant::now() + STEP;
+    let deadline = Instant::now() + STEP_TIMEOUT;
     loop {
         let left = bed
             .kubectl(&["-n", "objects", "get", "daemonsets,pods,services,configmaps", "-o", "name"])
@@ -522,7 +546,7 @@ async fn correct_a_storage_class(bed: &Bed) -> TestResult {
         .await?;
         let state = "get pvc,statefulsets -l garage.rajsingh.info/cluster=on-claims -o \
              'jsonpath={.items[*].spec.storageClassName} {.items[*].spec.template.metadata.labels.edit}'";
-        let deadline = Instant::now() + STEP;
+        let deadline = Instant::now() + STEP_TIMEOUT;
         while kubectl(state).await?.trim() != format!("{class} {class} {label}") {
             assert!(Instant::now() < deadline, "{}", kubectl("get garagecluster on-claims -o yaml").await?);
             holdfast_tests::times::sleep(Duration::from_secs(1)).await;
@@ -563,7 +587,7 @@ async fn every_permission_is_used_and_nothing_else_is_needed(bed: Arc<Bed>) -> T
         json!({"updateStrategy": {"type": "OnDelete"}, "network": {"rpcTimeout": "11s"}}),
     ] {
         patch("garagecluster", &site.name, json!({"spec": change})).await?;
-        bed.wait_at_rest(&site, STEP).await?;
+        bed.wait_until_idle(&site, STEP_TIMEOUT).await?;
     }
     // The old configuration goes when nobody mounts it any more, and Pods are replaced when they are deleted.
     let pods = "garage.rajsingh.info/cluster=site-a";
@@ -571,7 +595,7 @@ async fn every_permission_is_used_and_nothing_else_is_needed(bed: Arc<Bed>) -> T
     let excused: BTreeSet<Permission> =
         NOT_SEEN.iter().map(|(group, resource, verb)| Permission::new(group, resource, verb)).collect();
     let granted = bed.granted().await?;
-    let deadline = Instant::now() + STEP;
+    let deadline = Instant::now() + STEP_TIMEOUT;
     loop {
         let asked = bed.asked_since(0)?;
         assert_eq!(asked.forbidden, BTreeSet::new(), "the roles lack something");
@@ -588,6 +612,6 @@ async fn every_permission_is_used_and_nothing_else_is_needed(bed: Arc<Bed>) -> T
     }
     let mistaken: Vec<_> = excused.difference(&granted).collect();
     assert!(mistaken.is_empty(), "excused, but not granted: {mistaken:?}");
-    site.wait_up_within(&bed, STEP).await?;
+    site.wait_up_within(&bed, STEP_TIMEOUT).await?;
     Ok(())
 }

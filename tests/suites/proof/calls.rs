@@ -15,7 +15,7 @@ use rand::seq::SliceRandom as _;
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::sites::{Ground, PROOF, STEP, verification};
+use crate::sites::{Fixture, PROOF, STEP_TIMEOUT, verification};
 
 const LAUNCH: &str = "LaunchRepairOperation";
 /// Every call that each pass of a proof reads from.
@@ -32,18 +32,18 @@ const SEED: u64 = 5;
 
 /// Tables of all nodes come first, then blocks, and no node's blocks are scanned twice.
 pub async fn a_proof_scans_each_node_once_and_shows_its_phases(bed: Arc<Bed>) -> TestResult {
-    let ground = Ground::take(&bed).await?;
-    let ids = ground.ids().await?;
-    let proxies = proxies(&ground).await?;
-    let before = ground.launches()?;
-    ground.request("undisturbed").await?;
-    let trail = ground.trail();
-    ground.proven("undisturbed").await?;
+    let fixture = Fixture::take(&bed).await?;
+    let ids = fixture.ids().await?;
+    let proxies = proxies(&fixture).await?;
+    let before = fixture.launches()?;
+    fixture.request("undisturbed").await?;
+    let trail = fixture.trail();
+    fixture.proven("undisturbed").await?;
     let phases = trail.phases();
     assert_eq!(phases.first().map(String::as_str), Some("SyncingMetadata"), "{phases:?}");
     assert!(phases.ends_with(&["ScanningBlocks", "Settling", "Verified"].map(str::to_owned)), "{phases:?}");
     // A pass that could not see everybody, on a starved machine, costs another tables turn, and never a scan.
-    let launched = ground.launches_since(before)?;
+    let launched = fixture.launches_since(before)?;
     assert!(launched.blocks == 3 && (3..=9).contains(&launched.tables), "{launched:?}");
     for (id, proxy) in &proxies {
         let calls = proxy.take_calls();
@@ -52,7 +52,7 @@ pub async fn a_proof_scans_each_node_once_and_shows_its_phases(bed: Arc<Bed>) ->
         assert!(asked.first().is_some_and(|call| call.body.contains("tables")), "{asked:?}");
         assert_eq!(asked.iter().filter(|call| call.body.contains("blocks")).count(), 1, "{asked:?}");
     }
-    let object = ground.site.get(&bed.client).await?.data;
+    let object = fixture.site.get(&bed.client).await?.data;
     let redundancy = &object["status"]["redundancy"];
     let verification = verification(&object);
     assert_eq!(redundancy["storageNodes"], json!({"total": 3, "local": 3, "remote": 0, "verified": 3}));
@@ -60,7 +60,7 @@ pub async fn a_proof_scans_each_node_once_and_shows_its_phases(bed: Arc<Bed>) ->
     assert_eq!(verification["trigger"], "Requested");
     assert!(verification["verifiedAt"].is_string(), "{verification}");
     assert_eq!(object["status"]["redundancy"].get("deferredNodes"), None);
-    ground.give_back();
+    fixture.give_back();
     Ok(())
 }
 
@@ -69,21 +69,21 @@ pub async fn a_proof_scans_each_node_once_and_shows_its_phases(bed: Arc<Bed>) ->
 pub async fn every_kind_of_admin_call_of_a_proof_may_fail_before_or_after_it_was_processed(
     bed: Arc<Bed>,
 ) -> TestResult {
-    let ground = Ground::take(&bed).await?;
-    let proxies = proxies(&ground).await?;
+    let fixture = Fixture::take(&bed).await?;
+    let proxies = proxies(&fixture).await?;
     let at = |turn: usize| -> &AdminProxy { &proxies[turn].1 };
-    let before = ground.launches()?;
+    let before = fixture.launches()?;
     // Launches go to the node's own endpoint, in the order of IDs.
     at(0).inject(LAUNCH, Some(1), Fault::Status(500));
     at(1).inject(LAUNCH, Some(1), Fault::CutAfterProcessed);
-    ground.request("failing-calls").await?;
+    fixture.request("failing-calls").await?;
     let reads = async {
         let mut faults: Vec<(&str, bool)> =
             READS.iter().flat_map(|call| [(*call, false), (*call, true)]).collect();
         faults.shuffle(&mut StdRng::seed_from_u64(SEED));
         for (call, processed) in faults {
             let fault = if processed { Fault::CutAfterProcessed } else { Fault::Status(503) };
-            once_anywhere(&proxies, call, &fault, STEP).await?;
+            once_anywhere(&proxies, call, &fault, STEP_TIMEOUT).await?;
         }
         Ok::<(), Error>(())
     };
@@ -95,7 +95,7 @@ pub async fn every_kind_of_admin_call_of_a_proof_may_fail_before_or_after_it_was
         Ok::<(), Error>(())
     };
     let repairs = async {
-        ground
+        fixture
             .site
             .wait(&bed, "the end of the tables round", PROOF, |object| {
                 let verification = verification(object);
@@ -118,9 +118,9 @@ pub async fn every_kind_of_admin_call_of_a_proof_may_fail_before_or_after_it_was
         Ok::<(), Error>(())
     };
     tokio::try_join!(reads, lists, repairs)?;
-    ground.proven("failing-calls").await?;
+    fixture.proven("failing-calls").await?;
     assert!(proxies.iter().all(|(_, proxy)| proxy.armed("") == 0), "a fault met no call");
-    let launched = ground.launches_since(before)?;
+    let launched = fixture.launches_since(before)?;
     // A launch that was lost is asked for again, and one whose answer was lost may be: Garage gains at most one each.
     // A call that failed may also have cost a look at everybody, and with it another tables turn.
     assert!((3..=9).contains(&launched.tables), "two tables launches failed: {launched:?}");
@@ -131,39 +131,39 @@ pub async fn every_kind_of_admin_call_of_a_proof_may_fail_before_or_after_it_was
     }
     let (tables, blocks): (Vec<_>, Vec<_>) = asked.iter().partition(|call| call.body.contains("tables"));
     assert!(tables.len() <= 9 && blocks.len() <= 6, "{asked:?}");
-    ground.give_back();
+    fixture.give_back();
     Ok(())
 }
 
 /// Garage gains at most one extra scan for each kill.
 pub async fn a_proof_whose_leader_is_killed_in_every_stage_ends_true(bed: Arc<Bed>) -> TestResult {
-    let ground = Ground::take_alone(&bed).await?;
-    let before = ground.launches()?;
-    ground.request("killed-leaders").await?;
+    let fixture = Fixture::take_exclusive(&bed).await?;
+    let before = fixture.launches()?;
+    fixture.request("killed-leaders").await?;
     let stages = ["Tables", "Blocks", "Pause", "Settling"];
     for stage in stages {
-        ground.stage(stage).await?;
-        let deadline = Instant::now() + STEP;
+        fixture.stage(stage).await?;
+        let deadline = Instant::now() + STEP_TIMEOUT;
         while bed.signal_leader(Signal::SIGKILL).await.is_err() {
             assert!(Instant::now() < deadline, "nobody leads\n{}", bed.state().await);
             sleep(Duration::from_millis(500)).await;
         }
     }
-    ground.proven("killed-leaders").await?;
-    let launched = ground.launches_since(before)?;
+    fixture.proven("killed-leaders").await?;
+    let launched = fixture.launches_since(before)?;
     assert!(launched.tables >= 3 && launched.blocks >= 3, "{launched:?}");
     // The same for a pass that sees nobody; scans are counted exactly.
     assert!(launched.tables <= 9 + stages.len() && launched.blocks <= 3 + stages.len(), "{launched:?}");
-    ground.give_back();
+    fixture.give_back();
     Ok(())
 }
 
 /// A proxy before each member, by identity and in the order of turns.
-async fn proxies(ground: &Ground) -> Result<Vec<(String, AdminProxy)>, Error> {
+async fn proxies(fixture: &Fixture) -> Result<Vec<(String, AdminProxy)>, Error> {
     let mut proxies = Vec::new();
-    for (id, node) in ground.ids().await? {
-        let member = ground.site.member(&ground.bed, &node).await?;
-        proxies.push((id, ground.bed.admin_proxy(&member)?));
+    for (id, node) in fixture.ids().await? {
+        let member = fixture.site.member(&fixture.bed, &node).await?;
+        proxies.push((id, fixture.bed.admin_proxy(&member)?));
     }
     Ok(proxies)
 }

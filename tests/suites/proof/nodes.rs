@@ -10,27 +10,27 @@ use holdfast_tests::times::sleep;
 use nix::sys::signal::Signal;
 use tokio::time::Instant;
 
-use crate::sites::{Ground, MINUTE, STEP, verification};
+use crate::sites::{Fixture, MINUTE, STEP_TIMEOUT, verification};
 
 /// A node goes down in its own tables turn, while its peers have theirs, and comes back without
 /// the items of the meantime but with their blocks, which a blocks repair would delete.
 pub async fn a_node_down_in_its_turn_is_deferred_its_peers_are_checked_again_and_it_is_finished_later(
     bed: Arc<Bed>,
 ) -> TestResult {
-    let ground = Ground::take(&bed).await?;
-    let ids = ground.ids().await?;
-    ground.request("down").await?;
-    let trail = ground.trail();
-    let down = ground.stage("Tables").await?;
-    let member = ground.member(&down).await?;
+    let fixture = Fixture::take(&bed).await?;
+    let ids = fixture.ids().await?;
+    fixture.request("down").await?;
+    let trail = fixture.trail();
+    let down = fixture.stage("Tables").await?;
+    let member = fixture.member(&down).await?;
     let machine = bed.agent(&member.node)?;
     // Its peers see a process that ends, and then nothing any more.
-    bed.signal(&ground.site.namespace, &member, Signal::SIGKILL)?;
+    bed.signal(&fixture.site.namespace, &member, Signal::SIGKILL)?;
     machine.power_off().await;
 
-    ground
+    fixture
         .site
-        .wait(&bed, "the node deferred", STEP, |object| {
+        .wait(&bed, "the node deferred", STEP_TIMEOUT, |object| {
             let deferred = &object["status"]["redundancy"]["deferredNodes"];
             let ours =
                 deferred.as_array().and_then(|all| all.iter().find(|one| one["nodeId"] == down.as_str()));
@@ -41,16 +41,16 @@ pub async fn a_node_down_in_its_turn_is_deferred_its_peers_are_checked_again_and
             }
         })
         .await?;
-    let peers: Vec<_> = ground.site.members(&bed).await?;
+    let peers: Vec<_> = fixture.site.members(&bed).await?;
     let peers: Vec<_> = peers.into_iter().filter(|peer| peer.node != member.node).collect();
-    ground.write_through(&peers);
-    ground.write(20).await?;
-    copy_blocks(&ground, &peers[0].node, &member.node)?;
+    fixture.write_through(&peers);
+    fixture.write(20).await?;
+    copy_blocks(&fixture, &peers[0].node, &member.node)?;
 
-    ground
+    fixture
         .reason_with("Partial", &[&down[..16], "deferred", "a peer was missed in the tables turn of"])
         .await?;
-    let recheck = ground.verification().await?["evidence"]["tablesRecheckNodeIds"].clone();
+    let recheck = fixture.verification().await?["evidence"]["tablesRecheckNodeIds"].clone();
     for peer in ids.keys().filter(|id| **id != down) {
         assert!(recheck.to_string().contains(peer), "{peer} pushed past a node that was down: {recheck}");
     }
@@ -58,64 +58,64 @@ pub async fn a_node_down_in_its_turn_is_deferred_its_peers_are_checked_again_and
     drop(trail);
     machine.power_on();
     // Without a new request.
-    ground.proven("down").await?;
-    ground.give_back();
+    fixture.proven("down").await?;
+    fixture.give_back();
     Ok(())
 }
 
 /// The third node reaches both and says that all is well.
 pub async fn two_nodes_that_do_not_reach_each_other_are_never_true(bed: Arc<Bed>) -> TestResult {
-    let ground = Ground::take(&bed).await?;
-    let members = ground.site.members(&bed).await?;
+    let fixture = Fixture::take(&bed).await?;
+    let members = fixture.site.members(&bed).await?;
     bed.network.isolate(&members[0].uid, &members[1].uid, true)?;
     let deadline = Instant::now() + 3 * MINUTE;
     for cut in &members[..2] {
-        while ground.site.ask(cut, "GetClusterHealth").await?["status"] == "healthy" {
+        while fixture.site.admin_get(cut, "GetClusterHealth").await?["status"] == "healthy" {
             assert!(Instant::now() < deadline, "{} did not notice the cut", cut.node);
             sleep(Duration::from_secs(1)).await;
         }
     }
-    assert_eq!(ground.site.ask(&members[2], "GetClusterHealth").await?["status"], "healthy");
-    ground.request("cut").await?;
-    let trail = ground.trail();
-    ground.write_through(&members[2..]);
-    ground.write(10).await?;
-    ground.reason_with("Partial", &["does not see node"]).await?;
+    assert_eq!(fixture.site.admin_get(&members[2], "GetClusterHealth").await?["status"], "healthy");
+    fixture.request("cut").await?;
+    let trail = fixture.trail();
+    fixture.write_through(&members[2..]);
+    fixture.write(10).await?;
+    fixture.reason_with("Partial", &["does not see node"]).await?;
     // Some passes, and the retry of what is deferred.
     sleep(Duration::from_secs(40)).await;
-    let said = ground.reason("Partial").await?;
+    let reported = fixture.reason("Partial").await?;
     for cut in &members[..2] {
-        let id = ground.site.identity(&bed, &cut.node).await?;
-        let named = format!("{}/{} ({})", ground.site.pools[0].name, cut.node, &id[..16]);
-        assert!(said.contains(&named), "{} ({id}) is not named: {said}", cut.node);
+        let id = fixture.site.identity(&bed, &cut.node).await?;
+        let named = format!("{}/{} ({})", fixture.site.pools[0].name, cut.node, &id[..16]);
+        assert!(reported.contains(&named), "{} ({id}) is not named: {reported}", cut.node);
     }
     trail.never_true()?;
     drop(trail);
     bed.network.isolate(&members[0].uid, &members[1].uid, false)?;
-    ground.proven("cut").await?;
-    ground.give_back();
+    fixture.proven("cut").await?;
+    fixture.give_back();
     Ok(())
 }
 
 /// The node whose turn it is restarts, once in each stage of one proof.
 pub async fn a_garage_restarted_in_every_stage_is_scanned_again_within_bounds(bed: Arc<Bed>) -> TestResult {
     const RESTARTS: usize = 4;
-    let ground = Ground::take(&bed).await?;
-    let ids = ground.ids().await?;
-    let before = ground.launches()?;
-    ground.request("restarts").await?;
-    let trail = ground.trail();
+    let fixture = Fixture::take(&bed).await?;
+    let ids = fixture.ids().await?;
+    let before = fixture.launches()?;
+    fixture.request("restarts").await?;
+    let trail = fixture.trail();
     for stage in ["Tables", "Blocks", "Pause", "Settling"] {
-        let node = ground.stage(stage).await?;
+        let node = fixture.stage(stage).await?;
         // Nobody's turn is left in Settling.
         let node = if node.is_empty() { ids.keys().next().cloned().unwrap_or_default() } else { node };
         trail.never_true()?;
-        let member = ground.member(&node).await?;
-        bed.signal(&ground.site.namespace, &member, Signal::SIGKILL)?;
+        let member = fixture.member(&node).await?;
+        bed.signal(&fixture.site.namespace, &member, Signal::SIGKILL)?;
         // Its restart is seen before the next stage counts.
-        ground
+        fixture
             .site
-            .wait(&bed, &format!("the restart in {stage} noticed"), STEP, |object| {
+            .wait(&bed, &format!("the restart in {stage} noticed"), STEP_TIMEOUT, |object| {
                 let verification = verification(object);
                 let completed = verification["completedNodeIds"].to_string().contains(&node);
                 let evidence = &verification["evidence"];
@@ -125,19 +125,19 @@ pub async fn a_garage_restarted_in_every_stage_is_scanned_again_within_bounds(be
             })
             .await?;
     }
-    ground.proven("restarts").await?;
+    fixture.proven("restarts").await?;
     // Three of each without a restart. One that is asked first knows for some seconds not how much room the others
     // have, so that a restart may cost every node its turns, and the tables turns once more for who was missed.
-    let launched = ground.launches_since(before)?;
+    let launched = fixture.launches_since(before)?;
     assert!(launched.tables >= 3 && launched.tables <= 3 + 6 * RESTARTS, "{launched:?}");
     assert!(launched.blocks >= 3 && launched.blocks <= 3 + 3 * RESTARTS, "{launched:?}");
-    ground.give_back();
+    fixture.give_back();
     Ok(())
 }
 
 /// Puts the blocks of one Node on another's disk too.
-fn copy_blocks(ground: &Ground, from: &str, to: &str) -> TestResult {
-    let (disks, data) = (&ground.bed.disks, ground.site.pools[0].data());
+fn copy_blocks(fixture: &Fixture, from: &str, to: &str) -> TestResult {
+    let (disks, data) = (&fixture.bed.disks, fixture.site.pools[0].data());
     let (source, target) = (disks.path(from, &data), disks.path(to, &data));
     let mut copied = 0;
     for block in disks.blocks(from, &data)? {

@@ -16,7 +16,7 @@ const WITHIN: Duration = Duration::from_secs(2400);
 /// Longer than the ten minutes in which Garage itself compares its tables once.
 const IDLE: Duration = Duration::from_secs(620);
 
-pub async fn the_products_own_waiting_times_end_in_true_on_the_oldest_and_the_newest_garage(
+pub async fn a_proof_with_production_waits_succeeds_on_the_oldest_and_the_newest_garage(
     bed: Arc<Bed>,
 ) -> TestResult {
     sites::install(&bed).await?;

@@ -26,7 +26,7 @@ use tokio::time::Instant;
 pub const AT_ONCE: usize = 2;
 pub const MINUTE: Duration = Duration::from_secs(60);
 /// Something that a few passes show.
-pub const STEP: Duration = Duration::from_secs(480);
+pub const STEP_TIMEOUT: Duration = Duration::from_secs(480);
 /// A proof with the bed's short waits, on a loaded machine, with something to mend on the way.
 pub const PROOF: Duration = Duration::from_secs(700);
 pub const REPLICATED: &str = "FullyReplicated";
@@ -38,35 +38,35 @@ static FREE: Mutex<Vec<(Site, Load)>> = Mutex::new(Vec::new());
 static MADE: AtomicU32 = AtomicU32::new(0);
 static INSTALLED: OnceCell<()> = OnceCell::const_new();
 /// Who kills the product is alone.
-static PRODUCT: RwLock<()> = RwLock::const_new(());
+static OPERATOR: RwLock<()> = RwLock::const_new(());
 
 /// A site with some objects, for one test alone.
-pub struct Ground {
+pub struct Fixture {
     pub bed: Arc<Bed>,
     pub site: Site,
     pub load: Load,
-    _product: Box<dyn Send + Sync>,
+    _operator: Box<dyn Send + Sync>,
 }
 
-impl Ground {
+impl Fixture {
     /// A whole site.
     pub async fn take(bed: &Arc<Bed>) -> Result<Self, Error> {
-        Self::taken(bed, Box::new(PRODUCT.read().await)).await
+        Self::taken(bed, Box::new(OPERATOR.read().await)).await
     }
 
     /// The same, while no other test runs.
-    pub async fn take_alone(bed: &Arc<Bed>) -> Result<Self, Error> {
-        Self::taken(bed, Box::new(PRODUCT.write().await)).await
+    pub async fn take_exclusive(bed: &Arc<Bed>) -> Result<Self, Error> {
+        Self::taken(bed, Box::new(OPERATOR.write().await)).await
     }
 
-    async fn taken(bed: &Arc<Bed>, product: Box<dyn Send + Sync>) -> Result<Self, Error> {
+    async fn taken(bed: &Arc<Bed>, operator: Box<dyn Send + Sync>) -> Result<Self, Error> {
         install(bed).await?;
         let free = FREE.lock().unwrap_or_else(PoisonError::into_inner).pop();
         let (site, load) = match free {
             Some(whole) => whole,
             None => made(bed, next(&garage()?)).await?,
         };
-        Ok(Self { bed: bed.clone(), site, load, _product: product })
+        Ok(Self { bed: bed.clone(), site, load, _operator: operator })
     }
 
     /// For the next test.
@@ -78,7 +78,7 @@ impl Ground {
     pub async fn request(&self, token: &str) -> Result<(), Error> {
         self.site.annotate(&self.bed, VERIFY, Some(token)).await?;
         self.site
-            .wait(&self.bed, "the request taken up", STEP, |object| {
+            .wait(&self.bed, "the request taken up", STEP_TIMEOUT, |object| {
                 let verification = verification(object);
                 if verification["requestToken"] == token { Ok(()) } else { Err(verification.to_string()) }
             })
@@ -99,25 +99,25 @@ impl Ground {
 
     /// Waits for a reason of `FullyReplicated`.
     pub async fn reason(&self, reason: &str) -> Result<String, Error> {
-        let said = self.site.wait_reason(&self.bed, REPLICATED, reason, STEP).await?;
-        Ok(said["message"].as_str().unwrap_or_default().to_owned())
+        let reported = self.site.wait_reason(&self.bed, REPLICATED, reason, STEP_TIMEOUT).await?;
+        Ok(reported["message"].as_str().unwrap_or_default().to_owned())
     }
 
     /// Waits for a reason whose message has a text.
     pub async fn reason_with(&self, reason: &str, words: &[&str]) -> Result<(), Error> {
         self.site
-            .wait(&self.bed, &format!("{reason} with {words:?}"), STEP, |object| {
-                let said = condition(object, REPLICATED);
-                let message = said["message"].as_str().unwrap_or_default();
-                let fits = said["reason"] == reason && words.iter().all(|word| message.contains(word));
-                if fits { Ok(()) } else { Err(said.to_string()) }
+            .wait(&self.bed, &format!("{reason} with {words:?}"), STEP_TIMEOUT, |object| {
+                let reported = condition(object, REPLICATED);
+                let message = reported["message"].as_str().unwrap_or_default();
+                let fits = reported["reason"] == reason && words.iter().all(|word| message.contains(word));
+                if fits { Ok(()) } else { Err(reported.to_string()) }
             })
             .await
     }
 
     /// Waits until the proof is in a stage and has launched what belongs to it; the node whose turn it is.
     pub async fn stage(&self, stage: &str) -> Result<String, Error> {
-        let judge = |object: &Value| {
+        let check = |object: &Value| {
             let verification = verification(object);
             let evidence = &verification["evidence"];
             let there = match stage {
@@ -128,7 +128,7 @@ impl Ground {
             let node = verification["currentNodeId"].as_str().unwrap_or_default().to_owned();
             if there { Ok(node) } else { Err(verification.to_string()) }
         };
-        self.site.wait(&self.bed, &format!("stage {stage}"), PROOF, judge).await
+        self.site.wait(&self.bed, &format!("stage {stage}"), PROOF, check).await
     }
 
     pub async fn verification(&self) -> Result<Value, Error> {
@@ -345,7 +345,7 @@ const TABLES: [&str; 5] = ["bucket_v2", "key", "object", "version", "block_ref"]
 async fn items_of(site: &Site, member: &Member) -> Result<Vec<u64>, Error> {
     let deadline = Instant::now() + Duration::from_secs(10);
     loop {
-        let answer = site.ask(member, "GetNodeStatistics?node=self").await?;
+        let answer = site.admin_get(member, "GetNodeStatistics?node=self").await?;
         let own = answer["success"].as_object().and_then(|nodes| nodes.values().next());
         // Garage 2.0 has them in the text alone: name, items, Merkle items, Merkle queue, insert queue, …
         let text = own.and_then(|own| own["freeform"].as_str()).unwrap_or_default();

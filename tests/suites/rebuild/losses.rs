@@ -3,7 +3,7 @@
 use holdfast_tests::site::condition;
 use serde_json::{Value, json};
 
-use crate::scene::{Kind, REMOVED, Scene};
+use crate::fixture::{Fixture, Kind, REMOVED};
 use crate::steps::{Result, WITHIN, eventually};
 
 /// The index of the member that is lost. It is always the same, so the others keep every object without a proof in between.
@@ -30,7 +30,7 @@ pub enum Loss {
     Empty,
 }
 
-impl Scene {
+impl Fixture {
     pub async fn survive(&mut self, disaster: Disaster, loss: Option<Loss>) -> Result<()> {
         println!("{:?}: {disaster:?} with {loss:?}", self.kind);
         let old = self.identity(LOST).await?;

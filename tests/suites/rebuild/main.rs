@@ -2,8 +2,8 @@
 //! "Back up and restore", and read every object back with the credentials from before.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod fixture;
 mod losses;
-mod scene;
 #[path = "../claims/steps.rs"]
 #[allow(dead_code, reason = "other suites use the rest")]
 mod steps;
@@ -11,14 +11,14 @@ mod steps;
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use fixture::{Fixture, Kind};
 use holdfast_tests::bed::{self, Bed};
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::test;
 use losses::{Disaster, Loss};
-use scene::{Kind, Scene};
 
 fn main() -> ExitCode {
-    suite::run_side_by_side(
+    suite::run_parallel(
         "rebuild",
         &bed::Options { long_tests: true, ..bed::Options::default() },
         3,
@@ -33,26 +33,26 @@ fn main() -> ExitCode {
 }
 
 async fn a_site_with_a_dead_member_comes_back_on_a_new_kubernetes(bed: Arc<Bed>) -> TestResult {
-    let mut scene = Scene::begin(bed, "objects", Kind::Group, 3).await?;
-    scene.survive(Disaster::NewKubernetes, Some(Loss::Dead)).await?;
-    scene.end().await
+    let mut fixture = Fixture::begin(bed, "objects", Kind::Group, 3).await?;
+    fixture.survive(Disaster::NewKubernetes, Some(Loss::Dead)).await?;
+    fixture.end().await
 }
 
 /// Each disaster, first with all members and then with a lost one. The disks of a removed member are present throughout.
 async fn each_disaster(bed: Arc<Bed>, namespace: &str, kind: Kind, losses: [Loss; 2]) -> TestResult {
-    let mut scene = Scene::begin(bed, namespace, kind, 4).await?;
-    scene.remove_a_dead_member().await?;
+    let mut fixture = Fixture::begin(bed, namespace, kind, 4).await?;
+    fixture.remove_a_dead_member().await?;
     let all = [Disaster::Prune, Disaster::Orphan, Disaster::NewKubernetes, Disaster::BackupTool];
     for disaster in all {
-        scene.survive(disaster, None).await?;
+        fixture.survive(disaster, None).await?;
     }
     for (disaster, loss) in all.into_iter().zip(losses.into_iter().cycle()) {
-        scene.survive(disaster, Some(loss)).await?;
+        fixture.survive(disaster, Some(loss)).await?;
     }
     if kind != Kind::Pool {
-        scene.start_from_volume_backups().await?;
+        fixture.start_from_volume_backups().await?;
     }
-    scene.end().await
+    fixture.end().await
 }
 
 async fn the_default_group_survives_each_loss_of_its_objects(bed: Arc<Bed>) -> TestResult {

@@ -69,5 +69,5 @@ impl Clients {
 /// One that fails counts as longer than anybody waits.
 async fn timed<T>(request: impl Future<Output = Result<T, Error>>) -> Duration {
     let begun = Instant::now();
-    request.await.map_or(crate::STEP, |_| begun.elapsed())
+    request.await.map_or(crate::STEP_TIMEOUT, |_| begun.elapsed())
 }

@@ -24,7 +24,7 @@ use processors::{Shares, Ticks};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-const STEP: Duration = Duration::from_secs(600);
+const STEP_TIMEOUT: Duration = Duration::from_secs(600);
 const MIB: usize = 1 << 20;
 const WRITERS: u32 = 8;
 const NODE: &str = "kn-3";
@@ -34,7 +34,7 @@ const FIXED_WAIT: Duration = RPC_TIMEOUT.saturating_mul(2);
 /// How long clients are watched before a disk is touched.
 const BEFORE: Duration = Duration::from_secs(30);
 /// How often the new disks are looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 fn main() -> ExitCode {
     let options = bed::Options { optimized_garage: true, ..bed::Options::default() };
@@ -61,12 +61,12 @@ async fn a_disk_is_replaced_and_filled_again(bed: Arc<Bed>) -> TestResult {
     site.spec =
         json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": format!("{}s", RPC_TIMEOUT.as_secs())}});
     site.pools[0].data_size = 2 * u64::from(blocks()) * MIB as u64;
-    site.stand(&bed).await?;
+    site.ensure_up(&bed).await?;
     let members = site.members(&bed).await?;
     let load = Load::new(Arc::new(site.store(&members, "recovery").await?));
     let each = u64::from(blocks() / WRITERS);
     let written = try_join_all((0..WRITERS).map(|_| load.write(each, MIB)));
-    try_join(written, site.verify(&bed, "full", 2 * STEP)).await?;
+    try_join(written, site.verify(&bed, "full", 2 * STEP_TIMEOUT)).await?;
 
     let store = load.store();
     let rest: Vec<_> = members.iter().filter(|member| member.node != NODE).map(Member::s3).collect();
@@ -79,7 +79,7 @@ async fn a_disk_is_replaced_and_filled_again(bed: Arc<Bed>) -> TestResult {
 
     let begun = Instant::now();
     site.annotate(&bed, HOLD, Some(&format!("fast/{NODE}"))).await?;
-    site.wait_reason(&bed, "NodeLocalOutOfService", "SafeToService", STEP).await?;
+    site.wait_reason(&bed, "NodeLocalOutOfService", "SafeToService", STEP_TIMEOUT).await?;
     println!(
         "\nGarage {}, {} blocks of 1 MiB; {} requests of clients a second; hold to safe: {:.1?}\nspeed {}{}\nbefore{:width$}{before}",
         assets::GARAGE,
@@ -93,7 +93,7 @@ async fn a_disk_is_replaced_and_filled_again(bed: Arc<Bed>) -> TestResult {
     );
     let fast = refill(&bed, &site, &clients, site.annotate(&bed, HOLD, None)).await?;
     println!("Fast  {fast}");
-    site.wait_resync_settings(&bed, NODE, settings, STEP).await?;
+    site.wait_resync_settings(&bed, NODE, settings, STEP_TIMEOUT).await?;
 
     // Without a hold, which would need another proof and ends before the time counts.
     refill_speed(&bed, &site, "Off").await?;
@@ -178,7 +178,7 @@ async fn refill(
     site.swap_disks(bed, NODE)?;
     start.await?;
     let replaced = async {
-        site.replace_when_asked(bed, NODE, &old, STEP).await?;
+        site.replace_when_asked(bed, NODE, &old, STEP_TIMEOUT).await?;
         Ok(swapped.elapsed())
     };
     // The first blocks may come before the replacement has settled.
@@ -224,12 +224,12 @@ async fn when(
     what: &str,
     mut is_there: impl FnMut() -> Result<bool, Error>,
 ) -> Result<Instant, Error> {
-    let deadline = Instant::now() + 2 * STEP;
+    let deadline = Instant::now() + 2 * STEP_TIMEOUT;
     while !is_there()? {
         if Instant::now() > deadline {
             return Err(Error::other(format!("{NODE} did not get {what}\n{}", bed.state().await)));
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
     Ok(Instant::now())
 }

@@ -7,7 +7,7 @@ use holdfast_tests::bed::tools::workspace;
 use holdfast_tests::site::{Pool, Site, condition};
 use holdfast_tests::suite::TestResult;
 
-use super::{TWO_PASSES, site};
+use super::{TWO_RECONCILES, site};
 
 /// Applies an example in a namespace of its own, because the suite's site has the same name.
 async fn apply(bed: &Bed, file: &str, name: &str) -> Result<Site, Box<dyn std::error::Error + Send + Sync>> {
@@ -17,13 +17,14 @@ async fn apply(bed: &Bed, file: &str, name: &str) -> Result<Site, Box<dyn std::e
     bed.kubectl(&["-n", "examples", "create", "secret", "generic", &example.secret(), &token]).await?;
     let text = std::fs::read_to_string(workspace().join("examples").join(file))?;
     let text = text.replace("namespace: objects", "namespace: examples");
-    let (_, warnings) = bed.kubectl_said(&["apply", "--server-side", "-f", "-"], Some(&text)).await?;
+    let (_, warnings) =
+        bed.kubectl_with_warnings(&["apply", "--server-side", "-f", "-"], Some(&text)).await?;
     assert_eq!(warnings, "", "{file}");
     Ok(example)
 }
 
 pub async fn the_examples_are_accepted_and_the_first_one_comes_up(bed: Arc<Bed>) -> TestResult {
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     // The suite `buckets` applies the examples of buckets.
     let files = std::fs::read_dir(workspace().join("examples"))?.flatten();
     let sites = files.filter(|file| !file.file_name().to_string_lossy().starts_with("bucket"));
@@ -36,7 +37,7 @@ pub async fn the_examples_are_accepted_and_the_first_one_comes_up(bed: Arc<Bed>)
 
     let dedicated = apply(&bed, "dedicated-nodes.yaml", "site-b").await?;
     dedicated
-        .wait(&bed, "a site that lacks only its Nodes", TWO_PASSES, |object| {
+        .wait(&bed, "a site that lacks only its Nodes", TWO_RECONCILES, |object| {
             let ready = condition(object, "NodeLocalPoolsReady");
             if ready["reason"] == "NoNodesSelected" { Ok(()) } else { Err(ready.to_string()) }
         })
@@ -49,7 +50,7 @@ pub async fn the_examples_are_accepted_and_the_first_one_comes_up(bed: Arc<Bed>)
         bed.add_node(node, &[("storage", "fast")]).await?;
     }
     let first = apply(&bed, "site.yaml", "site-a").await?;
-    first.wait_condition(&bed, "NodeLocalPoolsReady", "True", 2 * TWO_PASSES).await?;
+    first.wait_condition(&bed, "NodeLocalPoolsReady", "True", 2 * TWO_RECONCILES).await?;
     bed.kubectl(&["-n", "examples", "delete", "garageclusters", "--all"]).await?;
     Ok(())
 }

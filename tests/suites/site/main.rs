@@ -12,7 +12,7 @@ use examples::the_examples_are_accepted_and_the_first_one_comes_up;
 use holdfast_tests::bed::{self, Bed, Component, assets};
 use holdfast_tests::idle::stays_idle;
 use holdfast_tests::load::{Load, Pace};
-use holdfast_tests::site::{ASKED_EVERY, Member, Pool, Site, condition, garage_image};
+use holdfast_tests::site::{Member, POLL_INTERVAL, Pool, Site, condition, garage_image};
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::test;
 use holdfast_tests::times::sleep;
@@ -26,7 +26,7 @@ mod template;
 
 const MINUTE: Duration = Duration::from_secs(60);
 /// Two passes of an idle cluster, and what a loaded machine adds.
-const TWO_PASSES: Duration = Duration::from_secs(150);
+const TWO_RECONCILES: Duration = Duration::from_secs(150);
 
 fn main() -> ExitCode {
     suite::run(
@@ -47,7 +47,7 @@ fn main() -> ExitCode {
             test!(a_node_with_its_link_down_shows_as_down_and_recovers),
             test!(a_disk_that_is_not_mounted_never_starts_garage_and_is_named),
             test!(a_wiped_metadata_directory_never_enters_the_layout),
-            test!(an_api_server_that_goes_away_for_a_while_changes_nothing),
+            test!(an_outage_of_the_api_server_changes_nothing),
             test!(bad_input_has_one_clear_condition_and_changes_nothing),
             test!(a_changed_admin_token_is_named_and_nothing_is_lost),
             test!(the_examples_are_accepted_and_the_first_one_comes_up),
@@ -65,15 +65,16 @@ fn site() -> Site {
 }
 
 async fn the_chart_installs_and_two_replicas_serve(bed: Arc<Bed>) -> TestResult {
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     assert_eq!(bed.replicas().await?.len(), 2);
     Ok(())
 }
 
 async fn the_crds_are_accepted_without_a_warning(bed: Arc<Bed>) -> TestResult {
-    let crds = bed.product(&["crds"]).await?;
-    let (said, warned) = bed.kubectl_said(&["apply", "--server-side", "-f", "-"], Some(&crds)).await?;
-    assert_eq!(said.matches("serverside-applied").count(), 5, "{said}");
+    let crds = bed.run_operator(&["crds"]).await?;
+    let (output, warned) =
+        bed.kubectl_with_warnings(&["apply", "--server-side", "-f", "-"], Some(&crds)).await?;
+    assert_eq!(output.matches("serverside-applied").count(), 5, "{output}");
     assert_eq!(warned, "");
     the_schema_refuses_a_status_that_cannot_be(&bed).await?;
     // Helm takes over nothing that it did not install.
@@ -119,7 +120,7 @@ async fn the_schema_refuses_a_status_that_cannot_be(bed: &Bed) -> TestResult {
 }
 
 async fn the_schema_refuses_bad_values(bed: Arc<Bed>) -> TestResult {
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     let mut base = site();
     "default".clone_into(&mut base.namespace);
     let bad_spec = [
@@ -134,8 +135,8 @@ async fn the_schema_refuses_bad_values(bed: Arc<Bed>) -> TestResult {
     for (spec, named) in bad_spec {
         let mut site = base.clone();
         site.spec = spec.clone();
-        let said = bed.kubectl_with(&dry_run, Some(&site.garage_cluster().to_string())).await;
-        let error = said.expect_err(&format!("{spec} was accepted")).to_string();
+        let output = bed.kubectl_with(&dry_run, Some(&site.garage_cluster().to_string())).await;
+        let error = output.expect_err(&format!("{spec} was accepted")).to_string();
         assert!(error.contains(named), "{spec}: {error}");
     }
     for (spec, named) in [
@@ -147,15 +148,15 @@ async fn the_schema_refuses_bad_values(bed: Arc<Bed>) -> TestResult {
             "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageNode",
             "metadata": {"name": "bad", "namespace": "default"}, "spec": spec,
         });
-        let said = bed.kubectl_with(&dry_run, Some(&node.to_string())).await;
-        let error = said.expect_err(&format!("{spec} was accepted")).to_string();
+        let output = bed.kubectl_with(&dry_run, Some(&node.to_string())).await;
+        let error = output.expect_err(&format!("{spec} was accepted")).to_string();
         assert!(error.contains(named), "{spec}: {error}");
     }
     Ok(())
 }
 
 async fn a_site_comes_up_although_the_reconciler_is_killed_all_the_time(bed: Arc<Bed>) -> TestResult {
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     let site = site();
     site.prepare(&bed).await?;
     let mark = bed.audit_mark()?;
@@ -167,7 +168,7 @@ async fn a_site_comes_up_although_the_reconciler_is_killed_all_the_time(bed: Arc
         members.iter().map(|member| member.node.as_str()).collect::<Vec<_>>(),
         ["kn-1", "kn-2", "kn-3"]
     );
-    let layout = site.ask(&members[0], "GetClusterLayout").await?;
+    let layout = site.admin_get(&members[0], "GetClusterLayout").await?;
     assert_eq!(layout["version"], 1, "one layout version, however often it was begun");
     assert_eq!(layout["roles"].as_array().map(Vec::len), Some(3));
 
@@ -179,19 +180,19 @@ async fn a_site_comes_up_although_the_reconciler_is_killed_all_the_time(bed: Arc
 
 async fn kubectl_shows_the_site_in_columns(bed: Arc<Bed>) -> TestResult {
     let site = site();
-    site.stand(&bed).await?;
-    site.wait(&bed, "the counts of the site", TWO_PASSES, |object| {
+    site.ensure_up(&bed).await?;
+    site.wait(&bed, "the counts of the site", TWO_RECONCILES, |object| {
         let nodes = &object["status"]["redundancy"]["storageNodes"];
         if nodes["total"] == 3 && nodes["local"] == 3 { Ok(()) } else { Err(nodes.to_string()) }
     })
     .await?;
-    let said = bed.kubectl(&["-n", &site.namespace, "get", "garagecluster"]).await?;
-    let mut lines = said.lines();
+    let output = bed.kubectl(&["-n", &site.namespace, "get", "garagecluster"]).await?;
+    let mut lines = output.lines();
     let header: BTreeSet<&str> = lines.next().unwrap_or_default().split_whitespace().collect();
     for column in ["NAME", "PHASE", "AGE"] {
-        assert!(header.contains(column), "{said}");
+        assert!(header.contains(column), "{output}");
     }
-    assert!(lines.any(|line| line.contains(&site.name)), "{said}");
+    assert!(lines.any(|line| line.contains(&site.name)), "{output}");
     // Nothing passive ever says that redundancy is proven.
     let object = site.get(&bed.client).await?.data;
     let replicated = condition(&object, "FullyReplicated");
@@ -202,7 +203,7 @@ async fn kubectl_shows_the_site_in_columns(bed: Arc<Bed>) -> TestResult {
 }
 
 async fn a_site_of_the_oldest_garage_comes_up(bed: Arc<Bed>) -> TestResult {
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     assets::garage(assets::OLDEST_GARAGE)?;
     let mut old = site();
     old.image = garage_image(assets::OLDEST_GARAGE);
@@ -213,14 +214,15 @@ async fn a_site_of_the_oldest_garage_comes_up(bed: Arc<Bed>) -> TestResult {
     let load = Load::new(Arc::new(old.store(&members, "old").await?));
     load.write(5, 20_000).await?;
     load.verify().await?;
-    old.wait(&bed, "all nodes of the old site observed", TWO_PASSES, |object| observed(object, 3)).await?;
+    old.wait(&bed, "all nodes of the old site observed", TWO_RECONCILES, |object| observed(object, 3))
+        .await?;
     bed.kubectl(&["-n", "old", "delete", "garagecluster", "site-old"]).await?;
     Ok(())
 }
 
 async fn a_pod_with_another_address_is_reconnected(bed: Arc<Bed>) -> TestResult {
     let site = site();
-    site.stand(&bed).await?;
+    site.ensure_up(&bed).await?;
     let before = site.member(&bed, "kn-2").await?;
     bed.kubectl(&["-n", &site.namespace, "delete", "pod", &before.pod]).await?;
     let deadline = Instant::now() + 4 * MINUTE;
@@ -231,11 +233,15 @@ async fn a_pod_with_another_address_is_reconnected(bed: Arc<Bed>) -> TestResult 
             }
             _ => assert!(Instant::now() < deadline, "kn-2 did not come back\n{}", bed.state().await),
         }
-        sleep(ASKED_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     };
     assert_ne!(after.ip, before.ip);
-    site.wait_condition(&bed, "NodeLocalPoolsReady", "True", TWO_PASSES).await?;
-    assert_eq!(site.ask(&after, "GetClusterLayout").await?["version"], 1, "no layout version for an address");
+    site.wait_condition(&bed, "NodeLocalPoolsReady", "True", TWO_RECONCILES).await?;
+    assert_eq!(
+        site.admin_get(&after, "GetClusterLayout").await?["version"],
+        1,
+        "no layout version for an address"
+    );
     Ok(())
 }
 
@@ -245,7 +251,7 @@ async fn a_frozen_garage_hides_only_its_own_node(bed: Arc<Bed>) -> TestResult {
     let frozen = id(&site, &members[2]).await?;
     bed.signal(&site.namespace, &members[2], Signal::SIGSTOP)?;
     let hidden = site
-        .wait(&bed, "kn-3 not observed, the others observed", TWO_PASSES, |object| {
+        .wait(&bed, "kn-3 not observed, the others observed", TWO_RECONCILES, |object| {
             let nodes = object["status"]["redundancy"]["nodes"].as_array().cloned().unwrap_or_default();
             let silent: Vec<&Value> = nodes.iter().filter(|node| node["observed"] == false).collect();
             match silent.as_slice() {
@@ -256,7 +262,7 @@ async fn a_frozen_garage_hides_only_its_own_node(bed: Arc<Bed>) -> TestResult {
         .await;
     bed.signal(&site.namespace, &members[2], Signal::SIGCONT)?;
     hidden?;
-    site.wait(&bed, "kn-3 observed again", TWO_PASSES, |object| observed(object, 3)).await?;
+    site.wait(&bed, "kn-3 observed again", TWO_RECONCILES, |object| observed(object, 3)).await?;
     Ok(())
 }
 
@@ -268,17 +274,17 @@ async fn a_node_with_its_link_down_shows_as_down_and_recovers(bed: Arc<Bed>) -> 
     load.run(Pace::default());
     bed.network.set_node_link("kn-3", false)?;
     until_health(&site, &members[0], "degraded", 2).await?;
-    site.wait(&bed, "kn-3 not observed", TWO_PASSES, |object| {
+    site.wait(&bed, "kn-3 not observed", TWO_RECONCILES, |object| {
         let nodes = object["status"]["redundancy"]["nodes"].as_array().cloned().unwrap_or_default();
         let node = nodes.into_iter().find(|node| node["nodeId"] == cut.as_str()).unwrap_or_default();
         if node["observed"] == false { Ok(()) } else { Err(node.to_string()) }
     })
     .await?;
-    site.wait_condition(&bed, "NodeLocalPoolsReady", "False", TWO_PASSES).await?;
+    site.wait_condition(&bed, "NodeLocalPoolsReady", "False", TWO_RECONCILES).await?;
     bed.network.set_node_link("kn-3", true)?;
     until_health(&site, &members[0], "healthy", 3).await?;
-    site.wait_condition(&bed, "NodeLocalPoolsReady", "True", TWO_PASSES).await?;
-    site.wait(&bed, "all nodes observed", TWO_PASSES, |object| observed(object, 3)).await?;
+    site.wait_condition(&bed, "NodeLocalPoolsReady", "True", TWO_RECONCILES).await?;
+    site.wait(&bed, "all nodes observed", TWO_RECONCILES, |object| observed(object, 3)).await?;
     let report = load.stop().await;
     assert_eq!(report.wrong, 0, "{report:?}");
     load.verify().await?;
@@ -287,7 +293,7 @@ async fn a_node_with_its_link_down_shows_as_down_and_recovers(bed: Arc<Bed>) -> 
 
 async fn a_disk_that_is_not_mounted_never_starts_garage_and_is_named(bed: Arc<Bed>) -> TestResult {
     let site = site();
-    site.stand(&bed).await?;
+    site.ensure_up(&bed).await?;
     let data = site.pools[0].data();
     let machine = bed.agent("kn-3")?;
     machine.power_off().await;
@@ -321,16 +327,16 @@ async fn a_wiped_metadata_directory_never_enters_the_layout(bed: Arc<Bed>) -> Te
             break new;
         }
         assert!(Instant::now() < deadline, "Garage did not start on kn-3\n{}", bed.state().await);
-        sleep(ASKED_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     };
     assert_ne!(new, old);
-    let said = site.wait_condition(&bed, "NodeLocalPoolsReady", "False", TWO_PASSES).await?;
-    let message = said["message"].as_str().unwrap_or_default();
+    let reported = site.wait_condition(&bed, "NodeLocalPoolsReady", "False", TWO_RECONCILES).await?;
+    let message = reported["message"].as_str().unwrap_or_default();
     assert!(message.contains("kn-3"), "{message}");
     // Some passes more: it must not change its mind.
     sleep(Duration::from_secs(30)).await;
     assert_eq!(site.role_ids(&before[0]).await?, roles);
-    let layout = site.ask(&before[0], "GetClusterLayout").await?;
+    let layout = site.admin_get(&before[0], "GetClusterLayout").await?;
     assert!(!layout["stagedRoleChanges"].to_string().contains(&new), "{layout}");
 
     machine.power_off().await;
@@ -341,7 +347,7 @@ async fn a_wiped_metadata_directory_never_enters_the_layout(bed: Arc<Bed>) -> Te
     Ok(())
 }
 
-async fn an_api_server_that_goes_away_for_a_while_changes_nothing(bed: Arc<Bed>) -> TestResult {
+async fn an_outage_of_the_api_server_changes_nothing(bed: Arc<Bed>) -> TestResult {
     let site = site();
     let members = three(&bed, &site).await?;
     bed.control_plane.kill(Component::ApiServer).await?;
@@ -350,7 +356,7 @@ async fn an_api_server_that_goes_away_for_a_while_changes_nothing(bed: Arc<Bed>)
     bed.control_plane.wait_ready().await?;
     // The leader has lost its Lease and ended. Earlier tests have killed it often, so its restart may take minutes.
     bed.wait_serving(6 * MINUTE).await?;
-    site.wait_condition(&bed, "NodeLocalPoolsReady", "True", 2 * TWO_PASSES).await?;
+    site.wait_condition(&bed, "NodeLocalPoolsReady", "True", 2 * TWO_RECONCILES).await?;
     let after = site.members(&bed).await?;
     let uids = |members: &[Member]| members.iter().map(|member| member.uid.clone()).collect::<Vec<_>>();
     assert_eq!(uids(&after), uids(&members), "no Pod was replaced");
@@ -358,7 +364,7 @@ async fn an_api_server_that_goes_away_for_a_while_changes_nothing(bed: Arc<Bed>)
 }
 
 async fn bad_input_has_one_clear_condition_and_changes_nothing(bed: Arc<Bed>) -> TestResult {
-    bed.stand().await?;
+    bed.ensure_operator().await?;
     for node in ["kn-4", "kn-5", "kn-6"] {
         bed.add_node(node, &[("bed/spare", "")]).await?;
     }
@@ -398,17 +404,17 @@ async fn bad_input_has_one_clear_condition_and_changes_nothing(bed: Arc<Bed>) ->
         "storage": {"replicas": 0, "nodeLocalPools": [pool("a", spares.clone(), "/srv/s")]},
         "admin": {"adminTokenSecretRef": {"name": "nowhere", "key": "admin-token"}},
     });
-    let said = expect_reason(&bed, &secretless, "ConfigurationInvalid").await?;
-    assert!(said["message"].to_string().contains("nowhere"), "{said}");
+    let reported = expect_reason(&bed, &secretless, "ConfigurationInvalid").await?;
+    assert!(reported["message"].to_string().contains("nowhere"), "{reported}");
     Ok(())
 }
 
 async fn an_idle_site_is_not_written(bed: Arc<Bed>) -> TestResult {
     let site = site();
-    site.stand(&bed).await?;
-    site.wait_condition(&bed, "NodeLocalPoolsReady", "True", TWO_PASSES).await?;
+    site.ensure_up(&bed).await?;
+    site.wait_condition(&bed, "NodeLocalPoolsReady", "True", TWO_RECONCILES).await?;
     // The last queues run empty (2 x rpcTimeout after the last write) before it is idle.
-    site.wait(&bed, "queues that are empty", TWO_PASSES, |object| {
+    site.wait(&bed, "queues that are empty", TWO_RECONCILES, |object| {
         let nodes = object["status"]["redundancy"]["nodes"].as_array().cloned().unwrap_or_default();
         let empty = nodes.iter().filter(|node| node["resyncQueueLength"] == 0 && node["resyncIdle"] == true);
         if empty.count() == 3 { Ok(()) } else { Err(json!(nodes).to_string()) }
@@ -417,7 +423,7 @@ async fn an_idle_site_is_not_written(bed: Arc<Bed>) -> TestResult {
     // One pass more, in which the last value is written that comes with it: there is one a minute.
     sleep(MINUTE + MINUTE / 2).await;
     // `make soak` looks for longer than Garage lets pass between two comparisons of its tables.
-    stays_idle(&bed, &site, TWO_PASSES).await?;
+    stays_idle(&bed, &site, TWO_RECONCILES).await?;
     Ok(())
 }
 
@@ -432,7 +438,7 @@ async fn a_changed_admin_token_is_named_and_nothing_is_lost(bed: Arc<Bed>) -> Te
     };
     set("another-token-of-the-bed").await?;
     let seen = site
-        .wait(&bed, "the older configuration named", TWO_PASSES, |object| {
+        .wait(&bed, "the older configuration named", TWO_RECONCILES, |object| {
             let ready = condition(object, "NodeLocalPoolsReady");
             let named = ready["message"].to_string().contains("run an older configuration");
             let named = named && condition(object, "OldTokenAccepted")["reason"] == "RollingOut";
@@ -443,7 +449,7 @@ async fn a_changed_admin_token_is_named_and_nothing_is_lost(bed: Arc<Bed>) -> Te
     set(&site.token).await?;
     assert_eq!(observed.ok(), Some(Ok(())), "the running processes are asked with the token that they took");
     assert!(!seen?.to_string().contains("another-token-of-the-bed"), "a secret in the object");
-    site.wait(&bed, "the configuration current again", 2 * TWO_PASSES, |object| {
+    site.wait(&bed, "the configuration current again", 2 * TWO_RECONCILES, |object| {
         let ready = condition(object, "NodeLocalPoolsReady");
         let older = ready["message"].to_string().contains("older configuration");
         if ready["status"] == "True" && !older { Ok(()) } else { Err(ready.to_string()) }
@@ -454,13 +460,13 @@ async fn a_changed_admin_token_is_named_and_nothing_is_lost(bed: Arc<Bed>) -> Te
 
 /// The marker of a disk of kn-3 is named, and no Garage runs there or writes to the empty mount point.
 async fn missing_marker(bed: &Bed, site: &Site, data: &str) -> TestResult {
-    let said = site
-        .wait(bed, "the missing marker named", 2 * TWO_PASSES, |object| {
+    let reported = site
+        .wait(bed, "the missing marker named", 2 * TWO_RECONCILES, |object| {
             let ready = condition(object, "NodeLocalPoolsReady");
             if ready["reason"] == "MarkerMissing" { Ok(ready.clone()) } else { Err(ready.to_string()) }
         })
         .await?;
-    let message = said["message"].as_str().unwrap_or_default();
+    let message = reported["message"].as_str().unwrap_or_default();
     if !(message.contains("kn-3") && message.contains(data)) {
         return Err(format!("neither Node nor marker in {message:?}").into());
     }
@@ -477,7 +483,7 @@ async fn missing_marker(bed: &Bed, site: &Site, data: &str) -> TestResult {
 
 /// The three members, all running; otherwise a test before this one left the site in pieces.
 async fn three(bed: &Bed, site: &Site) -> Result<Vec<Member>, holdfast_tests::Error> {
-    site.stand(bed).await?;
+    site.ensure_up(bed).await?;
     site.wait_up_within(bed, 2 * MINUTE).await?;
     let members = site.members(bed).await?;
     if members.len() == 3 {
@@ -495,7 +501,7 @@ fn nested(mut pool: Value) -> Value {
 /// Applies a GarageCluster that cannot work: it is refused, or says so in its condition.
 async fn expect_reason(bed: &Bed, bad: &Site, reason: &str) -> Result<Value, holdfast_tests::Error> {
     bed.apply(&bad.manifest()?).await?;
-    bad.wait(bed, &format!("{reason} on {}", bad.name), TWO_PASSES, |object| {
+    bad.wait(bed, &format!("{reason} on {}", bad.name), TWO_RECONCILES, |object| {
         let ready = condition(object, "NodeLocalPoolsReady");
         let fits = ready["status"] == "False" && ready["reason"] == reason;
         if fits { Ok(ready.clone()) } else { Err(ready.to_string()) }
@@ -513,13 +519,13 @@ fn observed(object: &Value, wanted: usize) -> Result<(), String> {
 }
 
 async fn id(site: &Site, member: &Member) -> Result<String, holdfast_tests::Error> {
-    let info = site.ask(member, "GetNodeInfo?node=self").await?;
+    let info = site.admin_get(member, "GetNodeInfo?node=self").await?;
     let id = info["success"].as_object().and_then(|nodes| nodes.keys().next().cloned());
     id.ok_or_else(|| holdfast_tests::Error::other(format!("no identity in {info}")))
 }
 
 async fn healthy(site: &Site, member: &Member) -> bool {
-    site.ask(member, "GetClusterHealth").await.is_ok_and(|health| health["status"] == "healthy")
+    site.admin_get(member, "GetClusterHealth").await.is_ok_and(|health| health["status"] == "healthy")
 }
 
 async fn healthy_everywhere(bed: &Bed, site: &Site) -> bool {
@@ -535,12 +541,12 @@ async fn healthy_everywhere(bed: &Bed, site: &Site) -> bool {
 async fn until_health(site: &Site, member: &Member, status: &str, up: u64) -> TestResult {
     let deadline = Instant::now() + 3 * MINUTE;
     loop {
-        let health = site.ask(member, "GetClusterHealth").await?;
+        let health = site.admin_get(member, "GetClusterHealth").await?;
         if health["status"] == status && health["storageNodesUp"] == up {
             return Ok(());
         }
         assert!(Instant::now() < deadline, "wanted {status} with {up} up, {} says {health}", member.node);
-        sleep(ASKED_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -9,7 +9,7 @@ use k8s_openapi::api::apps::v1::DaemonSet;
 use kube::Api;
 use serde_json::{Value, json};
 
-use super::{TWO_PASSES, site, three};
+use super::{TWO_RECONCILES, site, three};
 
 async fn set_template(bed: &Bed, site: &Site, template: Value) -> TestResult {
     let patch =
@@ -31,7 +31,7 @@ async fn set_template(bed: &Bed, site: &Site, template: Value) -> TestResult {
 async fn until_resources(bed: &Bed, site: &Site, wanted: &Value) -> TestResult {
     let api: Api<DaemonSet> = Api::namespaced(bed.client.clone(), &site.namespace);
     let name = format!("{}-storage-{}", site.name, site.pools[0].name);
-    wait::until(api, "the resources in the template", TWO_PASSES, |seen| {
+    wait::until(api, "the resources in the template", TWO_RECONCILES, |seen| {
         let found = &json!(seen.get(&name))["spec"]["template"]["spec"]["containers"][0]["resources"];
         if found == wanted { Ok(()) } else { Err(found.to_string()) }
     })
@@ -70,7 +70,7 @@ pub async fn an_edit_that_would_harm_the_members_never_reaches_them(bed: Arc<Bed
     let term = json!({"matchExpressions": [{"key": "nosuch", "operator": "In", "values": ["label"]}]});
     let nowhere = json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}});
     set_template(&bed, &site, json!({"affinity": nowhere, "resources": with_limit})).await?;
-    site.wait(&bed, "the refused affinity", TWO_PASSES, |object| {
+    site.wait(&bed, "the refused affinity", TWO_RECONCILES, |object| {
         let ready = condition(object, "NodeLocalPoolsReady");
         if ready["reason"] == "UnsafeChange" { Ok(()) } else { Err(ready.to_string()) }
     })
@@ -80,7 +80,7 @@ pub async fn an_edit_that_would_harm_the_members_never_reaches_them(bed: Arc<Bed
     let without_limit = json!({"requests": {"memory": "10Mi"}});
     set_template(&bed, &site, json!({"resources": without_limit})).await?;
     until_resources(&bed, &site, &without_limit).await?;
-    site.wait_condition(&bed, "NodeLocalPoolsReady", "True", TWO_PASSES).await?;
+    site.wait_condition(&bed, "NodeLocalPoolsReady", "True", TWO_RECONCILES).await?;
     assert_eq!(pods().await?, before);
     Ok(())
 }

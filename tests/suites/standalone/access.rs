@@ -14,21 +14,21 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::garages::{Error, TOKEN};
 use crate::stopping::until;
-use crate::{Ground, program, says};
+use crate::{Fixture, expect_output, program};
 
 const ALL_QUERIED: &str = "ok  every storage node was queried directly";
 
-pub async fn admin_call(ground: &Ground, call: &str, body: Value) -> Result<Value, Error> {
-    let url = format!("http://{}/v2/{call}", ground.garages.nodes[0].admin);
+pub async fn admin_call(fixture: &Fixture, call: &str, body: Value) -> Result<Value, Error> {
+    let url = format!("http://{}/v2/{call}", fixture.garages.nodes[0].admin);
     let request = reqwest::Client::builder().no_proxy().build()?.post(url).bearer_auth(TOKEN).json(&body);
     Ok(request.send().await?.error_for_status()?.json().await?)
 }
 
 /// A token of the whole cluster, once every node knows it. The scopes must include `GetClusterHealth`.
-pub async fn scoped_token(ground: &Ground, scopes: &[&str]) -> Result<String, Error> {
-    let created = admin_call(ground, "CreateAdminToken", json!({"name": "test", "scope": scopes})).await?;
+pub async fn scoped_token(fixture: &Fixture, scopes: &[&str]) -> Result<String, Error> {
+    let created = admin_call(fixture, "CreateAdminToken", json!({"name": "test", "scope": scopes})).await?;
     let token = created["secretToken"].as_str().ok_or("no token")?;
-    for node in &ground.garages.nodes {
+    for node in &fixture.garages.nodes {
         let client = Client::new(&Http::new(Deadlines::default())?, node.admin, Secret::new(token));
         until("each node knows the token", async || Ok(client.health().await.is_ok())).await?;
     }
@@ -36,12 +36,16 @@ pub async fn scoped_token(ground: &Ground, scopes: &[&str]) -> Result<String, Er
 }
 
 /// Restarts a node with a changed configuration.
-async fn reconfigure(ground: &mut Ground, n: usize, change: impl Fn(String) -> String) -> Result<(), Error> {
-    let file = ground.state(&format!("node-{}/garage.toml", n + 1));
+async fn reconfigure(
+    fixture: &mut Fixture,
+    n: usize,
+    change: impl Fn(String) -> String,
+) -> Result<(), Error> {
+    let file = fixture.state(&format!("node-{}/garage.toml", n + 1));
     std::fs::write(&file, change(std::fs::read_to_string(&file)?))?;
-    ground.garages.nodes[n].kill()?;
-    ground.garages.spawn(n)?;
-    let address = ground.garages.nodes[n].admin;
+    fixture.garages.nodes[n].kill()?;
+    fixture.garages.spawn(n)?;
+    let address = fixture.garages.nodes[n].admin;
     until("the node listens", async || Ok(TcpStream::connect(address).await.is_ok())).await
 }
 
@@ -49,8 +53,8 @@ async fn reconfigure(ground: &mut Ground, n: usize, change: impl Fn(String) -> S
 async fn status_shows(command: impl Fn() -> Command, words: &[&str]) -> Result<(), Error> {
     let last = std::cell::RefCell::new(String::new());
     let shown = until("status shows it", async || {
-        let (_, said, log) = crate::end(command().spawn()?).await?;
-        last.replace(said + &log);
+        let (_, output, log) = crate::end(command().spawn()?).await?;
+        last.replace(output + &log);
         Ok(words.iter().all(|word| last.borrow().contains(word)))
     });
     shown.await.map_err(|error| format!("{error}: {words:?}\n{}", last.borrow()).into())
@@ -65,9 +69,9 @@ pub async fn access_problems_name_their_cause_on_the_oldest_garage() -> Result<(
 }
 
 async fn oldest_or_newest(version: &str) -> Result<(), Error> {
-    let mut ground = Ground::new(version, 3).await?;
-    let (state, config) = (ground.state("state.json"), ground.state("node-1/garage.toml"));
-    let at: Vec<String> = ground.garages.nodes.iter().map(|node| node.admin.to_string()).collect();
+    let mut fixture = Fixture::new(version, 3).await?;
+    let (state, config) = (fixture.state("state.json"), fixture.state("node-1/garage.toml"));
+    let at: Vec<String> = fixture.garages.nodes.iter().map(|node| node.admin.to_string()).collect();
     let with = |name: &str, token: &str, args: &[&str]| {
         let mut command = program(name, &at[0], &state);
         command.args(args).env("GARAGE_ADMIN_TOKEN", token);
@@ -81,13 +85,13 @@ async fn oldest_or_newest(version: &str) -> Result<(), Error> {
         command
     };
     status_shows(on_a_node, &[ALL_QUERIED]).await?;
-    says(
+    expect_output(
         with("status", "${TOKEN}", &["-o", "prometheus"]),
         1,
         &["_up 0", "GARAGE_ADMIN_TOKEN", "never filled in"],
     )
     .await?;
-    through_https(&ground).await?;
+    through_https(&fixture).await?;
 
     let scopes = [
         "GetClusterHealth",
@@ -96,26 +100,26 @@ async fn oldest_or_newest(version: &str) -> Result<(), Error> {
         "GetClusterLayoutHistory",
         "ListWorkers",
     ];
-    let few = scoped_token(&ground, &scopes).await?;
-    says(with("status", &few, &[]), 1, &["lacks the scope GetNodeInfo"]).await?;
+    let few = scoped_token(&fixture, &scopes).await?;
+    expect_output(with("status", &few, &[]), 1, &["lacks the scope GetNodeInfo"]).await?;
     let scopes = [&scopes[..], &["GetNodeInfo", "ListBlockErrors", "GetWorkerInfo"]].concat();
-    let read_only = scoped_token(&ground, &scopes).await?;
-    says(with("verify", &read_only, &[]), 1, &["lacks the scope LaunchRepairOperation:"]).await?;
+    let read_only = scoped_token(&fixture, &scopes).await?;
+    expect_output(with("verify", &read_only, &[]), 1, &["lacks the scope LaunchRepairOperation:"]).await?;
     let writes = "ConnectClusterNodes, UpdateClusterLayout, PreviewClusterLayoutChanges, ApplyClusterLayout, \
                   ClusterLayoutSkipDeadNodes, GetWorkerVariable, SetWorkerVariable:";
-    says(with("replace", &read_only, &[&at[1]]), 1, &[writes]).await?;
+    expect_output(with("replace", &read_only, &[&at[1]]), 1, &[writes]).await?;
     // The calls that test a token's scopes change nothing, also when they are allowed.
-    let full = scoped_token(&ground, &["*"]).await?;
-    says(with("replace", &full, &[&at[1]]), 2, &["Continue?"]).await?;
-    let layout = ground.garages.client(0).layout().await?;
+    let full = scoped_token(&fixture, &["*"]).await?;
+    expect_output(with("replace", &full, &[&at[1]]), 2, &["Continue?"]).await?;
+    let layout = fixture.garages.client(0).layout().await?;
     assert_eq!((layout.version, layout.staged.len()), (LayoutVersion(1), 0));
 
-    reconfigure(&mut ground, 2, |text| text + "metrics_token = \"for-metrics\"\n").await?;
-    ground.garages.connect().await?;
+    reconfigure(&mut fixture, 2, |text| text + "metrics_token = \"for-metrics\"\n").await?;
+    fixture.garages.connect().await?;
     let closed = ["does not show its metrics page", "no metrics token was given"];
     status_shows(|| with("status", TOKEN, &[]), &closed).await?;
     status_shows(|| with("status", &read_only, &[]), &["add the scope Metrics"]).await?;
-    says(
+    expect_output(
         with("verify", TOKEN, &["--metrics-token-file", "/no/such/file"]),
         3,
         &["/no/such/file", "no repair"],
@@ -129,7 +133,7 @@ async fn oldest_or_newest(version: &str) -> Result<(), Error> {
     };
     status_shows(with_old_token, &[ALL_QUERIED]).await?;
 
-    reconfigure(&mut ground, 2, |text| text.replace(TOKEN, "its-own")).await?;
+    reconfigure(&mut fixture, 2, |text| text.replace(TOKEN, "its-own")).await?;
     let own = [
         at[2].as_str(),
         "the variable GARAGE_ADMIN_TOKEN",
@@ -137,22 +141,22 @@ async fn oldest_or_newest(version: &str) -> Result<(), Error> {
         "admin-token create",
     ];
     status_shows(|| with("status", TOKEN, &[]), &own).await?;
-    says(with("verify", TOKEN, &[]), 6, &own).await?;
+    expect_output(with("verify", TOKEN, &[]), 6, &own).await?;
     for n in 0..2 {
         let workers =
-            ground.garages.client(n).list_workers(holdfast_reconciler::garage::Nodes::Itself).await?;
-        let workers = workers.into_one(ground.garages.nodes[n].id)?;
+            fixture.garages.client(n).list_workers(holdfast_reconciler::garage::Nodes::Itself).await?;
+        let workers = workers.into_one(fixture.garages.nodes[n].id)?;
         assert!(!workers.iter().any(|worker| worker.name == "Block repair worker"));
     }
     Ok(())
 }
 
-async fn through_https(ground: &Ground) -> Result<(), Error> {
+async fn through_https(fixture: &Fixture) -> Result<(), Error> {
     let mut authority = CertificateParams::new([])?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     authority.distinguished_name.push(rcgen::DnType::CommonName, "test CA");
     let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
-    let (key, ca) = (KeyPair::generate()?, ground.state("ca.pem"));
+    let (key, ca) = (KeyPair::generate()?, fixture.state("ca.pem"));
     std::fs::write(&ca, authority.pem())?;
     let certificate = CertificateParams::new(["localhost".to_owned()])?.signed_by(&key, &authority)?;
     let config =
@@ -165,21 +169,21 @@ async fn through_https(ground: &Ground) -> Result<(), Error> {
             )?;
     let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
     let mut urls = Vec::new();
-    for node in &ground.garages.nodes {
+    for node in &fixture.garages.nodes {
         urls.push(format!("https://localhost:{}", proxy(node.admin, acceptor.clone()).await?));
     }
     let status = |nodes: &str| {
-        let mut command = program("status", nodes, &ground.state("state.json"));
+        let mut command = program("status", nodes, &fixture.state("state.json"));
         command.arg("--ca-file").arg(&ca);
         command
     };
     status_shows(|| status(&urls.join(",")), &[ALL_QUERIED, "ok  all storage nodes are up"]).await?;
     status_shows(|| status(&urls[0]), &["not sent to other nodes over plain HTTP"]).await?;
-    status_shows(|| program("status", &urls[0], &ground.state("state.json")), &["trusted CA", "--ca-file"])
+    status_shows(|| program("status", &urls[0], &fixture.state("state.json")), &["trusted CA", "--ca-file"])
         .await?;
     status_shows(|| status(&urls[0].replace("localhost", "127.0.0.1")), &["not valid for this host name"])
         .await?;
-    status_shows(|| status(&format!("https://{}", ground.garages.nodes[0].admin)), &["serves plain HTTP"])
+    status_shows(|| status(&format!("https://{}", fixture.garages.nodes[0].admin)), &["serves plain HTTP"])
         .await
 }
 

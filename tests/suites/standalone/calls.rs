@@ -13,7 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::garages::{Disks, Error, RPC_TIMEOUT};
 use crate::replacing::{fail, is_replaced, variables};
 use crate::stopping::until;
-use crate::{Ground, OBJECTS, end, is_late, program, says};
+use crate::{Fixture, OBJECTS, end, expect_output, is_late, program};
 
 /// What is in a request of each kind that comes once in a proof or seldom, in their order.
 const SELDOM: [&str; 4] =
@@ -47,7 +47,7 @@ struct Trap {
 
 impl Trap {
     /// Whether the program dies at this request.
-    fn springs(&self, request: &str) -> Option<Death> {
+    fn triggered_by(&self, request: &str) -> Option<Death> {
         let mut death = self.death.lock().unwrap_or_else(PoisonError::into_inner);
         let found = death.as_mut().filter(|death| request.contains(death.call))?;
         if found.skip > 0 {
@@ -64,13 +64,13 @@ impl Trap {
 }
 
 pub async fn a_program_that_is_killed_at_every_call_goes_on_and_ends_proven() -> Result<(), Error> {
-    let ground = Ground::new(assets::GARAGE, 3).await?;
+    let fixture = Fixture::new(assets::GARAGE, 3).await?;
     let trap = Arc::new(Trap::default());
     let mut nodes = Vec::new();
-    for node in &ground.garages.nodes {
+    for node in &fixture.garages.nodes {
         nodes.push(listen(node.admin, trap.clone()).await?.to_string());
     }
-    let state = ground.state("state.json");
+    let state = fixture.state("state.json");
     let mut command = program("verify", &nodes.join(","), &state);
     command.arg("--rpc-timeout").arg(format!("{RPC_TIMEOUT}s"));
     let (mut kills, mut proofs, mut went_on) = (0, 1, 0);
@@ -82,14 +82,14 @@ pub async fn a_program_that_is_killed_at_every_call_goes_on_and_ends_proven() ->
                 *trap.death.lock().unwrap() = Some(Death { call, skip, after });
                 let running = command.spawn()?;
                 trap.victim.store(running.id(), Ordering::SeqCst);
-                let (code, said, log) = end(running).await?;
+                let (code, output, log) = end(running).await?;
                 went_on += usize::from(log.contains("Resuming the unfinished proof"));
                 if code.is_none() {
                     kills += 1;
                     break;
                 }
                 // It ended before that call came again: the next one begins anew.
-                assert_eq!(code, Some(0), "{call}: {said}{log}");
+                assert_eq!(code, Some(0), "{call}: {output}{log}");
                 proofs += 1;
                 // A process that was asked once is not asked again.
                 if call == SELDOM[0] {
@@ -99,16 +99,16 @@ pub async fn a_program_that_is_killed_at_every_call_goes_on_and_ends_proven() ->
         }
     }
     *trap.death.lock().unwrap() = None;
-    let (code, said, log) = end(command.spawn()?).await?;
-    assert_eq!(code, Some(0), "{said}{log}");
+    let (code, output, log) = end(command.spawn()?).await?;
+    assert_eq!(code, Some(0), "{output}{log}");
     assert!(went_on > kills / 2, "{went_on} of {kills} went on");
     // Each launch whose answer nobody heard may be asked for once more.
-    let repairs = ground.repairs().await?;
+    let repairs = fixture.repairs().await?;
     assert!(
         repairs.iter().all(|n| *n >= 1) && repairs.iter().sum::<usize>() <= 3 * proofs + 2,
         "{repairs:?}"
     );
-    assert_eq!(ground.load.verify().await? as u64, OBJECTS);
+    assert_eq!(fixture.load.verify().await? as u64, OBJECTS);
     Ok(())
 }
 
@@ -121,18 +121,18 @@ pub async fn a_replacement_that_is_killed_at_every_call_resumes_on_the_oldest_ga
 }
 
 async fn killed_replacement(version: &str) -> Result<(), Error> {
-    let mut ground = Ground::new(version, 3).await?;
-    let old = fail(&mut ground, 2).await?;
-    let role = ground.garages.client(0).layout().await?.roles[&old].clone();
-    ground.garages.nodes[2].wipe(Disks::Both)?;
-    ground.garages.begin(2).await?;
+    let mut fixture = Fixture::new(version, 3).await?;
+    let old = fail(&mut fixture, 2).await?;
+    let role = fixture.garages.client(0).layout().await?.roles[&old].clone();
+    fixture.garages.nodes[2].wipe(Disks::Both)?;
+    fixture.garages.begin(2).await?;
     let trap = Arc::new(Trap::default());
     let mut nodes = Vec::new();
-    for node in &ground.garages.nodes {
+    for node in &fixture.garages.nodes {
         nodes.push(listen(node.admin, trap.clone()).await?.to_string());
     }
     let command = |name: &str, args: &[&str]| {
-        let mut command = program(name, &nodes.join(","), &ground.state("state.json"));
+        let mut command = program(name, &nodes.join(","), &fixture.state("state.json"));
         command.args(args).args(["--no-discovery", "--rpc-timeout"]).arg(format!("{RPC_TIMEOUT}s"));
         command
     };
@@ -144,11 +144,11 @@ async fn killed_replacement(version: &str) -> Result<(), Error> {
                 *trap.death.lock().unwrap() = Some(Death { call, skip, after });
                 let running = command("replace", args).spawn()?;
                 trap.victim.store(running.id(), Ordering::SeqCst);
-                let (code, said, log) = end(running).await?;
+                let (code, output, log) = end(running).await?;
                 if code.is_none() {
                     break;
                 }
-                assert!(tries < 5 && is_late(&log), "{call} did not come: {said}{log}");
+                assert!(tries < 5 && is_late(&log), "{call} did not come: {output}{log}");
             }
             kills += 1;
         }
@@ -159,30 +159,34 @@ async fn killed_replacement(version: &str) -> Result<(), Error> {
     kill_at(&["/v2/GetWorkerInfo", "/v2/ConnectClusterNodes", "/v2/UpdateClusterLayout"], &first).await?;
     kill_at(&["/v2/PreviewClusterLayoutChanges", "/v2/ApplyClusterLayout"], &again).await?;
     kill_at(&OFTEN, &again).await?;
-    says(command("status", &[]), 3, &["is not finished", "one more failure"]).await?;
+    expect_output(command("status", &[]), 3, &["is not finished", "one more failure"]).await?;
     kill_at(
         &["/v2/ClusterLayoutSkipDeadNodes", SELDOM[1], "/v2/GetWorkerVariable", "/v2/SetWorkerVariable"],
         &again,
     )
     .await?;
 
-    let usual = variables(&ground, 0).await?;
-    assert_ne!(variables(&ground, 2).await?, usual);
-    says(command("status", &[]), 3, &["may still be raised", "garage worker set resync-worker-count 1"])
-        .await?;
+    let usual = variables(&fixture, 0).await?;
+    assert_ne!(variables(&fixture, 2).await?, usual);
+    expect_output(
+        command("status", &[]),
+        3,
+        &["may still be raised", "garage worker set resync-worker-count 1"],
+    )
+    .await?;
     let running = command("replace", &again).spawn()?;
-    until("the refill is fast", async || Ok(variables(&ground, 2).await?["resync-tranquility"] == "0"))
+    until("the refill is fast", async || Ok(variables(&fixture, 2).await?["resync-tranquility"] == "0"))
         .await?;
     kill(Pid::from_raw(running.id().cast_signed()), Signal::SIGINT)?;
     let (code, _, log) = end(running).await?;
     assert!(code == Some(130) && log.contains("are restored") && log.contains("is not finished"), "{log}");
-    assert_eq!(variables(&ground, 2).await?, usual);
+    assert_eq!(variables(&fixture, 2).await?, usual);
 
     // The last of these restores a setting.
     kill_at(&[SELDOM[2], "\"value\":\"1\""], &again).await?;
-    says(command("replace", &again), 0, &["Resuming the replacement", "Replaced: "]).await?;
-    assert_eq!(ground.garages.nodes[2].blocks()?.len() as u64, OBJECTS);
-    is_replaced(&ground, 2, old, &role).await
+    expect_output(command("replace", &again), 0, &["Resuming the replacement", "Replaced: "]).await?;
+    assert_eq!(fixture.garages.nodes[2].blocks()?.len() as u64, OBJECTS);
+    is_replaced(&fixture, 2, old, &role).await
 }
 
 /// Passes connections on, of which each has one request.
@@ -193,15 +197,15 @@ async fn listen(to: SocketAddr, trap: Arc<Trap>) -> Result<SocketAddr, Error> {
         while let Ok((client, _)) = listener.accept().await {
             // Whoever hangs up is killed, or has its answer.
             let trap = trap.clone();
-            tokio::spawn(async move { pass_on(client, to, &trap).await });
+            tokio::spawn(async move { forward(client, to, &trap).await });
         }
     });
     Ok(address)
 }
 
-async fn pass_on(mut client: TcpStream, to: SocketAddr, trap: &Trap) -> std::io::Result<()> {
+async fn forward(mut client: TcpStream, to: SocketAddr, trap: &Trap) -> std::io::Result<()> {
     let request = read_request(&mut client).await?;
-    let death = trap.springs(&String::from_utf8_lossy(&request));
+    let death = trap.triggered_by(&String::from_utf8_lossy(&request));
     if death.is_some_and(|death| !death.after) {
         trap.kill();
         return Ok(());

@@ -12,7 +12,7 @@ use holdfast_tests::times::sleep;
 use jiff::Timestamp;
 
 use crate::garages::{Error, Garage, Garages, TOKEN};
-use crate::{Ground, end, program};
+use crate::{Fixture, end, program};
 
 /// Blocks in the queue, and how many of them are in error.
 const QUEUES: [(u64, u64); 6] =
@@ -29,7 +29,7 @@ const WITHIN: Duration = Duration::from_secs(60);
 const BESIDE: Duration = Duration::from_secs(10);
 
 pub async fn a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it() -> Result<(), Error> {
-    let mut ground = Ground::new(assets::GARAGE, 3).await?;
+    let mut fixture = Fixture::new(assets::GARAGE, 3).await?;
     println!(
         "{:>9} {:>9} | {:^21} | {:>9} | {:^13} | {:^13}",
         "", "", "one list", "slowest", "a pass", "with all lists"
@@ -39,24 +39,24 @@ pub async fn a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it
         "queue", "in error", "s", "CPU s", "MB more", "request s", "s", "CPU s", "s", "CPU s"
     );
     for (blocks, in_error) in QUEUES {
-        queue(&mut ground, blocks, in_error).await?;
-        let garages = &ground.garages;
+        queue(&mut fixture, blocks, in_error).await?;
+        let garages = &fixture.garages;
         let one_list = cost(garages, async || list(&garages.nodes[BIG]).await).await?;
-        let pass = cost(garages, async || {
-            let view = Box::pin(look(garages, Ask::default())).await?;
-            heard(&view, garages, in_error);
+        let observation = cost(garages, async || {
+            let view = Box::pin(observe_once(garages, Ask::default())).await?;
+            assert_all_responded(&view, garages, in_error);
             let unlisted = view.block_errors.values().flatten().filter(|errors| !errors.listed).count();
             assert!(unlisted >= 2, "a list was asked for that could not matter: {:?}", view.block_errors);
             Ok(())
         })
         .await?;
         let listing = cost(garages, async || {
-            let view = Box::pin(look(garages, Ask { block_errors: true, ..Ask::default() })).await?;
-            heard(&view, garages, in_error);
+            let view = Box::pin(observe_once(garages, Ask { block_errors: true, ..Ask::default() })).await?;
+            assert_all_responded(&view, garages, in_error);
             Ok(())
         })
         .await?;
-        let mut clients = Load::new(ground.load.store().clone());
+        let mut clients = Load::new(fixture.load.store().clone());
         clients.run(Pace { object_size: 40_000, ..Pace::default() });
         let begun = Instant::now();
         while begun.elapsed() < BESIDE {
@@ -70,15 +70,15 @@ pub async fn a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it
             one_list.processor.as_secs_f64(),
             one_list.memory >> 20,
             clients.slowest.as_secs_f64(),
-            pass.time.as_secs_f64(),
-            pass.processor.as_secs_f64(),
+            observation.time.as_secs_f64(),
+            observation.processor.as_secs_f64(),
             listing.time.as_secs_f64(),
             listing.processor.as_secs_f64(),
         );
-        says(&ground, in_error).await?;
+        check_status_output(&fixture, in_error).await?;
         if (blocks, in_error) == PROVEN {
-            let (code, said, log) = end(ground.verify("state.json").spawn()?).await?;
-            assert_eq!(code, Some(0), "{said}{log}");
+            let (code, output, log) = end(fixture.verify("state.json").spawn()?).await?;
+            assert_eq!(code, Some(0), "{output}{log}");
         }
     }
     Ok(())
@@ -93,17 +93,17 @@ async fn list(node: &Garage) -> Result<(), Error> {
 }
 
 /// What a person reads of the blocks that the node lacks.
-async fn says(ground: &Ground, in_error: u64) -> Result<(), Error> {
-    let state = ground.state("state.json");
-    let (_, said, log) = end(program("status", &ground.garages.addresses(), &state).spawn()?).await?;
+async fn check_status_output(fixture: &Fixture, in_error: u64) -> Result<(), Error> {
+    let state = fixture.state("state.json");
+    let (_, output, log) = end(program("status", &fixture.garages.addresses(), &state).spawn()?).await?;
     let lacks = format!("is missing {in_error} block");
     let well = "no storage node reports a missing block";
-    assert!(said.contains(if in_error == 0 { well } else { &lacks }), "{said}{log}");
+    assert!(output.contains(if in_error == 0 { well } else { &lacks }), "{output}{log}");
     Ok(())
 }
 
 /// Each node answered, and the big one with what it lacks.
-fn heard(view: &GarageView, garages: &Garages, in_error: u64) {
+fn assert_all_responded(view: &GarageView, garages: &Garages, in_error: u64) {
     assert!(view.core.is_ok(), "{:?}", view.core);
     for node in &garages.nodes {
         assert!(view.workers[&node.id].is_ok(), "{:?}", view.workers[&node.id]);
@@ -113,7 +113,7 @@ fn heard(view: &GarageView, garages: &Garages, in_error: u64) {
 }
 
 /// A pass as the product makes it.
-async fn look(garages: &Garages, ask: Ask) -> Result<GarageView, Error> {
+async fn observe_once(garages: &Garages, ask: Ask) -> Result<GarageView, Error> {
     let http = Http::new(Deadlines::default())?;
     let endpoint = |node: &Garage| Endpoint {
         address: node.admin,
@@ -127,9 +127,9 @@ async fn look(garages: &Garages, ask: Ask) -> Result<GarageView, Error> {
 
 /// Gives the big node a queue of so many blocks that are looked at tomorrow, the first of them in error and needed. Garage's own
 /// command makes an SQLite database of its own and takes it back.
-async fn queue(ground: &mut Ground, blocks: u64, in_error: u64) -> Result<(), Error> {
-    ground.garages.nodes[BIG].kill()?;
-    let meta = ground.folder.path().join(format!("node-{}", BIG + 1)).join("meta");
+async fn queue(fixture: &mut Fixture, blocks: u64, in_error: u64) -> Result<(), Error> {
+    fixture.garages.nodes[BIG].kill()?;
+    let meta = fixture.folder.path().join(format!("node-{}", BIG + 1)).join("meta");
     let (lmdb, sqlite) = (meta.join("db.lmdb"), meta.join("db.sqlite"));
     convert(("lmdb", &lmdb), ("sqlite", &sqlite))?;
     let tomorrow = (Timestamp::now() + Duration::from_secs(86_400)).as_millisecond();
@@ -146,13 +146,13 @@ async fn queue(ground: &mut Ground, blocks: u64, in_error: u64) -> Result<(), Er
     std::fs::remove_dir_all(&lmdb)?;
     convert(("sqlite", &sqlite), ("lmdb", &lmdb))?;
     std::fs::remove_file(&sqlite)?;
-    ground.garages.begin(BIG).await?;
-    ground.garages.connect().await?;
-    ground.garages.wait_healthy().await?;
+    fixture.garages.begin(BIG).await?;
+    fixture.garages.connect().await?;
+    fixture.garages.wait_healthy().await?;
     // The others call it up again before their calls reach it.
     let begun = Instant::now();
-    for n in 0..ground.garages.nodes.len() {
-        while !ground.garages.client(n).list_workers(Nodes::All).await?.0.values().all(Result::is_ok) {
+    for n in 0..fixture.garages.nodes.len() {
+        while !fixture.garages.client(n).list_workers(Nodes::All).await?.0.values().all(Result::is_ok) {
             assert!(begun.elapsed() < WITHIN, "the node that was started again is not heard");
             sleep(Duration::from_millis(200)).await;
         }

@@ -100,13 +100,13 @@ fn main() -> ExitCode {
         growth::a_node_that_died_while_a_fourth_was_added_is_removed_after_the_steps_of_the_runbook,
         access::access_problems_name_their_cause_on_the_oldest_garage,
         a_garage_that_restarts_or_hangs_in_the_middle_is_noticed_and_the_proof_ends_true,
-        three_programs_at_once_leave_each_other_alone,
+        three_programs_at_once_do_not_interfere,
         with_an_address_too_few_nothing_is_proven_and_the_node_is_named,
         lost_metadata::an_accepted_loss_lets_the_oldest_garage_delete_its_old_blocks,
         a_run_that_was_interrupted_weeks_ago_scans_again,
         lost_blocks_come_back_on_the_oldest_garage,
         lost_blocks_come_back_on_the_newest_garage,
-        a_purged_block_takes_an_object_with_it_that_was_written_anew,
+        purging_a_block_also_deletes_an_object_that_was_written_again,
         long_queue::a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it,
         stopping::a_node_that_left_the_layout_may_stop_once_its_blocks_are_handed_over,
         stopping::a_proof_ends_the_wait_for_missed_writes_and_does_not_cover_later_ones,
@@ -132,13 +132,13 @@ fn trial<T: Future<Output = Result<(), Error>> + 'static>(
 }
 
 /// Garage processes with some objects, and a place for evidence.
-pub struct Ground {
+pub struct Fixture {
     pub garages: Garages,
     pub load: Load,
     pub folder: TempDir,
 }
 
-impl Ground {
+impl Fixture {
     pub async fn new(version: &str, count: usize) -> Result<Self, Error> {
         let folder = tempfile::tempdir()?;
         let garages = Garages::start(&assets::garage(version)?, folder.path(), count).await?;
@@ -203,11 +203,11 @@ fn program(name: &str, nodes: &str, state: &Path) -> Command {
 
 /// Runs a command, and checks its exit code and that its output has these words. On an overloaded machine Garage answers late and
 /// the command fails closed; only then is it repeated.
-pub async fn says(mut command: Command, code: i32, words: &[&str]) -> Result<String, Error> {
+pub async fn expect_output(mut command: Command, code: i32, words: &[&str]) -> Result<String, Error> {
     let mut tries = 5;
     loop {
-        let (ended, said, log) = end(command.spawn()?).await?;
-        let all = log + &said;
+        let (ended, output, log) = end(command.spawn()?).await?;
+        let all = log + &output;
         if ended == Some(code) && words.iter().all(|word| all.contains(word)) {
             return Ok(all);
         }
@@ -245,11 +245,11 @@ pub async fn end(child: Child) -> Result<(Option<i32>, String, String), Error> {
     };
     let Output { status, stdout, stderr } = output??;
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-    let (said, log) = (text(stdout), text(stderr));
+    let (printed, log) = (text(stdout), text(stderr));
     if is_late {
-        return Err(format!("the program did not end: {said}{log}").into());
+        return Err(format!("the program did not end: {printed}{log}").into());
     }
-    Ok((status.code(), said, log))
+    Ok((status.code(), printed, log))
 }
 
 async fn lost_blocks_come_back_on_two_nodes() -> Result<(), Error> {
@@ -257,40 +257,40 @@ async fn lost_blocks_come_back_on_two_nodes() -> Result<(), Error> {
 }
 
 async fn lost_blocks_come_back_on_the_oldest_garage() -> Result<(), Error> {
-    falls_with_a_restart(refilled(assets::OLDEST_GARAGE, 3).await?).await
+    restart_invalidates_the_proof(refilled(assets::OLDEST_GARAGE, 3).await?).await
 }
 
 async fn lost_blocks_come_back_on_the_newest_garage() -> Result<(), Error> {
-    falls_with_a_restart(refilled(assets::GARAGE, 3).await?).await
+    restart_invalidates_the_proof(refilled(assets::GARAGE, 3).await?).await
 }
 
 /// A data disk loses everything, no health, queue or error shows it, and a proof brings it back.
-async fn refilled(version: &str, count: usize) -> Result<Ground, Error> {
-    let ground = Ground::new(version, count).await?;
-    let victim = &ground.garages.nodes[count - 1];
+async fn refilled(version: &str, count: usize) -> Result<Fixture, Error> {
+    let fixture = Fixture::new(version, count).await?;
+    let victim = &fixture.garages.nodes[count - 1];
     let blocks = victim.blocks()?;
     assert_eq!(blocks.len() as u64, OBJECTS);
     for block in &blocks {
         std::fs::remove_file(block)?;
     }
-    let (code, said, log) = end(ground.verify("state.json").spawn()?).await?;
-    assert_eq!(code, Some(0), "{said}{log}");
+    let (code, output, log) = end(fixture.verify("state.json").spawn()?).await?;
+    assert_eq!(code, Some(0), "{output}{log}");
     let whole =
         format!("Verified: Full redundancy verified on layout version 1 for all {count} storage nodes");
-    assert!(said.starts_with(&whole), "{said}");
-    assert!(said.lines().last().is_some_and(|line| line.starts_with("Repaired: ")), "{said}");
+    assert!(output.starts_with(&whole), "{output}");
+    assert!(output.lines().last().is_some_and(|line| line.starts_with("Repaired: ")), "{output}");
     assert!(
         log.contains("resync-tranquility") && log.contains("state.json") && log.contains("blocks"),
         "{log}"
     );
     assert_eq!(victim.blocks()?.len() as u64, OBJECTS, "the blocks are back");
-    assert_eq!(ground.repairs().await?, vec![1; count]);
-    assert_eq!(ground.load.verify().await? as u64, OBJECTS);
-    let mut status = program("status", &ground.garages.addresses(), &ground.state("state.json"));
-    let (code, said, _) = end(status.args(["-o", "json"]).spawn()?).await?;
-    let seen: Value = serde_json::from_str(&said)?;
-    assert_eq!((code, &seen["proof"]["stands"]), (Some(0), &Value::Bool(true)), "{said}");
-    Ok(ground)
+    assert_eq!(fixture.repairs().await?, vec![1; count]);
+    assert_eq!(fixture.load.verify().await? as u64, OBJECTS);
+    let mut status = program("status", &fixture.garages.addresses(), &fixture.state("state.json"));
+    let (code, output, _) = end(status.args(["-o", "json"]).spawn()?).await?;
+    let seen: Value = serde_json::from_str(&output)?;
+    assert_eq!((code, &seen["proof"]["stands"]), (Some(0), &Value::Bool(true)), "{output}");
+    Ok(fixture)
 }
 
 async fn a_run_that_was_interrupted_weeks_ago_scans_again() -> Result<(), Error> {
@@ -305,130 +305,134 @@ async fn a_run_that_was_interrupted_weeks_ago_scans_again() -> Result<(), Error>
             _ => {}
         }
     }
-    let ground = Ground::new(assets::GARAGE, 2).await?;
-    let mut first = ground.verify("state.json").spawn()?;
-    ground.phase("state.json", "Settling").await?;
+    let fixture = Fixture::new(assets::GARAGE, 2).await?;
+    let mut first = fixture.verify("state.json").spawn()?;
+    fixture.phase("state.json", "Settling").await?;
     first.kill()?;
     first.wait()?;
-    let mut state = evidence(&ground.state("state.json"));
+    let mut state = evidence(&fixture.state("state.json"));
     backdate(&mut state);
-    std::fs::write(ground.state("state.json"), state.to_string())?;
-    let node = &ground.garages.nodes[0];
+    std::fs::write(fixture.state("state.json"), state.to_string())?;
+    let node = &fixture.garages.nodes[0];
     std::fs::remove_file(&node.blocks()?[0])?;
 
     let resumed = jiff::Timestamp::now();
-    let (code, said, log) = end(ground.verify("state.json").args(["-o", "json"]).spawn()?).await?;
-    assert!(code == Some(0) && log.contains("so it starts again"), "{said}{log}");
-    assert_eq!((node.blocks()?.len() as u64, ground.repairs().await?), (OBJECTS, vec![2, 2]));
-    let outcome: Value = serde_json::from_str(&said)?;
+    let (code, output, log) = end(fixture.verify("state.json").args(["-o", "json"]).spawn()?).await?;
+    assert!(code == Some(0) && log.contains("so it starts again"), "{output}{log}");
+    assert_eq!((node.blocks()?.len() as u64, fixture.repairs().await?), (OBJECTS, vec![2, 2]));
+    let outcome: Value = serde_json::from_str(&output)?;
     assert!(outcome["oldestScanAt"].as_str().ok_or("no oldest scan")?.parse::<jiff::Timestamp>()? > resumed);
     Ok(())
 }
 
 /// What was written while a node was away is missing there without a word.
-async fn falls_with_a_restart(mut ground: Ground) -> Result<(), Error> {
-    ground.garages.nodes[1].kill()?;
-    ground.garages.begin(1).await?;
-    ground.garages.connect().await?;
-    ground.garages.wait_healthy().await?;
-    let mut status = program("status", &ground.garages.addresses(), &ground.state("state.json"));
-    let (_, said, _) = end(status.spawn()?).await?;
-    assert!(said.contains("not proven: storage node") && said.contains("after the last proof"), "{said}");
+async fn restart_invalidates_the_proof(mut fixture: Fixture) -> Result<(), Error> {
+    fixture.garages.nodes[1].kill()?;
+    fixture.garages.begin(1).await?;
+    fixture.garages.connect().await?;
+    fixture.garages.wait_healthy().await?;
+    let mut status = program("status", &fixture.garages.addresses(), &fixture.state("state.json"));
+    let (_, output, _) = end(status.spawn()?).await?;
+    assert!(
+        output.contains("not proven: storage node") && output.contains("after the last proof"),
+        "{output}"
+    );
     Ok(())
 }
 
 async fn a_garage_that_restarts_or_hangs_in_the_middle_is_noticed_and_the_proof_ends_true()
 -> Result<(), Error> {
-    let mut ground = Ground::new(assets::GARAGE, 3).await?;
-    let mut ended = std::pin::pin!(end(ground.verify("state.json").spawn()?));
+    let mut fixture = Fixture::new(assets::GARAGE, 3).await?;
+    let mut ended = std::pin::pin!(end(fixture.verify("state.json").spawn()?));
     tokio::select! {
-        disturbed = restart_two_nodes_and_freeze_the_third(&mut ground) => disturbed?,
+        disturbed = restart_two_nodes_and_freeze_the_third(&mut fixture) => disturbed?,
         early = &mut ended => return Err(format!("verify ended before its proof: {:?}", early?).into()),
     }
-    let (code, said, log) = ended.await?;
-    assert_eq!(code, Some(0), "{said}{log}");
-    assert_eq!(ground.load.verify().await? as u64, OBJECTS);
+    let (code, output, log) = ended.await?;
+    assert_eq!(code, Some(0), "{output}{log}");
+    assert_eq!(fixture.load.verify().await? as u64, OBJECTS);
     Ok(())
 }
 
-async fn restart_two_nodes_and_freeze_the_third(ground: &mut Ground) -> Result<(), Error> {
+async fn restart_two_nodes_and_freeze_the_third(fixture: &mut Fixture) -> Result<(), Error> {
     for (n, phase) in [(0, "SyncingMetadata"), (1, "ScanningBlocks")] {
-        ground.phase("state.json", phase).await?;
+        fixture.phase("state.json", phase).await?;
         let before =
-            evidence(&ground.state("state.json"))["runs"][ground.garages.nodes[n].id.to_string()].clone();
-        ground.garages.nodes[n].kill()?;
-        ground.garages.begin(n).await?;
-        ground.garages.connect().await?;
+            evidence(&fixture.state("state.json"))["runs"][fixture.garages.nodes[n].id.to_string()].clone();
+        fixture.garages.nodes[n].kill()?;
+        fixture.garages.begin(n).await?;
+        fixture.garages.connect().await?;
         let begun = Instant::now();
-        while evidence(&ground.state("state.json"))["runs"][ground.garages.nodes[n].id.to_string()] == before
+        while evidence(&fixture.state("state.json"))["runs"][fixture.garages.nodes[n].id.to_string()]
+            == before
         {
             assert!(begun.elapsed() < PROOF, "the restart in {phase} was not noticed");
             sleep(Duration::from_millis(300)).await;
         }
     }
-    ground.phase("state.json", "Settling").await?;
-    let frozen = Pid::from_raw(ground.garages.nodes[2].pid().ok_or("it does not run")?.cast_signed());
+    fixture.phase("state.json", "Settling").await?;
+    let frozen = Pid::from_raw(fixture.garages.nodes[2].pid().ok_or("it does not run")?.cast_signed());
     kill(frozen, Signal::SIGSTOP)?;
     sleep(Duration::from_secs(40)).await;
-    let seen = evidence(&ground.state("state.json"));
+    let seen = evidence(&fixture.state("state.json"));
     assert_ne!(seen["redundancy"]["verification"]["phase"], "Verified", "{seen}");
     Ok(kill(frozen, Signal::SIGCONT)?)
 }
 
 /// Two with one file: the second says whose it is. Two with files of their own, as on two machines: each waits while the other's
 /// repair runs.
-async fn three_programs_at_once_leave_each_other_alone() -> Result<(), Error> {
-    let ground = Ground::new(assets::GARAGE, 3).await?;
-    let first = ground.verify("one.json").spawn()?;
-    let elsewhere = ground.verify("two.json").spawn()?;
-    ground.phase("one.json", "SyncingMetadata").await?;
-    let (code, _, said) = end(ground.verify("one.json").spawn()?).await?;
-    assert_eq!(code, Some(3), "{said}");
-    assert!(said.contains(&format!("(process {})", first.id())) && said.lines().count() == 1, "{said}");
+async fn three_programs_at_once_do_not_interfere() -> Result<(), Error> {
+    let fixture = Fixture::new(assets::GARAGE, 3).await?;
+    let first = fixture.verify("one.json").spawn()?;
+    let elsewhere = fixture.verify("two.json").spawn()?;
+    fixture.phase("one.json", "SyncingMetadata").await?;
+    let (code, _, output) = end(fixture.verify("one.json").spawn()?).await?;
+    assert_eq!(code, Some(3), "{output}");
+    assert!(output.contains(&format!("(process {})", first.id())) && output.lines().count() == 1, "{output}");
     for program in [first, elsewhere] {
-        let (code, said, log) = end(program).await?;
-        assert_eq!(code, Some(0), "{said}{log}");
+        let (code, output, log) = end(program).await?;
+        assert_eq!(code, Some(0), "{output}{log}");
     }
     // One scan of each by each, and none that was cut short by the other's.
     assert!(
-        ground.repairs().await?.iter().all(|repairs| (2..=4).contains(repairs)),
+        fixture.repairs().await?.iter().all(|repairs| (2..=4).contains(repairs)),
         "{:?}",
-        ground.repairs().await?
+        fixture.repairs().await?
     );
     Ok(())
 }
 
 async fn with_an_address_too_few_nothing_is_proven_and_the_node_is_named() -> Result<(), Error> {
-    let ground = Ground::new(assets::GARAGE, 3).await?;
-    let nodes = &ground.garages.nodes;
+    let fixture = Fixture::new(assets::GARAGE, 3).await?;
+    let nodes = &fixture.garages.nodes;
     let two = format!("{},{}", nodes[0].admin, nodes[1].admin);
-    let mut command = program("verify", &two, &ground.state("state.json"));
+    let mut command = program("verify", &two, &fixture.state("state.json"));
     let program = command
         .args(["--no-discovery", "-o", "json", "--rpc-timeout"])
         .arg(format!("{RPC_TIMEOUT}s"))
         .spawn()?;
-    let (code, said, log) = end(program).await?;
-    assert_eq!(code, Some(6), "{said}{log}");
+    let (code, output, log) = end(program).await?;
+    assert_eq!(code, Some(6), "{output}{log}");
     let unasked = nodes[2].id.short();
     assert!(
         log.starts_with(&format!("warning: redundancy cannot be verified, because storage node {unasked}")),
         "{log}"
     );
     assert!(log.contains(&format!("not proven: {unasked} could not be queried directly")), "{log}");
-    let outcome: Value = serde_json::from_str(&said)?;
+    let outcome: Value = serde_json::from_str(&output)?;
     assert_eq!(
         (&outcome["proven"], &outcome["reason"]),
         (&Value::Bool(false), &Value::from("Partial")),
-        "{said}"
+        "{output}"
     );
-    assert_eq!(ground.repairs().await?, [1, 1, 0], "whoever is not asked is left alone");
+    assert_eq!(fixture.repairs().await?, [1, 1, 0], "whoever is not asked is left alone");
     Ok(())
 }
 
 /// Why nobody is told to purge what can be written again: a block is named after its content.
-async fn a_purged_block_takes_an_object_with_it_that_was_written_anew() -> Result<(), Error> {
-    let ground = Ground::new(assets::GARAGE, 3).await?;
-    let (store, nodes) = (ground.load.store(), &ground.garages.nodes);
+async fn purging_a_block_also_deletes_an_object_that_was_written_again() -> Result<(), Error> {
+    let fixture = Fixture::new(assets::GARAGE, 3).await?;
+    let (store, nodes) = (fixture.load.store(), &fixture.garages.nodes);
     let (before, content) = (nodes[0].blocks()?, content("damaged", OBJECT));
     store.put("damaged", content.clone()).await?;
     let lost = nodes[0].blocks()?.into_iter().find(|block| !before.contains(block)).ok_or("no new block")?;
@@ -449,41 +453,41 @@ async fn a_purged_block_takes_an_object_with_it_that_was_written_anew() -> Resul
 
     let url = format!("http://{}/v2/PurgeBlocks?node=self", nodes[0].admin);
     let purge = reqwest::Client::new().post(url).bearer_auth(TOKEN).json(&[&hash]).send().await?;
-    let said = purge.error_for_status()?.text().await?;
-    assert!(store.get("damaged").await.is_err(), "{said}");
+    let output = purge.error_for_status()?.text().await?;
+    assert!(store.get("damaged").await.is_err(), "{output}");
     Ok(())
 }
 
 async fn a_node_may_stop_only_while_the_others_carry_the_cluster() -> Result<(), Error> {
-    let mut ground = Ground::new(assets::GARAGE, 3).await?;
-    let state = ground.state("state.json");
-    let ids: Vec<String> = ground.garages.nodes.iter().map(|node| node.id.short()).collect();
+    let mut fixture = Fixture::new(assets::GARAGE, 3).await?;
+    let state = fixture.state("state.json");
+    let ids: Vec<String> = fixture.garages.nodes.iter().map(|node| node.id.short()).collect();
     let ask = |node: &str, nodes: &str| {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(["may-stop", node, "--nodes", nodes, "--config", "/dev/null", "--state"]).arg(&state);
         command.arg("--no-discovery").env_clear().env("GARAGE_ADMIN_TOKEN", TOKEN);
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()
     };
-    let all = ground.garages.addresses();
-    let (code, said, log) = end(ask(&ids[0], &all)?).await?;
-    assert_eq!(code, Some(0), "{said}{log}");
-    assert!(said.starts_with("yes: ") && said.contains("leave its disk as it is"), "{said}");
-    let (code, said, _) = end(program("status", &all, &state).spawn()?).await?;
-    assert_eq!(code, Some(0), "{said}");
-    assert!(said.contains("not proven: no proof is recorded on this machine"), "{said}");
+    let all = fixture.garages.addresses();
+    let (code, output, log) = end(ask(&ids[0], &all)?).await?;
+    assert_eq!(code, Some(0), "{output}{log}");
+    assert!(output.starts_with("yes: ") && output.contains("leave its disk as it is"), "{output}");
+    let (code, output, _) = end(program("status", &all, &state).spawn()?).await?;
+    assert_eq!(code, Some(0), "{output}");
+    assert!(output.contains("not proven: no proof is recorded on this machine"), "{output}");
 
-    let two = format!("{},{}", ground.garages.nodes[0].admin, ground.garages.nodes[1].admin);
-    let (code, said, _) = end(ask(&ids[0], &two)?).await?;
+    let two = format!("{},{}", fixture.garages.nodes[0].admin, fixture.garages.nodes[1].admin);
+    let (code, output, _) = end(ask(&ids[0], &two)?).await?;
     assert!(
-        code == Some(3) && said.starts_with("no: node") && said.contains("was not queried directly"),
-        "{said}"
+        code == Some(3) && output.starts_with("no: node") && output.contains("was not queried directly"),
+        "{output}"
     );
-    let (code, _, said) = end(ask("nobody", &all)?).await?;
-    assert!(code == Some(2) && said.contains("no node matches"), "{said}");
+    let (code, _, output) = end(ask("nobody", &all)?).await?;
+    assert!(code == Some(2) && output.contains("no node matches"), "{output}");
 
-    ground.garages.nodes[1].kill()?;
-    let (code, said, log) = end(ask(&ids[0], &all)?).await?;
-    assert!(code == Some(3) && said.starts_with("no: "), "{said}{log}");
-    assert!(said.contains(&ids[1]), "{said}");
+    fixture.garages.nodes[1].kill()?;
+    let (code, output, log) = end(ask(&ids[0], &all)?).await?;
+    assert!(code == Some(3) && output.starts_with("no: "), "{output}{log}");
+    assert!(output.contains(&ids[1]), "{output}");
     Ok(())
 }

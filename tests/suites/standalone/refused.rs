@@ -9,20 +9,20 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 use crate::garages::{Error, Garages, TOKEN};
-use crate::{Ground, end, program};
+use crate::{Fixture, end, program};
 
 /// One line on standard error that names what is wrong, and this exit code.
 async fn refused(mut command: Command, code: i32, words: &[&str]) -> Result<(), Error> {
-    let (ended, said, log) = end(command.spawn()?).await?;
-    assert_eq!((ended, said.as_str()), (Some(code), ""), "{words:?}: {log}");
+    let (ended, output, log) = end(command.spawn()?).await?;
+    assert_eq!((ended, output.as_str()), (Some(code), ""), "{words:?}: {log}");
     assert_eq!(log.lines().count(), 1, "{log}");
     assert!(words.iter().all(|word| log.contains(word)), "{words:?}: {log}");
     Ok(())
 }
 
 pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<(), Error> {
-    let ground = Ground::new(assets::GARAGE, 3).await?;
-    let (nodes, state) = (ground.garages.addresses(), ground.state("state.json"));
+    let fixture = Fixture::new(assets::GARAGE, 3).await?;
+    let (nodes, state) = (fixture.garages.addresses(), fixture.state("state.json"));
     let verify = |nodes: &str| program("verify", nodes, &state);
 
     // A port that nobody has any more.
@@ -47,16 +47,16 @@ pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<
     refused(verify(&one.addresses()), 5, &["one storage node", "no redundancy to verify"]).await?;
 
     // Another cluster's evidence, a file that is none, and a disk without room for it.
-    let other = ground.state("other.json");
+    let other = fixture.state("other.json");
     std::fs::write(&other, format!("{{\"format\": 1, \"asked\": {{\"{}\": \"a:1\"}}}}", one.nodes[0].id))?;
     refused(program("verify", &nodes, &other), 3, &["other.json", "another cluster", "--state"]).await?;
-    let text = ground.state("text.json");
+    let text = fixture.state("text.json");
     std::fs::write(&text, "what is this")?;
     refused(program("verify", &nodes, &text), 1, &["text.json", "not a state file"]).await?;
-    refused(on_a_full_disk(&ground, &nodes)?, 1, &["No space left on device", "--state"]).await?;
+    refused(on_a_full_disk(&fixture, &nodes)?, 1, &["No space left on device", "--state"]).await?;
 
-    let client = ground.garages.client(0);
-    let node = &ground.garages.nodes[0];
+    let client = fixture.garages.client(0);
+    let node = &fixture.garages.nodes[0];
     let role = |zone: &str, tags: &[&str]| StagedChange {
         id: node.id,
         role: Some(Role {
@@ -75,7 +75,7 @@ pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<
     // Back as it was but for the tags of an operator.
     client.update_layout(&[role("here", &["cluster:site-a/objects", "cluster-uid:1"])], None).await?;
     client.apply_layout(LayoutVersion(2)).await?;
-    ground.garages.wait_healthy().await?;
+    fixture.garages.wait_healthy().await?;
     let annotation = "garage.rajsingh.info/verify-redundancy";
     refused(verify(&nodes), 3, &["kubectl holdfast verify -n objects site-a", annotation]).await?;
     // The flag gets past the tags, as far as the next refusal.
@@ -83,7 +83,7 @@ pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<
     left_behind.arg("--ignore-operator-tags");
     refused(left_behind, 3, &["no node answers at", &closed]).await?;
 
-    assert_eq!(ground.repairs().await?, [0, 0, 0]);
+    assert_eq!(fixture.repairs().await?, [0, 0, 0]);
     Ok(())
 }
 
@@ -109,8 +109,8 @@ async fn old_garage() -> Result<String, Error> {
 }
 
 /// `verify` in a mount namespace of its own, in which its folder is a file system without a free byte.
-fn on_a_full_disk(ground: &Ground, nodes: &str) -> Result<Command, Error> {
-    let folder = ground.state("full");
+fn on_a_full_disk(fixture: &Fixture, nodes: &str) -> Result<Command, Error> {
+    let folder = fixture.state("full");
     std::fs::create_dir_all(&folder)?;
     let script = "mount -t tmpfs -o size=16k disk \"$1\" && : >\"$1/state.lock\" && { cat /dev/zero >\"$1/rest\" 2>/dev/null || true; } && \
                   shift && exec \"$@\"";

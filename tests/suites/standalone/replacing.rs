@@ -12,13 +12,13 @@ use serde_json::json;
 use crate::access::{admin_call, scoped_token};
 use crate::garages::{Disks, Error, RPC_TIMEOUT, TOKEN};
 use crate::stopping::until;
-use crate::{Ground, OBJECTS, end, is_late, program, says};
+use crate::{Fixture, OBJECTS, end, expect_output, is_late, program};
 
 /// `replace` for the node at `address`, with the first node as the only other address.
-fn replace(ground: &Ground, address: &str, args: &[&str]) -> Command {
-    let mut command = program("replace", &ground.garages.nodes[0].admin.to_string(), "state.json".as_ref());
+fn replace(fixture: &Fixture, address: &str, args: &[&str]) -> Command {
+    let mut command = program("replace", &fixture.garages.nodes[0].admin.to_string(), "state.json".as_ref());
     command
-        .current_dir(ground.folder.path())
+        .current_dir(fixture.folder.path())
         .arg(address)
         .args(args)
         .arg("--rpc-timeout")
@@ -41,34 +41,34 @@ async fn answered(mut command: Command, line: &str) -> Result<(Option<i32>, Stri
 }
 
 /// Kills a node and waits until the others have noticed.
-pub async fn fail(ground: &mut Ground, n: usize) -> Result<NodeId, Error> {
-    let old = ground.garages.nodes[n].id;
-    ground.garages.nodes[n].kill()?;
-    for peer in (0..ground.garages.nodes.len()).filter(|peer| *peer != n) {
-        let client = ground.garages.client(peer);
+pub async fn fail(fixture: &mut Fixture, n: usize) -> Result<NodeId, Error> {
+    let old = fixture.garages.nodes[n].id;
+    fixture.garages.nodes[n].kill()?;
+    for peer in (0..fixture.garages.nodes.len()).filter(|peer| *peer != n) {
+        let client = fixture.garages.client(peer);
         until("the node is seen down", async || Ok(!client.status().await?.1[&old].is_up)).await?;
     }
     Ok(old)
 }
 
-pub async fn variables(ground: &Ground, n: usize) -> Result<BTreeMap<String, String>, Error> {
-    let mut all = ground.garages.client(n).worker_variables(ground.garages.nodes[n].id).await?;
+pub async fn variables(fixture: &Fixture, n: usize) -> Result<BTreeMap<String, String>, Error> {
+    let mut all = fixture.garages.client(n).worker_variables(fixture.garages.nodes[n].id).await?;
     all.retain(|name, _| name.starts_with("resync-"));
     Ok(all)
 }
 
 /// One layout version has moved the role, the settings are Garage's own, and every object is readable through the new node.
-pub async fn is_replaced(ground: &Ground, n: usize, old: NodeId, role: &Role) -> Result<(), Error> {
-    let (client, new) = (ground.garages.client(n), &ground.garages.nodes[n]);
+pub async fn is_replaced(fixture: &Fixture, n: usize, old: NodeId, role: &Role) -> Result<(), Error> {
+    let (client, new) = (fixture.garages.client(n), &fixture.garages.nodes[n]);
     let (layout, history) = (client.layout().await?, client.history().await?);
     assert_eq!((layout.version, history.trackers), (LayoutVersion(2), None));
     assert_eq!(
         (layout.roles.get(&new.id), layout.roles.get(&old), layout.staged.len()),
         (Some(role), None, 0)
     );
-    assert_eq!(variables(ground, n).await?, variables(ground, 0).await?);
-    ground.load.store().set_endpoints(&[new.s3]);
-    assert_eq!(ground.load.verify().await? as u64, OBJECTS);
+    assert_eq!(variables(fixture, n).await?, variables(fixture, 0).await?);
+    fixture.load.store().set_endpoints(&[new.s3]);
+    assert_eq!(fixture.load.verify().await? as u64, OBJECTS);
     Ok(())
 }
 
@@ -77,81 +77,92 @@ pub async fn a_dead_node_is_replaced_with_one_command() -> Result<(), Error> {
 }
 
 pub async fn a_node_that_keeps_its_identity_is_verified_and_then_refilled() -> Result<(), Error> {
-    same_identity(Ground::new(assets::GARAGE, 3).await?).await
+    same_identity(Fixture::new(assets::GARAGE, 3).await?).await
 }
 
 pub async fn each_case_is_handled_on_the_oldest_garage() -> Result<(), Error> {
     same_identity(new_identity(assets::OLDEST_GARAGE).await?).await
 }
 
-async fn new_identity(version: &str) -> Result<Ground, Error> {
-    let mut ground = Ground::new(version, 3).await?;
-    let (address, client) = (ground.garages.nodes[2].admin.to_string(), ground.garages.client(0));
-    let old = fail(&mut ground, 2).await?;
+async fn new_identity(version: &str) -> Result<Fixture, Error> {
+    let mut fixture = Fixture::new(version, 3).await?;
+    let (address, client) = (fixture.garages.nodes[2].admin.to_string(), fixture.garages.client(0));
+    let old = fail(&mut fixture, 2).await?;
     let role = client.layout().await?.roles[&old].clone();
-    says(replace(&ground, &address, &[]), 3, &["nobody answers", &old.short(), "data_layout"]).await?;
+    expect_output(replace(&fixture, &address, &[]), 3, &["nobody answers", &old.short(), "data_layout"])
+        .await?;
 
-    ground.garages.nodes[2].wipe(Disks::Both)?;
-    ground.garages.begin(2).await?;
-    let new = ground.garages.nodes[2].id;
+    fixture.garages.nodes[2].wipe(Disks::Both)?;
+    fixture.garages.begin(2).await?;
+    let new = fixture.garages.nodes[2].id;
     let way_on = format!("garage-holdfast replace {address}");
-    says(ground.verify("state.json"), 3, &[&new.short(), &way_on, "no repair was started"]).await?;
+    expect_output(fixture.verify("state.json"), 3, &[&new.short(), &way_on, "no repair was started"]).await?;
     let plan = [&old.short(), &new.short(), "zone \"here\", capacity 1.0 GB", "layout version 2"];
-    says(replace(&ground, &address, &["--dry-run"]), 0, &plan).await?;
+    expect_output(replace(&fixture, &address, &["--dry-run"]), 0, &plan).await?;
     assert!(!client.status().await?.1.contains_key(&new), "a dry run connects nothing");
-    let living = ground.garages.nodes[1].id.to_string();
-    says(replace(&ground, &address, &["--yes", "--old-identity", &living]), 3, &["still seen as up"]).await?;
+    let living = fixture.garages.nodes[1].id.to_string();
+    expect_output(
+        replace(&fixture, &address, &["--yes", "--old-identity", &living]),
+        3,
+        &["still seen as up"],
+    )
+    .await?;
 
     let staged = StagedChange {
-        id: ground.garages.nodes[1].id,
+        id: fixture.garages.nodes[1].id,
         role: Some(Role { zone: "x".into(), ..role.clone() }),
     };
     client.update_layout(&[staged], None).await?;
-    says(replace(&ground, &address, &["--yes"]), 3, &["another client has staged changes", "layout revert"])
-        .await?;
-    admin_call(&ground, "RevertClusterLayout", json!({})).await?;
-    says(replace(&ground, &address, &[]), 2, &["Connected node", "Continue?", "--yes"]).await?;
-    let (code, _, log) = answered(replace(&ground, &address, &[]), "n").await?;
+    expect_output(
+        replace(&fixture, &address, &["--yes"]),
+        3,
+        &["another client has staged changes", "layout revert"],
+    )
+    .await?;
+    admin_call(&fixture, "RevertClusterLayout", json!({})).await?;
+    expect_output(replace(&fixture, &address, &[]), 2, &["Connected node", "Continue?", "--yes"]).await?;
+    let (code, _, log) = answered(replace(&fixture, &address, &[]), "n").await?;
     assert!(code == Some(3) && log.contains("not confirmed"), "{log}");
     assert_eq!(client.layout().await?.version, LayoutVersion(1));
 
-    let (code, said, log) = answered(replace(&ground, &address, &[]), "y").await?;
-    assert_eq!((code, log.matches("Continue?").count()), (Some(0), 1), "{said}{log}");
+    let (code, output, log) = answered(replace(&fixture, &address, &[]), "y").await?;
+    assert_eq!((code, log.matches("Continue?").count()), (Some(0), 1), "{output}{log}");
     let bootstrap = format!("\"{new}@");
     for words in ["Verified: ", &format!("fetched {OBJECTS} missing blocks"), "Replaced: ", &bootstrap] {
-        assert!(said.contains(words), "{words}: {said}{log}");
+        assert!(output.contains(words), "{words}: {output}{log}");
     }
     assert!(log.contains("Raising the resync settings") && log.contains("are restored"), "{log}");
-    assert_eq!(ground.garages.nodes[2].blocks()?.len() as u64, OBJECTS);
-    is_replaced(&ground, 2, old, &role).await?;
+    assert_eq!(fixture.garages.nodes[2].blocks()?.len() as u64, OBJECTS);
+    is_replaced(&fixture, 2, old, &role).await?;
 
-    let mut status = program("status", &address, &ground.state("state.json"));
+    let mut status = program("status", &address, &fixture.state("state.json"));
     status.args(["-o", "prometheus"]);
-    says(status, 0, &["_proof_valid 1\n", "_proof_age_seconds "]).await?;
-    Ok(ground)
+    expect_output(status, 0, &["_proof_valid 1\n", "_proof_age_seconds "]).await?;
+    Ok(fixture)
 }
 
-async fn same_identity(mut ground: Ground) -> Result<(), Error> {
-    let address = ground.garages.nodes[1].admin.to_string();
-    let layout = ground.garages.client(0).layout().await?;
+async fn same_identity(mut fixture: Fixture) -> Result<(), Error> {
+    let address = fixture.garages.nodes[1].admin.to_string();
+    let layout = fixture.garages.client(0).layout().await?;
     let steps = ["still runs", "Repaired: nothing", "you may stop this one now", "data_layout"];
-    says(replace(&ground, &address, &["--yes"]), 3, &steps).await?;
+    expect_output(replace(&fixture, &address, &["--yes"]), 3, &steps).await?;
 
-    ground.garages.nodes[1].kill()?;
-    ground.garages.nodes[1].wipe(Disks::Data)?;
-    ground.garages.begin(1).await?;
-    ground.garages.connect().await?;
+    fixture.garages.nodes[1].kill()?;
+    fixture.garages.nodes[1].wipe(Disks::Data)?;
+    fixture.garages.begin(1).await?;
+    fixture.garages.connect().await?;
     let fetched = format!("fetched {OBJECTS} missing blocks");
-    says(replace(&ground, &address, &["--yes"]), 0, &["changes no role", &fetched, "Refilled: "]).await?;
-    assert_eq!(ground.garages.client(0).layout().await?, layout);
-    assert_eq!(ground.garages.nodes[1].blocks()?.len() as u64, OBJECTS);
-    assert_eq!(ground.load.verify().await? as u64, OBJECTS);
+    expect_output(replace(&fixture, &address, &["--yes"]), 0, &["changes no role", &fetched, "Refilled: "])
+        .await?;
+    assert_eq!(fixture.garages.client(0).layout().await?, layout);
+    assert_eq!(fixture.garages.nodes[1].blocks()?.len() as u64, OBJECTS);
+    assert_eq!(fixture.load.verify().await? as u64, OBJECTS);
     Ok(())
 }
 
 /// The token has exactly the scopes that the manual lists. The new node does not know it until it has a role.
 pub async fn one_of_four_nodes_is_replaced_with_a_scoped_token() -> Result<(), Error> {
-    let mut ground = Ground::new(assets::GARAGE, 4).await?;
+    let mut fixture = Fixture::new(assets::GARAGE, 4).await?;
     let page = include_str!("../../../docs/src/standalone-reference.md");
     let rows = page
         .split("### Scopes")
@@ -161,75 +172,85 @@ pub async fn one_of_four_nodes_is_replaced_with_a_scoped_token() -> Result<(), E
         .take_while(|line| !line.starts_with("##"));
     let cells = rows.filter_map(|row| row.split('|').nth(2));
     let scopes: Vec<&str> = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
-    let token = scoped_token(&ground, &scopes).await?;
-    let address = ground.garages.nodes[3].admin.to_string();
-    let old = fail(&mut ground, 3).await?;
-    let role = ground.garages.client(0).layout().await?.roles[&old].clone();
-    ground.garages.nodes[3].wipe(Disks::Both)?;
-    ground.garages.begin(3).await?;
+    let token = scoped_token(&fixture, &scopes).await?;
+    let address = fixture.garages.nodes[3].admin.to_string();
+    let old = fail(&mut fixture, 3).await?;
+    let role = fixture.garages.client(0).layout().await?.roles[&old].clone();
+    fixture.garages.nodes[3].wipe(Disks::Both)?;
+    fixture.garages.begin(3).await?;
 
     let command = |args: &[&str]| {
-        let mut command = replace(&ground, &address, &["--yes", "--old-identity", &old.short()]);
+        let mut command = replace(&fixture, &address, &["--yes", "--old-identity", &old.short()]);
         command.args(args).env("GARAGE_ADMIN_TOKEN", &token);
         command
     };
-    says(command(&[]), 1, &["A node without a role", "--node-token-file"]).await?;
-    let file = ground.state("node-token");
+    expect_output(command(&[]), 1, &["A node without a role", "--node-token-file"]).await?;
+    let file = fixture.state("node-token");
     std::fs::write(&file, TOKEN)?;
-    says(command(&["--node-token-file", &file.to_string_lossy()]), 0, &["Replaced: "]).await?;
-    is_replaced(&ground, 3, old, &role).await
+    expect_output(command(&["--node-token-file", &file.to_string_lossy()]), 0, &["Replaced: "]).await?;
+    is_replaced(&fixture, 3, old, &role).await
 }
 
 pub async fn nothing_is_replaced_while_a_second_node_is_down_or_with_a_disk_that_has_a_past()
 -> Result<(), Error> {
-    let mut ground = Ground::new(assets::GARAGE, 3).await?;
-    let address = ground.garages.nodes[2].admin.to_string();
-    let old = fail(&mut ground, 2).await?;
-    let (metadata, kept) = (ground.state("node-3/meta"), ground.state("old-meta"));
+    let mut fixture = Fixture::new(assets::GARAGE, 3).await?;
+    let address = fixture.garages.nodes[2].admin.to_string();
+    let old = fail(&mut fixture, 2).await?;
+    let (metadata, kept) = (fixture.state("node-3/meta"), fixture.state("old-meta"));
     std::fs::rename(&metadata, &kept)?;
     std::fs::create_dir(&metadata)?;
-    ground.garages.nodes[2].wipe(Disks::Both)?;
-    ground.garages.begin(2).await?;
-    let second = ground.garages.nodes[1].id;
-    ground.garages.nodes[1].kill()?;
-    let client = ground.garages.client(0);
+    fixture.garages.nodes[2].wipe(Disks::Both)?;
+    fixture.garages.begin(2).await?;
+    let second = fixture.garages.nodes[1].id;
+    fixture.garages.nodes[1].kill()?;
+    let client = fixture.garages.client(0);
     until("the second node is seen down", async || Ok(!client.status().await?.1[&second].is_up)).await?;
-    says(replace(&ground, &address, &["--yes"]), 3, &["do not wipe any"]).await?;
-    says(replace(&ground, &address, &["--yes", "--old-identity", &old.short()]), 3, &["is down too"]).await?;
+    expect_output(replace(&fixture, &address, &["--yes"]), 3, &["do not wipe any"]).await?;
+    expect_output(
+        replace(&fixture, &address, &["--yes", "--old-identity", &old.short()]),
+        3,
+        &["is down too"],
+    )
+    .await?;
 
     // The old database under a new key.
-    ground.garages.begin(1).await?;
-    ground.garages.nodes[2].kill()?;
+    fixture.garages.begin(1).await?;
+    fixture.garages.nodes[2].kill()?;
     std::fs::remove_dir_all(&metadata)?;
     std::fs::rename(&kept, &metadata)?;
     for file in ["node_key", "node_key.pub", "peer_list"] {
         std::fs::remove_file(metadata.join(file))
             .or_else(|error| (file == "peer_list").then_some(()).ok_or(error))?;
     }
-    ground.garages.nodes[2].wipe(Disks::Data)?;
-    ground.garages.begin(2).await?;
+    fixture.garages.nodes[2].wipe(Disks::Data)?;
+    fixture.garages.begin(2).await?;
     until("the second node is back", async || Ok(client.status().await?.1[&second].is_up)).await?;
-    says(replace(&ground, &address, &["--yes"]), 3, &["metadata from an earlier one"]).await?;
+    expect_output(replace(&fixture, &address, &["--yes"]), 3, &["metadata from an earlier one"]).await?;
     assert_eq!(client.layout().await?.version, LayoutVersion(1));
     Ok(())
 }
 
 /// The commands that the refusal prints work as they are, and `replace` finishes what they began.
 pub async fn with_two_copies_the_administrator_moves_the_role() -> Result<(), Error> {
-    let mut ground = Ground::new(assets::GARAGE, 2).await?;
-    let address = ground.garages.nodes[1].admin.to_string();
-    let old = fail(&mut ground, 1).await?;
-    let role = ground.garages.client(0).layout().await?.roles[&old].clone();
-    ground.garages.nodes[1].wipe(Disks::Both)?;
-    ground.garages.begin(1).await?;
-    let said = says(replace(&ground, &address, &["--yes"]), 3, &["replication_factor 2"]).await?;
-    for line in said.lines().filter_map(|line| line.strip_prefix("  garage ")) {
+    let mut fixture = Fixture::new(assets::GARAGE, 2).await?;
+    let address = fixture.garages.nodes[1].admin.to_string();
+    let old = fail(&mut fixture, 1).await?;
+    let role = fixture.garages.client(0).layout().await?.roles[&old].clone();
+    fixture.garages.nodes[1].wipe(Disks::Both)?;
+    fixture.garages.begin(1).await?;
+    let printed =
+        expect_output(replace(&fixture, &address, &["--yes"]), 3, &["replication_factor 2"]).await?;
+    for line in printed.lines().filter_map(|line| line.strip_prefix("  garage ")) {
         let mut garage = Command::new(assets::garage(assets::GARAGE)?);
-        garage.arg("-c").arg(ground.state("node-1/garage.toml")).args(line.split(' '));
+        garage.arg("-c").arg(fixture.state("node-1/garage.toml")).args(line.split(' '));
         let output = garage.output()?;
         assert!(output.status.success(), "{line}: {output:?}");
     }
-    says(replace(&ground, &address, &["--yes", "--old-identity", &old.short()]), 0, &["all of its blocks"])
-        .await?;
-    is_replaced(&ground, 1, old, &role).await
+    expect_output(
+        replace(&fixture, &address, &["--yes", "--old-identity", &old.short()]),
+        0,
+        &["all of its blocks"],
+    )
+    .await?;
+    is_replaced(&fixture, 1, old, &role).await
 }

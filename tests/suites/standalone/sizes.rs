@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use futures::future::try_join_all;
 use holdfast_crds::status::Redundancy;
 use holdfast_reconciler::proof::Spent;
-use holdfast_tests::bed::{assets, product_program};
+use holdfast_tests::bed::{assets, operator_program};
 use tokio::process::Command;
 
 use crate::garages::{Error, TOKEN};
-use crate::{Ground, OBJECT, evidence};
+use crate::{Fixture, OBJECT, evidence};
 
 const SIZES: [usize; 3] = [3, 12, 30];
 /// How often the evidence is read.
@@ -19,24 +19,32 @@ const EVERY: Duration = Duration::from_millis(250);
 pub async fn sites_of_three_sizes_are_proven_with_one_scan_of_each_node() -> Result<(), Error> {
     let mut grounds = Vec::new();
     for nodes in SIZES {
-        let ground = Ground::new(assets::GARAGE, nodes).await?;
+        let fixture = Fixture::new(assets::GARAGE, nodes).await?;
         // A proof does not scan a node that has no block.
-        for node in &ground.garages.nodes {
+        for node in &fixture.garages.nodes {
             while node.blocks()?.is_empty() {
-                ground.load.write(10, OBJECT).await?;
+                fixture.load.write(10, OBJECT).await?;
             }
         }
-        grounds.push(ground);
+        grounds.push(fixture);
     }
     println!("\nseconds of a proof on Garage {}\nnodes {}", assets::GARAGE, Spent::HEADING);
     // Beside each other, since they mostly wait.
     try_join_all(grounds.into_iter().map(prove)).await.map(drop)
 }
 
-async fn prove(ground: Ground) -> Result<(), Error> {
-    let (state, log) = (ground.state("state.json"), ground.state("verify.log"));
-    let mut verify = Command::new(product_program())
-        .args(["verify", "--nodes", &ground.garages.addresses(), "--config", "/dev/null", "--timeout", "90m"])
+async fn prove(fixture: Fixture) -> Result<(), Error> {
+    let (state, log) = (fixture.state("state.json"), fixture.state("verify.log"));
+    let mut verify = Command::new(operator_program())
+        .args([
+            "verify",
+            "--nodes",
+            &fixture.garages.addresses(),
+            "--config",
+            "/dev/null",
+            "--timeout",
+            "90m",
+        ])
         .arg("--state")
         .arg(&state)
         .env_clear()
@@ -53,8 +61,8 @@ async fn prove(ground: Ground) -> Result<(), Error> {
         spent.add(status.as_ref(), since.elapsed());
     }
     assert!(verify.wait().await?.success(), "{}", std::fs::read_to_string(log)?);
-    let nodes = ground.garages.nodes.len();
+    let nodes = fixture.garages.nodes.len();
     println!("{nodes:>5} {spent}");
-    assert_eq!(ground.repairs().await?, vec![1; nodes]);
+    assert_eq!(fixture.repairs().await?, vec![1; nodes]);
     Ok(())
 }

@@ -15,7 +15,7 @@ use holdfast_tests::load::{Load, Pace, Store};
 use holdfast_tests::times::sleep;
 
 use crate::garages::{Error, Garage, Garages, TOKEN};
-use crate::{Ground, OBJECT, OBJECTS, end, program};
+use crate::{Fixture, OBJECT, OBJECTS, end, program};
 
 /// Garage notices a missing block after two of these. A whole check must fit before that, as it does with Garage's default.
 const RPC_TIMEOUT: u64 = 30;
@@ -34,27 +34,27 @@ pub const LATE: [&str; 7] = [
 ];
 
 /// A cluster without objects. Clients use the first two nodes.
-async fn cluster(count: usize) -> Result<Ground, Error> {
+async fn cluster(count: usize) -> Result<Fixture, Error> {
     let folder = tempfile::tempdir()?;
     let garages =
         Garages::start_with(&assets::garage(assets::GARAGE)?, folder.path(), count, RPC_TIMEOUT).await?;
     let endpoints: Vec<_> = garages.nodes.iter().take(2).map(|node| node.s3).collect();
     let store = Store::create(garages.nodes[0].admin, TOKEN, "alone", &endpoints).await?;
-    Ok(Ground { garages, load: Load::new(store.into()), folder })
+    Ok(Fixture { garages, load: Load::new(store.into()), folder })
 }
 
 /// Runs a command, and checks its exit code and that its output has these words. On an overloaded machine Garage answers late and the
 /// command fails closed; only then is it repeated.
-async fn says(ground: &Ground, args: &[&str], code: i32, words: &[&str]) -> Result<String, Error> {
+async fn expect_output(fixture: &Fixture, args: &[&str], code: i32, words: &[&str]) -> Result<String, Error> {
     let mut tries = 5;
     loop {
-        let mut command = program(args[0], &ground.garages.addresses(), &ground.state("state.json"));
+        let mut command = program(args[0], &fixture.garages.addresses(), &fixture.state("state.json"));
         command.args(&args[1..]).arg("--rpc-timeout").arg(format!("{RPC_TIMEOUT}s"));
-        let (ended, said, log) = end(command.spawn()?).await?;
-        if ended == Some(code) && words.iter().all(|word| said.contains(word)) {
-            return Ok(said);
+        let (ended, output, log) = end(command.spawn()?).await?;
+        if ended == Some(code) && words.iter().all(|word| output.contains(word)) {
+            return Ok(output);
         }
-        let all = said + &log;
+        let all = output + &log;
         tries -= 1;
         if ended == Some(0) || tries == 0 || !LATE.iter().any(|late| all.contains(late)) {
             return Err(
@@ -75,9 +75,9 @@ pub async fn until(what: &str, holds: impl AsyncFn() -> Result<bool, Error>) -> 
     Ok(())
 }
 
-async fn settled(ground: &Ground) -> Result<bool, Error> {
-    for n in 0..ground.garages.nodes.len() {
-        let history = ground.garages.client(n).history().await?;
+async fn settled(fixture: &Fixture) -> Result<bool, Error> {
+    for n in 0..fixture.garages.nodes.len() {
+        let history = fixture.garages.client(n).history().await?;
         if history.current != LayoutVersion(2) || history.trackers.is_some() {
             return Ok(false);
         }
@@ -85,9 +85,9 @@ async fn settled(ground: &Ground) -> Result<bool, Error> {
     Ok(true)
 }
 
-async fn queue(ground: &Ground, n: usize) -> Result<i64, Error> {
+async fn queue(fixture: &Fixture, n: usize) -> Result<i64, Error> {
     let list =
-        ground.garages.client(n).list_workers(Nodes::Itself).await?.into_one(ground.garages.nodes[n].id)?;
+        fixture.garages.client(n).list_workers(Nodes::Itself).await?.into_one(fixture.garages.nodes[n].id)?;
     Ok(Workers::read(&list).and_then(|workers| workers.resync.queue).ok_or("no resync queue")?)
 }
 
@@ -95,60 +95,62 @@ fn blocks(node: &Garage) -> Result<BTreeSet<OsString>, Error> {
     Ok(node.blocks()?.iter().filter_map(|path| path.file_stem().map(ToOwned::to_owned)).collect())
 }
 
-fn ids(ground: &Ground) -> Vec<String> {
-    ground.garages.nodes.iter().map(|node| node.id.short()).collect()
+fn ids(fixture: &Fixture) -> Vec<String> {
+    fixture.garages.nodes.iter().map(|node| node.id.short()).collect()
 }
 
 /// Four nodes with factor 3, of which the last has lost its role and still has its blocks.
-async fn with_a_leaving_node() -> Result<Ground, Error> {
-    let ground = cluster(4).await?;
-    ground.load.write(OBJECTS, OBJECT).await?;
-    let (ids, leaving, client) = (ids(&ground), &ground.garages.nodes[3], ground.garages.client(0));
+async fn with_a_leaving_node() -> Result<Fixture, Error> {
+    let fixture = cluster(4).await?;
+    fixture.load.write(OBJECTS, OBJECT).await?;
+    let (ids, leaving, client) = (ids(&fixture), &fixture.garages.nodes[3], fixture.garages.client(0));
     client.update_layout(&[StagedChange { id: leaving.id, role: None }], None).await?;
     client.apply_layout(LayoutVersion(2)).await?;
     let refused = ["may-stop", &ids[3]];
-    says(&ground, &refused, 3, &["no: "]).await?;
-    until("the layout has settled", async || settled(&ground).await).await?;
+    expect_output(&fixture, &refused, 3, &["no: "]).await?;
+    until("the layout has settled", async || settled(&fixture).await).await?;
     // Its next table sync sends its tables away. After that, only its resync queue shows the blocks.
     client.launch_repair(leaving.id, RepairKind::Tables).await?;
     let begun = Instant::now();
     loop {
-        let said = says(&ground, &refused, 3, &["no: "]).await?;
-        if said.contains("blocks to hand over") {
+        let output = expect_output(&fixture, &refused, 3, &["no: "]).await?;
+        if output.contains("blocks to hand over") {
             break;
         }
-        assert!(begun.elapsed() < WITHIN, "{said}");
+        assert!(begun.elapsed() < WITHIN, "{output}");
         sleep(Duration::from_secs(3)).await;
     }
     assert!(!leaving.blocks()?.is_empty());
-    Ok(ground)
+    Ok(fixture)
 }
 
 pub async fn a_node_that_left_the_layout_may_not_stop_while_it_has_blocks() -> Result<(), Error> {
-    let ground = with_a_leaving_node().await?;
-    let ids = ids(&ground);
-    says(&ground, &["status"], 3, &["NO  keep node ", &format!("({}) running", ids[3])]).await?;
+    let fixture = with_a_leaving_node().await?;
+    let ids = ids(&fixture);
+    expect_output(&fixture, &["status"], 3, &["NO  keep node ", &format!("({}) running", ids[3])]).await?;
     // Each of the others now has more to store.
-    says(&ground, &["may-stop", &ids[0]], 3, &["Keep this node running"]).await?;
+    expect_output(&fixture, &["may-stop", &ids[0]], 3, &["Keep this node running"]).await?;
     Ok(())
 }
 
 /// Garage keeps an unreferenced block for ten minutes.
 pub async fn a_node_that_left_the_layout_may_stop_once_its_blocks_are_handed_over() -> Result<(), Error> {
-    let ground = with_a_leaving_node().await?;
-    let leaving = &ground.garages.nodes[3];
-    says(&ground, &["may-stop", &leaving.id.short(), "--wait", "7m"], 3, &["blocks to hand over"]).await?;
-    says(&ground, &["may-stop", &leaving.id.short(), "--wait", "7m"], 0, &["yes: ", "Do not wipe"]).await?;
+    let fixture = with_a_leaving_node().await?;
+    let leaving = &fixture.garages.nodes[3];
+    expect_output(&fixture, &["may-stop", &leaving.id.short(), "--wait", "7m"], 3, &["blocks to hand over"])
+        .await?;
+    expect_output(&fixture, &["may-stop", &leaving.id.short(), "--wait", "7m"], 0, &["yes: ", "Do not wipe"])
+        .await?;
     assert_eq!(leaving.blocks()?, Vec::<PathBuf>::new());
-    for node in &ground.garages.nodes[..3] {
+    for node in &fixture.garages.nodes[..3] {
         assert_eq!(node.blocks()?.len() as u64, OBJECTS);
     }
     Ok(())
 }
 
 /// Makes every block write on the third node fail, with its free space unchanged, as a read-only disk does. It needs no mount.
-fn break_disk(ground: &Ground, broken: bool) -> Result<(), Error> {
-    let (data, aside) = (ground.state("node-3/data"), ground.state("node-3/aside"));
+fn break_disk(fixture: &Fixture, broken: bool) -> Result<(), Error> {
+    let (data, aside) = (fixture.state("node-3/data"), fixture.state("node-3/aside"));
     if broken {
         fs::rename(&data, &aside)?;
         fs::write(&data, "")?;
@@ -160,91 +162,99 @@ fn break_disk(ground: &Ground, broken: bool) -> Result<(), Error> {
 }
 
 pub async fn no_node_may_stop_until_another_has_the_writes_that_it_missed() -> Result<(), Error> {
-    let mut ground = cluster(3).await?;
-    let ids = ids(&ground);
-    break_disk(&ground, true)?;
-    ground.load.write(6, OBJECT).await?;
-    let missed = blocks(&ground.garages.nodes[0])?;
+    let mut fixture = cluster(3).await?;
+    let ids = ids(&fixture);
+    break_disk(&fixture, true)?;
+    fixture.load.write(6, OBJECT).await?;
+    let missed = blocks(&fixture.garages.nodes[0])?;
     // The last write returns before its third copy has failed.
     sleep(Duration::from_secs(2)).await;
     // No client writes now, so the counters do not rise. The broken node itself may stop.
-    let (other, itself) = (["may-stop", &ids[0]], ["may-stop", &ids[2]]);
+    let (other, broken_node) = (["may-stop", &ids[0]], ["may-stop", &ids[2]]);
     let named = [ids[2].as_str(), "has missed writes"];
-    says(&ground, &other, 3, &named).await?;
-    says(&ground, &["status"], 3, &named).await?;
-    says(&ground, &itself, 0, &["yes: "]).await?;
-    ground.load.run(PACE);
-    says(&ground, &other, 3, &[&ids[2]]).await?;
+    expect_output(&fixture, &other, 3, &named).await?;
+    expect_output(&fixture, &["status"], 3, &named).await?;
+    expect_output(&fixture, &broken_node, 0, &["yes: "]).await?;
+    fixture.load.run(PACE);
+    expect_output(&fixture, &other, 3, &[&ids[2]]).await?;
 
     // The counters stay above zero, and with clients the queue is never empty.
-    break_disk(&ground, false)?;
-    says(&ground, &["may-stop", &ids[0], "--wait", "8m"], 0, &["yes: "]).await?;
-    assert!(!missed.is_empty() && missed.is_subset(&blocks(&ground.garages.nodes[2])?));
-    assert!(queue(&ground, 2).await? > 0);
+    break_disk(&fixture, false)?;
+    expect_output(&fixture, &["may-stop", &ids[0], "--wait", "8m"], 0, &["yes: "]).await?;
+    assert!(!missed.is_empty() && missed.is_subset(&blocks(&fixture.garages.nodes[2])?));
+    assert!(queue(&fixture, 2).await? > 0);
     // The next command does not wait again.
-    says(&ground, &other, 0, &["yes: "]).await?;
-    ground.load.stop().await;
+    expect_output(&fixture, &other, 0, &["yes: "]).await?;
+    fixture.load.stop().await;
     Ok(())
 }
 
 pub async fn a_proof_ends_the_wait_for_missed_writes_and_does_not_cover_later_ones() -> Result<(), Error> {
-    let mut ground = cluster(3).await?;
-    let other = ["may-stop", &ids(&ground)[0]];
-    break_disk(&ground, true)?;
-    ground.load.write(6, OBJECT).await?;
-    says(&ground, &["status"], 3, &["has missed writes"]).await?;
-    break_disk(&ground, false)?;
-    ground.load.run(PACE);
-    says(&ground, &["verify"], 0, &["Verified"]).await?;
-    says(&ground, &other, 0, &["yes: "]).await?;
-    says(&ground, &["status"], 0, &[]).await?;
-    ground.load.stop().await;
-    break_disk(&ground, true)?;
-    ground.load.write(2, OBJECT).await?;
-    break_disk(&ground, false)?;
-    says(&ground, &other, 3, &["no: "]).await?;
+    let mut fixture = cluster(3).await?;
+    let other = ["may-stop", &ids(&fixture)[0]];
+    break_disk(&fixture, true)?;
+    fixture.load.write(6, OBJECT).await?;
+    expect_output(&fixture, &["status"], 3, &["has missed writes"]).await?;
+    break_disk(&fixture, false)?;
+    fixture.load.run(PACE);
+    expect_output(&fixture, &["verify"], 0, &["Verified"]).await?;
+    expect_output(&fixture, &other, 0, &["yes: "]).await?;
+    expect_output(&fixture, &["status"], 0, &[]).await?;
+    fixture.load.stop().await;
+    break_disk(&fixture, true)?;
+    fixture.load.write(2, OBJECT).await?;
+    break_disk(&fixture, false)?;
+    expect_output(&fixture, &other, 3, &["no: "]).await?;
     Ok(())
 }
 
 pub async fn a_busy_cluster_gets_yes_and_one_with_an_empty_node_gets_no_until_it_is_refilled()
 -> Result<(), Error> {
-    let mut ground = cluster(3).await?;
-    ground.load.write(OBJECTS, OBJECT).await?;
-    let written = blocks(&ground.garages.nodes[0])?;
-    let first = ground.garages.nodes[0].id.short();
-    ground.load.run(PACE);
-    says(&ground, &["may-stop", &first], 0, &["yes: "]).await?;
-    says(&ground, &["status"], 0, &[]).await?;
-    assert!(queue(&ground, 1).await? > 0);
-    ground.load.stop().await;
-    assert!(!ground.state("state.catch-up").exists(), "a healthy cluster needs no record");
+    let mut fixture = cluster(3).await?;
+    fixture.load.write(OBJECTS, OBJECT).await?;
+    let written = blocks(&fixture.garages.nodes[0])?;
+    let first = fixture.garages.nodes[0].id.short();
+    fixture.load.run(PACE);
+    expect_output(&fixture, &["may-stop", &first], 0, &["yes: "]).await?;
+    expect_output(&fixture, &["status"], 0, &[]).await?;
+    assert!(queue(&fixture, 1).await? > 0);
+    fixture.load.stop().await;
+    assert!(!fixture.state("state.catch-up").exists(), "a healthy cluster needs no record");
 
-    let old = ground.garages.nodes[2].id;
-    ground.garages.nodes[2].kill()?;
+    let old = fixture.garages.nodes[2].id;
+    fixture.garages.nodes[2].kill()?;
     for disk in ["node-3/meta", "node-3/data"] {
-        fs::remove_dir_all(ground.state(disk))?;
-        fs::create_dir(ground.state(disk))?;
+        fs::remove_dir_all(fixture.state(disk))?;
+        fs::create_dir(fixture.state(disk))?;
     }
-    ground.garages.begin(2).await?;
-    ground.garages.connect().await?;
-    let (new, client) = (&ground.garages.nodes[2], ground.garages.client(0));
+    fixture.garages.begin(2).await?;
+    fixture.garages.connect().await?;
+    let (new, client) = (&fixture.garages.nodes[2], fixture.garages.client(0));
     until("the old identity is down", async || Ok(!client.status().await?.1[&old].is_up)).await?;
-    says(&ground, &["status"], 3, &["NO  node ", &old.short(), "is down", "has no role in the layout"])
-        .await?;
+    expect_output(
+        &fixture,
+        &["status"],
+        3,
+        &["NO  node ", &old.short(), "is down", "has no role in the layout"],
+    )
+    .await?;
     let role = Role { zone: "here".to_owned(), capacity: Some(1_000_000_000), tags: Vec::new() };
     let changes = [StagedChange { id: new.id, role: Some(role) }, StagedChange { id: old, role: None }];
     client.update_layout(&changes, None).await?;
     client.apply_layout(LayoutVersion(2)).await?;
     client.skip_dead_nodes(LayoutVersion(2)).await?;
-    until("the layout has settled", async || settled(&ground).await).await?;
-    until("its metadata has arrived", async || Ok(queue(&ground, 2).await?.unsigned_abs() >= OBJECTS))
+    until("the layout has settled", async || settled(&fixture).await).await?;
+    until("its metadata has arrived", async || Ok(queue(&fixture, 2).await?.unsigned_abs() >= OBJECTS))
         .await?;
 
     assert_eq!(new.blocks()?, Vec::<PathBuf>::new());
     let (other, id) = (["may-stop", &first], new.id.short());
     let named = [id.as_str(), "is still being refilled"];
-    tokio::try_join!(says(&ground, &other, 3, &named), says(&ground, &["status"], 3, &named))?;
-    says(&ground, &["may-stop", &first, "--wait", "8m"], 0, &["yes: "]).await?;
+    tokio::try_join!(
+        expect_output(&fixture, &other, 3, &named),
+        expect_output(&fixture, &["status"], 3, &named)
+    )?;
+    expect_output(&fixture, &["may-stop", &first, "--wait", "8m"], 0, &["yes: "]).await?;
     assert!(written.is_subset(&blocks(new)?));
     Ok(())
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::super::clients::Expected;
 use super::super::git::{self, BUCKET, GRANT, Intent, KEY, Manifests, namespace_of};
-use super::super::judge::Invariant;
+use super::super::invariants::Invariant;
 use super::super::plan::Pick;
 use super::super::world::{MINUTE, World};
 use super::{Action, any};
@@ -111,7 +111,7 @@ async fn expect_refusal(world: &World, name: &str, bucket: &str, after: &str) ->
         && let Err(error) = world.retry(2 * MINUTE, || clients.is_refused(bucket, &app.credentials)).await
         && is_operating(world).await?
     {
-        world.judge.fail(Invariant::Credentials, format!("two minutes after {after}, {error}"));
+        world.recorder.fail(Invariant::Credentials, format!("two minutes after {after}, {error}"));
     }
     Ok(())
 }
@@ -163,16 +163,16 @@ async fn rotate_key(world: &mut World, _: Pick) -> Result<()> {
     let is_due = before == Expected::Working && is_operating(world).await?;
     match world.retry(if is_due { 2 * MINUTE } else { MINUTE / 2 }, changed).await {
         Ok(new) => {
-            world.judge.note("# the application takes the new credentials");
+            world.recorder.note("# the application takes the new credentials");
             clients.change_app("photos", |app| {
                 app.revoked.push(old.clone());
                 (app.credentials, app.expected) = (new.clone(), before);
             });
         }
         Err(error) if is_due && is_operating(world).await? => {
-            world.judge.fail(Invariant::Credentials, format!("two minutes after the rotation, {error}"));
+            world.recorder.fail(Invariant::Credentials, format!("two minutes after the rotation, {error}"));
         }
-        Err(_) => world.judge.note("# the rotation waits"),
+        Err(_) => world.recorder.note("# the rotation waits"),
     }
     Ok(())
 }

@@ -36,9 +36,9 @@ async fn crash(world: &mut World, mut pick: Pick) -> Result<()> {
     let member = world.member(&mut pick);
     let Some(pod) = world.pod_of(&member).await? else { return Ok(()) };
     world.force_on(&pod.node)?;
-    world.judge.note(&format!("# kill Garage in {}", pod.pod));
+    world.recorder.note(&format!("# kill Garage in {}", pod.pod));
     if let Err(error) = world.bed.agent(&pod.node)?.signal(&world.site.namespace, &pod.pod, Signal::SIGKILL) {
-        world.judge.note_refusal(&error);
+        world.recorder.note_refusal(&error);
     }
     Ok(())
 }

@@ -58,7 +58,7 @@ pub(in super::super) async fn swap(world: &World, member: &str, new: &str) -> Re
     let Some((_, node)) = member.split_once('/') else {
         return world.holdfast("replace-claims", &format!("{member} --new {new} --yes")).await.map(drop);
     };
-    world.judge.note(&format!("# on {node}, replace the disks ({new}) and create their marker files"));
+    world.recorder.note(&format!("# on {node}, replace the disks ({new}) and create their marker files"));
     let (pool, disks) = (&world.site.pools[0], &world.bed.disks);
     for path in [pool.data(), pool.metadata()].iter().take(if new == "all" { 2 } else { 1 }) {
         disks.replace(node, path)?;

@@ -4,7 +4,7 @@ use super::super::plan::Pick;
 use super::super::world::World;
 use super::{Action, any};
 use crate::error::Result;
-use crate::product::NAMESPACE;
+use crate::operator::NAMESPACE;
 
 pub(super) const ALL: &[Action] = &[
     action!("stop-operator", any, stop),
@@ -22,7 +22,7 @@ async fn stop(world: &mut World, _: Pick) -> Result<()> {
 
 async fn uninstall(world: &mut World, _: Pick) -> Result<()> {
     world.begin_outage().await;
-    world.judge.note(&format!("helm uninstall {NAMESPACE} -n {NAMESPACE} --ignore-not-found --wait"));
+    world.recorder.note(&format!("helm uninstall {NAMESPACE} -n {NAMESPACE} --ignore-not-found --wait"));
     world
         .bed
         .helm(&["uninstall", NAMESPACE, "-n", NAMESPACE, "--ignore-not-found", "--wait", "--timeout", "3m"])

@@ -1,6 +1,6 @@
 //! Actions that take a budget or the plugin at its word.
 
-use super::super::judge::Invariant;
+use super::super::invariants::Invariant;
 use super::super::plan::Pick;
 use super::super::world::{MINUTE, World};
 use super::{Action, any, claims};
@@ -71,7 +71,7 @@ async fn restart_if_allowed(world: &mut World, mut pick: Pick) -> Result<()> {
     let returns =
         || async { world.pod_of(&member).await?.ok_or_else(|| Error::other("its Pod does not run")) };
     if let Err(error) = world.retry(2 * MINUTE, returns).await {
-        world.judge.fail(Invariant::Safe, format!("{member} was allowed to go down, but {error} again"));
+        world.recorder.fail(Invariant::Safe, format!("{member} was allowed to go down, but {error} again"));
     }
     Ok(())
 }

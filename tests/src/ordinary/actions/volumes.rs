@@ -77,7 +77,7 @@ async fn empty_disk(world: &mut World, mut pick: Pick) -> Result<()> {
     }
     world.force()?;
     world.power(&node, false).await?;
-    world.judge.note(&format!("# empty the disks of {member}"));
+    world.recorder.note(&format!("# empty the disks of {member}"));
     paths.iter().try_for_each(|path| world.bed.disks.replace(&node, path))?;
     world.pause(10).await;
     world.power(&node, true).await?;

@@ -26,7 +26,7 @@ pub enum Kind {
     Pool,
 }
 
-pub struct Scene {
+pub struct Fixture {
     pub admin: Admin,
     pub kind: Kind,
     /// The Node of each member.
@@ -41,11 +41,11 @@ pub struct Scene {
     access: Option<(Vec<String>, Load)>,
 }
 
-impl Scene {
+impl Fixture {
     pub async fn begin(bed: Arc<Bed>, namespace: &str, kind: Kind, members: usize) -> Result<Self> {
         static INSTALLING: Mutex<()> = Mutex::const_new(());
         let installing = INSTALLING.lock().await;
-        bed.stand().await?;
+        bed.ensure_operator().await?;
         drop(installing);
         let nodes: Vec<String> = (0..members).map(|index| format!("{namespace}-{index}")).collect();
         let spec = json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": "7s"}, "storage": {"podDisruptionBudget": {}}});
@@ -58,7 +58,7 @@ impl Scene {
             site.claim_nodes.clone_from(&nodes);
         }
         let (admin, directory) = (Admin { bed, site }, TempDir::new()?);
-        let mut scene = Self {
+        let mut fixture = Self {
             admin,
             kind,
             nodes,
@@ -69,26 +69,26 @@ impl Scene {
             access: None,
         };
         for index in (0..members).filter(|_| kind != Kind::Pool) {
-            let (bed, node) = (&scene.admin.bed, &scene.nodes[index]);
+            let (bed, node) = (&fixture.admin.bed, &fixture.nodes[index]);
             for (path, size) in claims::disks(claims::FIRST) {
                 bed.disks.mount(node, &path, size)?;
             }
             bed.add_node(node, &[]).await?;
-            scene.offer_volumes(index).await?;
+            fixture.offer_volumes(index).await?;
         }
-        scene.write_manifests()?;
-        scene.follow("Apply a deleted site again", 0).await?;
-        scene.admin.site.wait_up_within(&scene.admin.bed, WITHIN).await?;
-        scene.follow("Check the site", 0).await?;
+        fixture.write_manifests()?;
+        fixture.follow("Apply a deleted site again", 0).await?;
+        fixture.admin.site.wait_up_within(&fixture.admin.bed, WITHIN).await?;
+        fixture.follow("Check the site", 0).await?;
 
-        let (access, first) = (scene.access().await?, scene.serving().await?.remove(0));
+        let (access, first) = (fixture.access().await?, fixture.serving().await?.remove(0));
         let load = Load::new(Arc::new(Store::with_key("photos", &access[1], &access[2], first.s3())));
         eventually("the first objects are written", async || Ok(load.write(20, 8_000).await?)).await?;
-        scene.roles = scene.admin.site.role_ids(&first).await?;
-        scene.access = Some((access, load));
-        scene.await_ledger(members).await?;
-        scene.follow("What to keep", 1).await?;
-        Ok(scene)
+        fixture.roles = fixture.admin.site.role_ids(&first).await?;
+        fixture.access = Some((access, load));
+        fixture.await_ledger(members).await?;
+        fixture.follow("What to keep", 1).await?;
+        Ok(fixture)
     }
 
     /// The member as the plugin names it.
@@ -198,7 +198,8 @@ impl Scene {
     /// Waits until the ledger has the bucket, the key and so many statements about members.
     pub async fn await_ledger(&self, statements: usize) -> Result<()> {
         eventually("the ledger is complete", async || {
-            let tokens = self.admin.site.ask(&self.serving().await?[0], "ListAdminTokens").await?.to_string();
+            let tokens =
+                self.admin.site.admin_get(&self.serving().await?[0], "ListAdminTokens").await?.to_string();
             let count = |kinds: &[&str]| {
                 kinds.iter().map(|it| tokens.matches(&format!("site-a {it} ")).count()).sum::<usize>()
             };
@@ -236,7 +237,7 @@ impl Scene {
         })
         .await?;
         for list in ["ListBuckets", "ListKeys"] {
-            let all = self.admin.site.ask(&self.serving().await?[0], list).await?;
+            let all = self.admin.site.admin_get(&self.serving().await?[0], list).await?;
             assert_eq!(all.as_array().map(Vec::len), Some(1), "{all}");
         }
         eventually("more objects are written", async || Ok(load.write(2, 8_000).await?)).await
@@ -250,9 +251,10 @@ impl Scene {
             if members.len() == self.roles.len() { Ok(members) } else { Err(format!("{members:?}").into()) }
         });
         for member in members.await? {
-            let status =
-                eventually("a member answers", async || Ok(site.ask(&member, "GetClusterStatus").await?))
-                    .await?;
+            let status = eventually("a member answers", async || {
+                Ok(site.admin_get(&member, "GetClusterStatus").await?)
+            })
+            .await?;
             let nodes = status["nodes"].as_array().unwrap();
             let removed = nodes.iter().find(|node| node["id"].as_str() == self.removed.as_deref());
             assert!(removed.is_none_or(|node| node["isUp"] == false), "{status}");

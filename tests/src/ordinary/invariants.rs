@@ -13,7 +13,7 @@ use super::git::namespace_of;
 use super::plan::Trait;
 use super::world::World;
 use crate::error::{Error, Result};
-use crate::product::NAMESPACE;
+use crate::operator::NAMESPACE;
 use crate::secrets::{Secrets, Shown, leaks};
 
 /// What a fault has broken.
@@ -66,12 +66,12 @@ struct Record {
 }
 
 /// Collects the commands of a run and its first fault, from the steps, the clients and the provisioner.
-pub(super) struct Judge {
+pub(super) struct Recorder {
     begun: Instant,
     record: Mutex<Record>,
 }
 
-impl Judge {
+impl Recorder {
     pub(super) fn new() -> Self {
         Self { begun: Instant::now(), record: Mutex::default() }
     }
@@ -90,10 +90,11 @@ impl Judge {
     }
 
     pub(super) fn note_refusal(&self, error: &Error) {
-        let said = if let Error::Command { stderr, .. } = error { stderr.clone() } else { error.to_string() };
-        self.note_output(&said);
+        let printed =
+            if let Error::Command { stderr, .. } = error { stderr.clone() } else { error.to_string() };
+        self.note_output(&printed);
         let is_error = |line: &&str| line.to_lowercase().starts_with("error") || line.contains("is invalid");
-        let line = said.lines().find(is_error).or_else(|| said.lines().next()).unwrap_or_default();
+        let line = printed.lines().find(is_error).or_else(|| printed.lines().next()).unwrap_or_default();
         self.note(&format!("#   failed: {line:.500}"));
     }
 
@@ -123,12 +124,12 @@ pub(super) async fn at_the_end(world: &mut World) -> Result<()> {
     check_copies(world).await?;
     let clients = world.clients()?.clone();
     if let Err(error) = world.retry(Duration::from_secs(60), || clients.read_back()).await {
-        world.judge.fail(Invariant::Data, error.to_string());
+        world.recorder.fail(Invariant::Data, error.to_string());
     }
     for app in clients.apps() {
         let declared = world.credentials(app.name).await?;
         if app.expected != Expected::Replaced && declared != app.credentials {
-            world.judge.fail(
+            world.recorder.fail(
                 Invariant::Credentials,
                 format!("the Secret of {} has other credentials than before", app.name),
             );
@@ -136,7 +137,7 @@ pub(super) async fn at_the_end(world: &mut World) -> Result<()> {
         if let Err(error) =
             world.retry(Duration::from_secs(60), || clients.use_bucket(app.name, &declared)).await
         {
-            world.judge.fail(
+            world.recorder.fail(
                 Invariant::Credentials,
                 format!("the declared credentials of {} do not work: {error}", app.name),
             );
@@ -145,7 +146,9 @@ pub(super) async fn at_the_end(world: &mut World) -> Result<()> {
             if let Err(error) =
                 world.retry(Duration::from_secs(60), || clients.is_refused(app.name, old)).await
             {
-                world.judge.fail(Invariant::Credentials, format!("a revoked key of {}: {error}", app.name));
+                world
+                    .recorder
+                    .fail(Invariant::Credentials, format!("a revoked key of {}: {error}", app.name));
             }
         }
     }
@@ -158,17 +161,17 @@ async fn check_members(world: &World) -> Result<()> {
     let roles = match roles {
         Ok(roles) => roles,
         Err(error) => {
-            world.judge.fail(Invariant::Recovery, format!("the site is reported as proven, but {error}"));
+            world.recorder.fail(Invariant::Recovery, format!("the site is reported as proven, but {error}"));
             return Ok(());
         }
     };
     if let Some(back) = roles.intersection(&world.removed).next() {
-        world.judge.fail(Invariant::Safe, format!("the removed identity {back:.16} has a role again"));
+        world.recorder.fail(Invariant::Safe, format!("the removed identity {back:.16} has a role again"));
     }
     let was_asked_to_leave = |id: &String| world.leaving.as_ref().is_some_and(|(_, leaving)| leaving == id);
     let gone = world.first_roles.iter().filter(|id| !roles.contains(*id) && !was_asked_to_leave(id)).count();
     if gone > usize::from(world.damaged.is_some()) {
-        world.judge.fail(Invariant::Data, format!("{gone} identities have lost their roles"));
+        world.recorder.fail(Invariant::Data, format!("{gone} identities have lost their roles"));
     }
     Ok(())
 }
@@ -191,7 +194,7 @@ async fn check_copies(world: &World) -> Result<()> {
     }
     let objects = world.clients()?.written();
     if files < 3 * objects {
-        world.judge.fail(
+        world.recorder.fail(
             Invariant::Safe,
             format!("the site is proven, but its disks have {files} block files for {objects} objects"),
         );
@@ -205,7 +208,8 @@ async fn check_secrecy(world: &World) -> Result<()> {
                  statefulsets,services,pvc";
     let mut secrets: Secrets =
         world.tokens.iter().enumerate().map(|(at, it)| (format!("admin token {at}"), it.clone())).collect();
-    let mut shown = Shown::from([("the output of a command".to_owned(), world.judge.lock().output.clone())]);
+    let mut shown =
+        Shown::from([("the output of a command".to_owned(), world.recorder.lock().output.clone())]);
     for namespace in &namespaces {
         shown.insert(
             format!("the objects of {namespace}"),
@@ -236,7 +240,7 @@ async fn check_secrecy(world: &World) -> Result<()> {
         );
     }
     if let Some(leak) = leaks(&secrets, &shown).into_iter().next() {
-        world.judge.fail(Invariant::Secrecy, leak);
+        world.recorder.fail(Invariant::Secrecy, leak);
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ use axum::response::{IntoResponse as _, Response};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::bed::product_program;
+use crate::bed::operator_program;
 use crate::bed::tools::workspace;
 use crate::error::{Doing as _, Error, Result};
 
@@ -55,9 +55,9 @@ impl Objects {
 }
 
 /// What runs: it ends when this is dropped.
-pub struct StandIn {
+pub struct MockCluster {
     folder: tempfile::TempDir,
-    product: Child,
+    operator: Child,
     /// Where the product serves its webhooks.
     pub webhooks: SocketAddr,
     /// Where it serves its metrics.
@@ -69,7 +69,7 @@ pub struct StandIn {
     _servers: JoinSet<()>,
 }
 
-impl StandIn {
+impl MockCluster {
     /// Starts them, with further environment of the product, and waits until it is ready.
     ///
     /// # Errors
@@ -93,14 +93,14 @@ impl StandIn {
         std::fs::write(&kubeconfig, text.to_string()).doing(|| "writing a kubeconfig")?;
         let ca = certificate(folder.path())?;
         let (webhooks, metrics) = (free_port()?, free_port()?);
-        let binary = product_program();
+        let binary = operator_program();
         if !binary.exists() {
             let why = format!("{} is not built: cargo build --workspace --bins", binary.display());
             return Err(Error::other(why));
         }
         let log = std::fs::File::create(folder.path().join("log")).doing(|| "creating a log")?;
         let begun = Instant::now();
-        let product = Command::new(binary)
+        let operator = Command::new(binary)
             .args(["serve", "--certs-source=files", "--log-format=text"])
             .arg(format!("--certs-dir={}", folder.path().display()))
             .arg(format!("--webhook-listen={webhooks}"))
@@ -112,14 +112,14 @@ impl StandIn {
             .stdout(Stdio::null())
             .stderr(log)
             .spawn()
-            .doing(|| "starting the product")?;
-        let mut standing =
-            Self { folder, product, webhooks, metrics, ca, ready_after: Duration::ZERO, _servers: servers };
+            .doing(|| "starting the operator")?;
+        let mut cluster =
+            Self { folder, operator, webhooks, metrics, ca, ready_after: Duration::ZERO, _servers: servers };
         let ready = format!("http://{metrics}/readyz");
         let asked = || async { reqwest::get(&ready).await.is_ok_and(|answer| answer.status().is_success()) };
-        standing.until("ready", asked).await?;
-        standing.ready_after = begun.elapsed();
-        Ok(standing)
+        cluster.until("ready", asked).await?;
+        cluster.ready_after = begun.elapsed();
+        Ok(cluster)
     }
 
     /// The metrics page.
@@ -134,7 +134,7 @@ impl StandIn {
 
     /// The names of the product's threads.
     pub fn threads(&self) -> Vec<String> {
-        let tasks = std::fs::read_dir(format!("/proc/{}/task", self.product.id()));
+        let tasks = std::fs::read_dir(format!("/proc/{}/task", self.operator.id()));
         let names = tasks.into_iter().flatten().filter_map(|task| {
             std::fs::read_to_string(task.ok()?.path().join("comm")).ok().map(|name| name.trim().to_owned())
         });
@@ -146,7 +146,7 @@ impl StandIn {
     /// # Errors
     /// It is gone.
     pub fn resident(&self) -> Result<u64> {
-        let path = format!("/proc/{}/status", self.product.id());
+        let path = format!("/proc/{}/status", self.operator.id());
         let status = std::fs::read_to_string(&path).doing(|| format!("reading {path}"))?;
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
         let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
@@ -179,25 +179,25 @@ impl StandIn {
     /// It did not end in time.
     pub async fn end(&mut self) -> Result<(Duration, bool)> {
         let begun = Instant::now();
-        let pid = nix::unistd::Pid::from_raw(i32::try_from(self.product.id()).unwrap_or(i32::MAX));
+        let pid = nix::unistd::Pid::from_raw(i32::try_from(self.operator.id()).unwrap_or(i32::MAX));
         nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGTERM)
-            .map_err(|error| Error::other(format!("signalling the product: {error}")))?;
+            .map_err(|error| Error::other(format!("signalling the operator: {error}")))?;
         loop {
-            if let Some(status) = self.product.try_wait().doing(|| "waiting for the product")? {
+            if let Some(status) = self.operator.try_wait().doing(|| "waiting for the operator")? {
                 return Ok((begun.elapsed(), status.success()));
             }
             if begun.elapsed() > Duration::from_secs(60) {
-                return Err(Error::other(format!("the product does not end; the log:\n{}", self.log())));
+                return Err(Error::other(format!("the operator does not end; the log:\n{}", self.log())));
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 }
 
-impl Drop for StandIn {
+impl Drop for MockCluster {
     fn drop(&mut self) {
-        let _ = self.product.kill();
-        let _ = self.product.wait();
+        let _ = self.operator.kill();
+        let _ = self.operator.wait();
     }
 }
 
@@ -369,7 +369,7 @@ fn asked(path: &str) -> Option<Asked> {
     Some(Asked { api, namespace, plural, name })
 }
 
-fn told(code: StatusCode, reason: &str) -> Response {
+fn status_response(code: StatusCode, reason: &str) -> Response {
     let status = json!({"apiVersion": "v1", "kind": "Status", "metadata": {}, "status": "Failure",
         "message": reason, "reason": reason, "code": code.as_u16()});
     (code, [(header::CONTENT_TYPE, "application/json")], status.to_string()).into_response()
@@ -382,7 +382,7 @@ fn given(code: StatusCode, object: &Value) -> Response {
 /// Reads, lists, and keeps what is written. Watches tell nothing, and nothing is checked.
 async fn answer(State(objects): State<Arc<Mutex<Objects>>>, request: Request) -> Response {
     let Some(Asked { api, namespace, plural, name }) = asked(request.uri().path()) else {
-        return told(StatusCode::NOT_FOUND, "NotFound");
+        return status_response(StatusCode::NOT_FOUND, "NotFound");
     };
     let method = request.method().clone();
     if request.uri().query().is_some_and(|query| query.contains("watch=true")) {
@@ -393,7 +393,7 @@ async fn answer(State(objects): State<Arc<Mutex<Objects>>>, request: Request) ->
     let media = request.headers().get(header::CONTENT_TYPE).and_then(|media| media.to_str().ok());
     let json_patch = media == Some("application/json-patch+json");
     let Ok(body) = axum::body::to_bytes(request.into_body(), 16 << 20).await else {
-        return told(StatusCode::BAD_REQUEST, "BadRequest");
+        return status_response(StatusCode::BAD_REQUEST, "BadRequest");
     };
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     let mut objects = objects.lock().unwrap_or_else(PoisonError::into_inner);
@@ -412,14 +412,14 @@ async fn answer(State(objects): State<Arc<Mutex<Objects>>>, request: Request) ->
     match (method, old) {
         (Method::GET, Some(old)) => given(StatusCode::OK, &old),
         (Method::POST, None) => given(StatusCode::CREATED, &objects.keep(place, body)),
-        (Method::POST, Some(_)) => told(StatusCode::CONFLICT, "AlreadyExists"),
+        (Method::POST, Some(_)) => status_response(StatusCode::CONFLICT, "AlreadyExists"),
         (Method::PUT, Some(_)) => given(StatusCode::OK, &objects.keep(place, body)),
         (Method::PATCH, Some(mut new)) => {
             if json_patch {
                 let patched = serde_json::from_value::<json_patch::Patch>(body)
                     .map(|patch| json_patch::patch(&mut new, &patch));
                 if !matches!(patched, Ok(Ok(()))) {
-                    return told(StatusCode::UNPROCESSABLE_ENTITY, "Invalid");
+                    return status_response(StatusCode::UNPROCESSABLE_ENTITY, "Invalid");
                 }
             } else {
                 json_patch::merge(&mut new, &body);
@@ -430,6 +430,6 @@ async fn answer(State(objects): State<Arc<Mutex<Objects>>>, request: Request) ->
             objects.kept.remove(&place);
             given(StatusCode::OK, &old)
         }
-        _ => told(StatusCode::NOT_FOUND, "NotFound"),
+        _ => status_response(StatusCode::NOT_FOUND, "NotFound"),
     }
 }

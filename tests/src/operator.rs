@@ -33,7 +33,7 @@ pub struct Replica {
 impl Bed {
     /// Installs the product where no test before did, on machines of its own: what happens to a storage machine must not happen to
     /// it as well.
-    pub async fn stand(&self) -> Result<()> {
+    pub async fn ensure_operator(&self) -> Result<()> {
         if !self.replicas().await?.is_empty() {
             return Ok(());
         }
@@ -63,7 +63,7 @@ impl Bed {
     }
 
     async fn all_serve(&self) -> Result<()> {
-        let pods = self.product_pods().await?;
+        let pods = self.operator_pods().await?;
         if pods.is_empty() {
             return Err(Error::other("the operator has no Pod"));
         }
@@ -80,16 +80,16 @@ impl Bed {
         Ok(())
     }
 
-    async fn product_pods(&self) -> Result<Vec<Pod>> {
+    async fn operator_pods(&self) -> Result<Vec<Pod>> {
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), NAMESPACE);
         let ours = ListParams::default().labels("app.kubernetes.io/name=garage-holdfast");
-        let pods = pods.list(&ours).await.doing(|| "listing the product's Pods")?;
+        let pods = pods.list(&ours).await.doing(|| "listing the operator's Pods")?;
         Ok(pods.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()).collect())
     }
 
     /// The replicas whose Pods are bound to a Node.
     pub async fn replicas(&self) -> Result<Vec<Replica>> {
-        let pods = self.product_pods().await?;
+        let pods = self.operator_pods().await?;
         pods.into_iter()
             .filter_map(|pod| Some((pod.name_any(), pod.spec?.node_name?)))
             .map(|(pod, node)| Ok(Replica { agent: self.agent(&node)?, pod }))
@@ -99,7 +99,7 @@ impl Bed {
     /// The replica that leads now.
     pub async fn leader(&self) -> Result<Replica> {
         let leases: Api<Lease> = Api::namespaced(self.client.clone(), NAMESPACE);
-        let lease = leases.get(NAMESPACE).await.doing(|| "reading the product's Lease")?;
+        let lease = leases.get(NAMESPACE).await.doing(|| "reading the operator's Lease")?;
         let holder = lease.spec.and_then(|spec| spec.holder_identity).unwrap_or_default();
         let found = self.replicas().await?.into_iter().find(|replica| holder.starts_with(&replica.pod));
         found.ok_or_else(|| Error::other(format!("no replica leads (the Lease says {holder:?})")))
@@ -118,7 +118,7 @@ impl Bed {
         let (mut killed, mut seen) = (0, 0);
         while killed < times {
             tokio::time::sleep(Duration::from_millis(50)).await;
-            let writes = self.product_writes_since(mark)?.len();
+            let writes = self.operator_writes_since(mark)?.len();
             if writes > seen && self.signal_leader(nix::sys::signal::Signal::SIGKILL).await.is_ok() {
                 (seen, killed) = (writes, killed + 1);
             }
@@ -127,7 +127,7 @@ impl Bed {
     }
 
     /// Wakes the replica that leads until it has looked at a site three times in a row and changed nothing but a status.
-    pub async fn wait_at_rest(&self, site: &Site, within: Duration) -> Result<()> {
+    pub async fn wait_until_idle(&self, site: &Site, within: Duration) -> Result<()> {
         let deadline = Instant::now() + within;
         let pause = async |waited_for: &str| {
             sleep(Duration::from_millis(500)).await;
@@ -137,9 +137,9 @@ impl Bed {
         while let Err(nobody) = self.leader().await {
             pause(&format!("a leader: {nobody}")).await?;
         }
-        let begins_a_pass = |event: &Value| {
+        let begins_a_reconcile = |event: &Value| {
             let object = &event["objectRef"];
-            is_products_own(event)
+            is_operator_request(event)
                 && event["verb"] == "get"
                 && object["resource"] == "garageclusters"
                 && object["name"] == site.name.as_str()
@@ -159,14 +159,14 @@ impl Bed {
                 &label,
             ])
             .await?;
-            while !self.audited_since(mark)?.iter().any(begins_a_pass) {
+            while !self.audited_since(mark)?.iter().any(begins_a_reconcile) {
                 pause("a pass").await?;
             }
-            let writes = self.product_writes_since(quiet_since)?;
+            let writes = self.operator_writes_since(quiet_since)?;
             begun += 1;
             if let Some((write, _)) = writes.iter().find(|(write, _)| !write.contains("/status ")) {
                 (begun, quiet_since) = (0, self.audit_mark()?);
-                pause(&format!("an end of the product's writes, such as {write}")).await?;
+                pause(&format!("an end of the operator's writes, such as {write}")).await?;
             }
         }
         Ok(())
@@ -195,11 +195,11 @@ impl Bed {
 
     /// The product's own writes since a mark, as `verb resource/subresource name`, each with what it wrote
     /// (null for what is not of the product's group). Without its Lease and its Events.
-    pub fn product_writes_since(&self, mark: u64) -> Result<Vec<(String, Value)>> {
+    pub fn operator_writes_since(&self, mark: u64) -> Result<Vec<(String, Value)>> {
         let events = self.audited_since(mark)?;
         Ok(events
             .into_iter()
-            .filter(is_products_own)
+            .filter(is_operator_request)
             .filter(|event| {
                 !matches!(event["verb"].as_str(), Some("get" | "list" | "watch"))
                     && !matches!(event["objectRef"]["resource"].as_str(), Some("leases" | "events"))
@@ -217,7 +217,7 @@ impl Bed {
 }
 
 /// Whether an audit event is a request of the product itself.
-pub fn is_products_own(event: &Value) -> bool {
+pub fn is_operator_request(event: &Value) -> bool {
     event["user"]["username"] == format!("system:serviceaccount:{NAMESPACE}:garage-holdfast").as_str()
 }
 
