@@ -79,7 +79,7 @@ fuzz: ## Fuzz conversion, annotations, reviews and manifests for SECONDS each (d
 	@cd tests/fuzz && for target in conversion annotations reviews manifests; do \
 	  cargo +nightly fuzz run $$target -- -max_total_time=$(or $(SECONDS),600) || exit 1; done
 
-# Both packages each time: for one alone every dependency is built again, with other features.
+# Always select both packages. Selecting one would rebuild every dependency with different features.
 COMMA := ,
 BENCH := RUSTFLAGS="$${RUSTFLAGS:-} --cfg holdfast_release" cargo bench --locked --package holdfast-crds --package holdfast-reconciler --features holdfast-reconciler/simulation
 

@@ -20,7 +20,7 @@ set -euo pipefail
 
 here=$(cd "$(dirname "$0")" && pwd)
 root="${XDG_CACHE_HOME:-$HOME/.cache}/garage-holdfast/assets"
-# Kept until all is there, so that an interrupted run goes on where it was.
+# Kept until every asset is built, so that an interrupted run can resume.
 go_caches="$root/.go"
 # shellcheck source=tests/versions.bash
 source "$here/versions.bash"
@@ -31,7 +31,7 @@ declare -A crate_arguments=([mdbook]="--no-default-features --features search") 
 what=${1:-}
 [ "$what" != try ] || what=garage
 
-# What is there needs neither tools nor anybody else's build to end.
+# If the assets exist, no tools are needed and there is no need to wait for another build.
 if [ "$what" = garage ] && [ -e "$root/garage-${2:-$newest_garage}/.whole" ]; then exit 0; fi
 if [ "$what ${2:-}" = "path garage" ]; then echo "$root/garage-${3:-$newest_garage}/garage"; exit 0; fi
 if [ "$what" = path ]; then echo "$root${2:+/$2-${crates[$2]}/$2}"; exit 0; fi
@@ -42,7 +42,7 @@ case $what in
 esac
 
 mkdir -p "$root"
-# Two runs at once build nothing twice: the second waits here. The lock ends with its owner.
+# A concurrent run waits here, so that nothing is built twice. The lock is released when its owner exits.
 exec 9>"$root/.lock"
 if ! flock -n 9; then echo "assets: another run is building; waiting for it"; flock 9; fi
 # What an interrupted run left behind.
@@ -71,11 +71,11 @@ existing_garage() { # existing_garage VERSION
   [ -n "${GARAGE_BIN:-}" ] && "$GARAGE_BIN" --version 2>/dev/null | grep -Eq "[: v]$1( |$)"
 }
 
-# Rough seconds on two cores, only for the remaining time that is shown. The first Go program brings what all share.
+# Approximate seconds on two cores, used only to show the remaining time. The first Go program builds the shared packages.
 declare -A seconds=([etcd]=50 [kube-apiserver]=190 [kube-controller-manager]=60 [kube-scheduler]=20 [kubectl]=40 [helm]=40)
 declare -A cost=()
 todo=()
-# there NAME: Prometheus' asset had promtool alone once.
+# there NAME: whether an asset exists. An older Prometheus asset contains only promtool.
 there() { [ -e "$root/$1/.whole" ] && { [[ $1 != prometheus-* ]] || [ -x "$root/$1/prometheus" ]; }; }
 plan() { there "$1" || { todo+=("$1"); cost[$1]=$2; }; }
 plan_controlplane() { # plan_controlplane VERSION COMMAND...: what is there already costs nothing
@@ -123,7 +123,7 @@ tick() { local name=$1 start; start=$(date +%s); while sleep 30; do say "$name: 
 run_ticking() { # run_ticking NAME COMMAND...
   local name=$1 log rc=0; shift
   log="$root/$name.log"
-  # The lock (9) is this script's alone: a child that outlived it would hold up the next run.
+  # Children must not inherit the lock (9): one that outlived this script would block the next run.
   tick "$name" 9>&- & local ticker=$!
   "$@" >"$log" 2>&1 9>&- || rc=$?
   kill "$ticker" 2>/dev/null || true; wait "$ticker" 2>/dev/null || true
@@ -131,8 +131,8 @@ run_ticking() { # run_ticking NAME COMMAND...
 }
 
 go_build() { # go_build MODULE-DIR OUT PACKAGE BINARY [LINKER-FLAGS [TAGS [COMPILER-FLAGS]]]
-  # In caches of its own: what a control plane leaves in them is 12 GB that nothing here needs again.
-  # The compiler looks for its garbage less often, which is else a good part of its time.
+  # Uses private caches, because a control plane leaves 12 GB in them that is not needed again. The compiler collects garbage less
+  # often, which otherwise takes much of its time.
   (cd "$1" && GOGC=600 GOMEMLIMIT=2GiB GOCACHE="$go_caches/build" GOMODCACHE="$go_caches/modules" CGO_ENABLED=0 \
     GOFLAGS='-mod=readonly -modcacherw' GOTOOLCHAIN=local go build -trimpath ${7:+-gcflags "all=$7"} ${6:+-tags "$6"} -ldflags "-s -w ${5:-}" -o "$2/$4" "$3")
 }
@@ -158,11 +158,10 @@ controlplane() { # controlplane VERSION MODULE-DIR BINARY...
 prometheus() {
   local asset=prometheus-$prometheus_version out name; out=$(begin "$asset")
   for name in promtool prometheus; do
-    # What is there already is kept: a test may run it now.
+    # Keep existing files, because a test may be running them.
     if [ -e "$root/$asset/.whole" ] && [ -x "$root/$asset/$name" ]; then continue; fi
     say "building $name $prometheus_version"
-    # Without the service discoveries of clouds, which are most of it, and without the pages for browsers. It runs for
-    # seconds, so it is not optimized.
+    # Omits cloud service discovery, which is most of the code, and the web UI. It runs for seconds, so it is not optimized.
     run_ticking "$asset" go_build "$here/prometheus" "$out" "github.com/prometheus/prometheus/cmd/$name" "$name" "" remove_all_sd "-N -l -dwarf=false"
   done
   if [ ! -e "$root/$asset/.whole" ]; then whole "$asset" "$out"; return; fi
@@ -182,7 +181,7 @@ cert_manager() {
 # The crate's binary of the same name, in OUT. The environment of an outer cargo must not leak in.
 install_crate() { # install_crate CRATE VERSION OUT OPTIMIZATION [CARGO-ARGUMENT...]
   local crate=$1 version=$2 out=$3 optimization=$4 lto=off; shift 4
-  # With "off" nothing is inlined between the units of one crate either, which no release is built with.
+  # "off" would also prevent inlining between the codegen units of one crate, unlike any release build.
   [ "$optimization" != 3 ] || lto=thin
   run_ticking "$crate-$version" env -u CARGO_TARGET_DIR -u RUSTFLAGS -u CARGO_ENCODED_RUSTFLAGS \
     CARGO_PROFILE_RELEASE_LTO="$lto" CARGO_PROFILE_RELEASE_DEBUG=0 CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16 \
@@ -201,14 +200,14 @@ garage() { # garage VERSION[-release]
     install_crate garage "$version" "$out" 3
   else
     say "building garage $1"
-    # Only what a bed computes is optimized: all of it would take twice as long to build. Most is the Admin API's, which hashes
-    # a token with each call so that a thief's guesses are slow.
+    # Optimizes only the code that is hot in tests, because optimizing everything doubles the build time. Most time is spent in the
+    # Admin API, which hashes the token on each call to slow down guessing.
     local crate hot=()
     for crate in argon2 blake2 sha2 md-5; do
-      # As one unit: what such a hash calls for each block of its memory is else no part of its loops, an eighth of its time.
+      # One codegen unit lets the hash inline its per-block function, which saves an eighth of its time.
       hot+=(--config "profile.release.package.$crate.opt-level=3" --config "profile.release.package.$crate.codegen-units=1")
     done
-    # Each node computes the layout, and is silent until it has: a second, or ten on a busy machine, if this is not optimized.
+    # A node does not respond while it computes the layout. Unoptimized, that takes a second, or ten on a busy machine.
     hot+=(--config "profile.release.package.garage_rpc.opt-level=3")
     for crate in garage_{api_common,api_s3,block,db,model,net,table,util} tokio hyper bytes serde_json rmp rmp-serde heed \
       lmdb-master-sys libsodium-sys zstd-sys; do
@@ -227,7 +226,7 @@ crate() { # crate NAME
     ln -s "$path/bin/$1" "$out/$1"
   else
     say "building $1 $version"
-    # Each runs for seconds: what optimizing them takes is never won back.
+    # These run for seconds, so optimizing them costs more than it saves.
     # shellcheck disable=SC2086 # a list of words
     install_crate "$1" "$version" "$out" 0 ${crate_arguments[$1]:-}
   fi

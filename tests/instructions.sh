@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Counts the instructions of the main paths and compares them with those that are kept. They do not depend on what
-# else the machine does; they do depend on the compiler, so one other than theirs is only compared, not judged. They are
-# several times those of a release build, since here the reconciler and most dependencies are not optimized, and what they
-# made of the standard library's generic functions is used again: what matters is that they grow.
+# Counts the instructions of the main paths and compares them with the recorded counts. Counts do not depend on the machine's load,
+# but do depend on the compiler, so with another compiler a difference is only reported. They are several times those of a release
+# build, because the reconciler and most dependencies are unoptimized and their copies of the standard library's generic functions
+# are reused. Only an increase matters.
 #
 #   tests/instructions.sh           compares; fails when a path takes over 3 % more
 #   tests/instructions.sh update    keeps what it counted
@@ -25,7 +25,7 @@ counted() { # counted PATH TIMES
 worse=0 lines=$here
 printf '%-18s %14s %14s %8s\n' path 'instructions' kept ratio
 for path in $("$program"); do
-  # The difference leaves out what starting costs.
+  # Taking the difference excludes the startup cost.
   one=$(counted "$path" 5) more=$(counted "$path" 25)
   now=$(((more - one) / 20))
   lines+=$'\n'"$path $now"

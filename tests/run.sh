@@ -30,19 +30,19 @@ declare -A soak_only=(
 )
 # A missing Helm, Prometheus or mdBook must fail the tests that need it.
 unset HOLDFAST_SKIP_MISSING_TOOLS
-# The tests without a bed count as one.
+# The tests that need no cluster count as one suite.
 at_once=6
-# Every program and every test of one but `model`, which `make soak` builds with the model of Garage in it.
+# Every binary and every test target except `model`, which `make soak` builds with the feature `simulation`.
 all=(--bins --test '[!m]*' --test 'me*')
-# A run that is red is so again: `cargo test` alone and the fuzz targets look at new cases.
+# A fixed seed makes failures reproducible. Plain `cargo test` and the fuzz targets explore new cases.
 export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}
-# It guards no "safe", no True and no refusal.
+# Only this suite is retried, because it checks no safety decision of the operator.
 again=' agent '
 
-# Since CI began, with what it had to build first.
+# Seconds since CI started, including its earlier builds.
 before=$(($(date +%s) - ${HOLDFAST_BEGAN:-$(date +%s)}))
-# In CI the compiler works beside them, on all that it has not built yet, and a late answer there is a failed test. Where it had to
-# build the assets too, there is less time.
+# In CI, the compiler runs alongside the suites, where a late response fails a test. If CI also had to build the assets, less time
+# remains.
 [ -z "${HOLDFAST_BEGAN:-}" ] || at_once=$((before > 1200 ? 5 : 4))
 
 fail() { echo "$1" >>"$logs/failed"; }
@@ -82,11 +82,11 @@ timed_suite() { # timed_suite NAME[:PART]
 }
 count() { cat "$logs"/*.log | grep -oE '^test result: .*' | grep -oE "[0-9]+ $1" | awk '{n += $1} END {print n + 0}'; }
 
-# With the same weight as the suites: some of these tests measure how soon an answer comes.
+# Runs at the priority of the suites, because some of these tests measure response times.
 without_a_bed() {
   quietly 'tests without a bed' env HOLDFAST_NO_BED=1 cargo test --workspace --locked --no-fail-fast "${all[@]}"
 }
-# Of this session among the others, as `nice` counts it. Where the kernel does not weigh sessions, `nice` itself does it.
+# Sets the nice value of this session's autogroup. On kernels without autogroups, `nice` has the same effect.
 weight() { { echo "$1" >/proc/self/autogroup; } 2>/dev/null; }
 lints() { quietly 'lints' nice -n 19 cargo clippy --workspace --all-targets --features holdfast-alone/try --locked -- -D warnings; }
 # CI ends after 90 minutes. On a slow machine, a long step that can no longer end in time is skipped and named.
@@ -95,7 +95,7 @@ may_begin() { # may_begin NAME LATEST-MINUTE
   echo "$1" >>"$logs/not begun"
   return 1
 }
-# What computes, beside the suites: in the order in which a mistake is likeliest to show.
+# The CPU-bound steps that run alongside the suites. Those most likely to fail come first.
 computing() {
   weight 19
   if runs lint; then lints; fi
@@ -112,7 +112,7 @@ computing() {
   else
     quietly 'the build of the tests of the reconciler' nice -n 19 "${reconciler[@]}" --no-run
   fi
-  # These wait for answers with deadlines, which the least weight misses on a full machine.
+  # These have deadlines, which they would miss at the lowest priority on a busy machine.
   weight 5
   quietly 'unit and property tests' cargo test "${libraries[@]}" --no-fail-fast
   quietly 'unit and property tests of the reconciler' "${reconciler[@]}"
@@ -134,7 +134,7 @@ computing() {
 touch "$logs/failed" "$logs/not begun" "$logs/failed suites" "$logs/times"
 if runs lint; then
   step formatting cargo fmt --all --check
-  # Advisories need their database, which is not reachable everywhere: the workflow asks it.
+  # Advisories need a database that is not reachable everywhere, so the workflow checks them.
   step 'bans, licences and sources of the dependencies' "$(tests/assets.sh path cargo-deny)" --locked check bans licenses sources
 fi
 if [ "$only" = lint ]; then
@@ -145,7 +145,7 @@ elif step 'the build' cargo build --locked --workspace "${all[@]}"; then
   done < <(cargo test --workspace --locked --no-run --message-format=json "${all[@]}" 2>/dev/null |
     sed -nE 's|.*/tests/Cargo\.toml","target":\{"kind":\["test"\][^}]*"name":"([a-z_]+)".*"executable":"([^"]+)".*|\1 \2|p')
 
-  # In a session of its own, which has a weight of its own: it must not starve a control plane.
+  # A separate session has its own priority, so these steps cannot starve a control plane.
   export logs only
   export -f computing may_begin lints runs weight quietly took fail
   declare -A running=()
@@ -169,7 +169,7 @@ elif step 'the build' cargo build --locked --workspace "${all[@]}"; then
   aside=
   caught=
   while read -r name took; do
-    # CI ends after 90 minutes, the assets of a new machine included: what cannot end before that is not begun.
+    # CI ends after 90 minutes, including the build of the assets. Skip a retry that cannot finish in time.
     if [[ $again != *" $name "* ]] || [ "$((SECONDS + before + took))" -gt 5100 ]; then
       fail "suite $name"
       continue
@@ -193,7 +193,7 @@ printf '%6d         in all\n' "$SECONDS"
 passed=$(count passed)
 failed=$(count failed)
 if [ -s "$logs/failed" ]; then
-  # Once more at the end, which is all that some places keep of a run: the first lines of each.
+  # Repeat the first lines of each failure, because some systems keep only the end of the output.
   printf '\n== why\n'
   awk 'FNR == 1 || /^The bed at that moment|^stack backtrace|^note: |^failures:/ { left = 0 }
     /^---- / { left = 6 }

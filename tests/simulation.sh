@@ -3,12 +3,12 @@
 # events of the models, SCHEDULES simulated schedules (100000), and every seeded bug caught.
 # Usage: tests/simulation.sh [SCHEDULES [PART]]    PART is `tests`, or `long` for those that `cargo test` ignores; else both
 #
-# It prints the schedules that ran in a second of processor time: it runs beside the bed, with the least weight.
+# It reports schedules per second of CPU time, because it runs alongside the suites at the lowest priority.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=tests/optimized.bash
 source tests/optimized.bash
-# Being set, it also makes the sweeps whole.
+# Setting it also enables the full sweeps.
 export HOLDFAST_SIM_SCHEDULES=${1:-100000}
 begun=$SECONDS
 cargo test "${simulated[@]}" --no-run

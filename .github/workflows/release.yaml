@@ -91,7 +91,7 @@ jobs:
           context: .
           build-args: VERSION=${{ env.VERSION }}
           platforms: linux/${{ matrix.architecture }}
-          # The SBOM is attested below, signed; an index of two platforms and nothing else.
+          # The signed SBOM is attested below, so the index contains only the two platforms.
           provenance: false
           sbom: false
           outputs: type=image,name=${{ env.IMAGE }},push-by-digest=true,name-canonical=true,push=true
@@ -142,7 +142,7 @@ jobs:
           for architecture in amd64 arm64; do
             image="$IMAGE@$(cat "digests/$architecture")"
             syft scan "registry:$image" --output "spdx-json=sbom-$architecture.spdx.json"
-            # The binaries carry the list of their crates; an SBOM without them is none.
+            # The binaries embed the list of their crates, which the SBOM must include.
             grep -q '"tokio"' "sbom-$architecture.spdx.json"
             cosign attest --yes --type spdxjson --predicate "sbom-$architecture.spdx.json" "$image"
           done

@@ -16,7 +16,7 @@ fn cases() -> String {
     std::fs::read_to_string(workspace().join("tests/prometheus/alerts.yaml")).unwrap()
 }
 
-/// The rules as an operator of Prometheus takes them out of the PrometheusRule.
+/// The rules as the Prometheus Operator extracts them from the PrometheusRule.
 fn rules() -> Option<Value> {
     let documents = template(EVERYTHING).unwrap()?;
     Some(of_kind(&documents, "PrometheusRule")[0]["spec"].clone())
@@ -88,7 +88,7 @@ fn every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_does_not() {
     }
 }
 
-/// The values that an expression asks of a label, of equality and of alternatives: `a="b"`, `a=~"b|c"`.
+/// The values of a label that an expression selects, with `a="b"` or `a=~"b|c"`.
 fn asked(expression: &str, label: &str) -> Vec<String> {
     [format!("{label}=\""), format!("{label}!=\""), format!("{label}=~\""), format!("{label}!~\"")]
         .iter()

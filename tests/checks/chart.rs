@@ -9,7 +9,7 @@ use holdfast_tests::bed::tools::chart;
 use holdfast_tests::chart::{EVERYTHING, of_kind, package, template, template_of};
 use serde_json::{Value, json};
 
-/// What helm makes of values, or why it refuses them; `None` where helm was not built and no bed is wanted either.
+/// The rendered objects, or Helm's error. `None` if Helm is missing and may be skipped.
 fn helm(set: &[&str]) -> Option<Result<Vec<Value>, String>> {
     template(set).map_err(|error| error.to_string()).transpose()
 }
@@ -47,7 +47,7 @@ fn every_combination_renders_objects_with_names_and_kinds() {
         let mut unique = names.clone();
         unique.sort();
         unique.dedup();
-        // A RoleBinding of the same name stands in each watched namespace.
+        // Each watched namespace has a RoleBinding of the same name.
         if !set.iter().any(|s| s.starts_with("watch")) {
             assert_eq!(unique.len(), names.len(), "{set:?}: {names:?}");
         }
@@ -79,8 +79,8 @@ fn the_webhooks_see_nothing_of_the_control_planes_own_and_never_hold_it_up() {
     }
 }
 
-/// Elsewhere nothing is watched and no role permits a read: a pin's change was refused for good, and two releases with
-/// namespaces of their own blocked each other's holds.
+/// The operator neither watches nor may read other namespaces. Validating there would refuse every change of a pin, and two
+/// releases with separate namespaces would block each other's holds.
 #[test]
 fn the_webhooks_validate_only_the_watched_namespaces() {
     let selectors = |set: &[&str]| -> Option<Vec<Vec<(Value, Value)>>> {
@@ -103,8 +103,8 @@ fn the_webhooks_validate_only_the_watched_namespaces() {
     assert_eq!(own, vec![vec![never, (json!("In"), json!(["a", "b"]))]; 4]);
 }
 
-/// The serving certificate was its own CA: at its renewal both bundles had the new one alone, while the Pods served the
-/// old one until the kubelet had refreshed their volume, and every call failed.
+/// The serving certificate must not be its own CA. After a renewal, both bundles would contain only the new one, and every call
+/// would fail until the kubelet refreshed the Pods' volume.
 #[test]
 fn cert_manager_issues_the_served_certificate_from_a_ca_that_outlives_it_by_years() {
     let Some(rendered) = helm(&["certs.source=\"cert-manager\""]) else { return };
@@ -128,7 +128,7 @@ fn cert_manager_issues_the_served_certificate_from_a_ca_that_outlives_it_by_year
     );
     let root = find("Issuer", "/metadata/name", &authority["issuerRef"]["name"]);
     assert_eq!(root, json!({"selfSigned": {}}));
-    // One that the administrator names has a CA of its own.
+    // An issuer that the administrator names has its own CA.
     let named =
         helm(&["certs.source=\"cert-manager\"", "certs.certManager.issuerRef={\"name\": \"ours\"}"]).unwrap();
     let named = named.unwrap();
@@ -149,8 +149,8 @@ fn the_definitions_are_kept_on_uninstall_and_absent_when_another_owns_them() {
     assert!(of_kind(&documents, "CustomResourceDefinition").is_empty());
 }
 
-/// Flux takes files and folders of a repository and nothing else; an archive from the web and Windows make texts of links. Such a
-/// chart installed no definitions, and was ready.
+/// Flux reads only regular files and directories, and web archives and Windows turn symbolic links into text files. A chart with
+/// links would install no CRDs and still become ready.
 #[test]
 fn a_copy_of_the_chart_without_its_links_is_whole_and_one_without_definitions_is_refused() {
     fn copy(from: &std::path::Path, to: &std::path::Path) {
@@ -205,7 +205,7 @@ fn pods_have_no_privileges_and_the_replicas_survive_a_drain() {
     }
 }
 
-/// What a hold (label of a Node) and a refill (claim, pin, identity) write, whoever runs the pools.
+/// Holds write a Node label, and refills write the claim, pin and identity, regardless of who manages the pools.
 #[test]
 fn the_roles_cover_hold_and_refill_also_beside_another_operator() {
     for set in [&[][..], &["pools.manage=false"][..]] {
@@ -238,8 +238,8 @@ fn the_roles_cover_hold_and_refill_also_beside_another_operator() {
     }
 }
 
-/// The first pass waits until every watched kind was listed: beside another operator no role permitted three of them, and
-/// nothing ever happened. What is not watched is not permitted either.
+/// The first reconcile waits until every watched kind is listed, so a missing permission would block the operator, also beside
+/// another operator. Kinds that are not watched are not permitted.
 #[test]
 fn the_roles_permit_to_watch_exactly_what_the_caches_watch_with_and_without_the_pools() {
     for (manage, set) in [
@@ -257,7 +257,7 @@ fn the_roles_permit_to_watch_exactly_what_the_caches_watch_with_and_without_the_
             .iter()
             .filter(|d| d["kind"] == "ClusterRole")
             .flat_map(|d| d["rules"].as_array().unwrap())
-            // Asked for once in a while, and never watched.
+            // Read occasionally, and never watched.
             .filter(|rule| rule["resources"] != json!(["events"]))
             // The two objects with a CA bundle, which are watched by name.
             .filter(|rule| rule["resourceNames"].is_null())
@@ -436,7 +436,7 @@ fn a_collector_gets_its_token_from_a_secret() {
     assert!(container["env"].as_array().unwrap().contains(&wanted), "{container}");
 }
 
-/// Values of which each is right for itself; the refusal is one sentence that says what to write.
+/// Values that are valid individually but not together. The error is one sentence that says what to set.
 #[test]
 fn values_that_do_not_go_together_are_refused_with_what_to_write() {
     let issuer = |value: &str| format!("certs.certManager.issuerRef={value}");

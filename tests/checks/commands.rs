@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use holdfast_tests::bed::beside_the_program;
 use serde_json::{Value, json};
 
-/// Runs the product with something on its standard input.
+/// Runs the operator's binary with the given standard input.
 fn run(args: &[&str], input: &str) -> Output {
     run_with(args, input, None)
 }
@@ -102,7 +102,7 @@ fn lint_reports_on_each_manifest_by_exit_code_text_and_json() {
         if report["unchecked"].as_array().map(Vec::len) != Some(unchecked) {
             wrong.push(format!("{file}: unchecked {}", report["unchecked"]));
         }
-        // The words say the same, each finding on a line that an editor can open.
+        // The text output has the same findings, each with a location that an editor can open.
         let words = text(&output.stdout);
         for finding in report["findings"].as_array().unwrap() {
             let line = format!("{file}:{}:{}: ", finding["line"], finding["column"]);
@@ -140,11 +140,11 @@ fn lint_reads_standard_input_and_says_what_needs_a_cluster() {
     assert!(words.contains("standard input:") && words.contains("needs live state"), "{words}");
     let bad = std::fs::read_to_string(fixtures().join("bad-hold-empty.yaml")).unwrap();
     assert_eq!(run(&["lint", "-"], &bad).status.code(), Some(1));
-    // A stream of nothing of ours is no finding.
+    // A stream without Garage resources has no findings.
     assert_eq!(run(&["lint", "-"], "kind: ConfigMap\napiVersion: v1\n").status.code(), Some(0));
 }
 
-/// An API server that has one object at one path, and says which paths it was asked for.
+/// An API server that serves one object at one path, and records the requested paths.
 fn api_server(path: &'static str, object: String) -> (String, Arc<Mutex<Vec<String>>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -183,7 +183,7 @@ fn api_server(path: &'static str, object: String) -> (String, Arc<Mutex<Vec<Stri
     (url, asked)
 }
 
-/// kubectl would change the object that is there; the report said that one would be made, and judged that.
+/// kubectl would update the existing object, so the report must not validate it as a creation.
 #[test]
 fn lint_with_a_context_defaults_the_namespace_as_kubectl_does() {
     let manifest = std::fs::read_to_string(fixtures().join("good-hold.yaml")).unwrap();
@@ -207,7 +207,7 @@ fn lint_with_a_context_defaults_the_namespace_as_kubectl_does() {
     });
     std::fs::write(&kubeconfig, written.to_string()).unwrap();
     for (context, manifest, namespace, is_new) in [
-        // The same hold is stored: nothing is judged.
+        // The same hold is already stored, so it is not validated.
         ("there", &nameless, "objects", false),
         ("nowhere", &manifest, "objects", false),
         // There it would be new, and a hold that comes with a new object does nothing.
@@ -225,7 +225,7 @@ fn lint_with_a_context_defaults_the_namespace_as_kubectl_does() {
     }
 }
 
-/// A proxy that leads everything to one address, and says what it was asked for: by SOCKS 5, or by HTTP's `CONNECT`.
+/// A SOCKS 5 or HTTP `CONNECT` proxy that forwards everything to one address, and records the requested targets.
 fn proxy(to: String) -> (String, Arc<Mutex<Vec<String>>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -287,7 +287,7 @@ fn the_plugin_takes_the_proxy_and_the_namespace_that_kubectl_would_take() {
     let far = "http://api.example:8080";
     for (server, proxy, environment, way) in [
         (url.as_str(), None, &[][..], None),
-        // Nobody listens there: it must not be asked.
+        // Nothing listens there, so it must not be used.
         (&url, None, &[("HTTPS_PROXY", "http://127.0.0.1:9"), ("NO_PROXY", "*")], None),
         (&url, None, &[("https_proxy", "127.0.0.1:9")], None),
         (far, Some(format!("http://{address}")), &[("NO_PROXY", "*")], Some("api.example:8080")),
@@ -384,9 +384,9 @@ fn convert_there_and_back_is_the_same_in_yaml_and_in_json() {
     assert_eq!(serde_json::from_str::<Value>(&there(&old, "v1beta2")).unwrap(), value);
 }
 
-/// kubectl reads `on` as a boolean, and its `replace` would give the other operator a field that takes no word.
+/// kubectl reads `on` as a boolean, so its `replace` would send the other operator a value of the wrong type.
 #[test]
-fn crds_merge_leaves_the_words_of_another_operator_words_for_kubectl() {
+fn crds_merge_keeps_another_operators_strings_as_strings_for_kubectl() {
     let ours = text(&run(&["crds"], "").stdout);
     let (_, theirs) = holdfast_crds::manifest::read(&ours);
     let mut theirs = theirs[0].content.as_ref().unwrap().to_value();

@@ -16,18 +16,18 @@ use holdfast_tests::webhook_client::WebhookClient;
 use serde_json::json;
 use tokio::task::JoinSet;
 
-/// Metrics that this site has not, and why.
+/// Metrics that this site does not have, with the reasons.
 const LATER: &[(&str, &str)] = &[
     ("garage_holdfast_deferred_since_timestamp_seconds", "there only while a node is deferred"),
     ("garage_holdfast_member_rollout_since_timestamp_seconds", "there only during a roll"),
     ("garage_holdfast_member_snapshots_failing", "there only where the operator runs the members"),
 ];
 
-/// Panels that find nothing here although their metrics are there, and why.
+/// Panels that are empty here although their metrics exist, with the reasons.
 const EMPTY: &[(&str, &str)] =
     &[("Time since the last proof", "the time of the last proof is 0 before the first, and then left out")];
 
-/// A request of each route, so that what counts them has something to show.
+/// Sends a request to each route, so that the request metrics have values.
 async fn request_each_route(operator: &MockCluster) {
     let client = WebhookClient::new(operator.ca.as_bytes(), SERVICE).unwrap();
     let kind = json!({"group": "garage.rajsingh.info", "version": "v1beta2", "kind": "GarageCluster"});
@@ -42,7 +42,7 @@ async fn request_each_route(operator: &MockCluster) {
     client.post(operator.webhooks, "/convert", &review).await.unwrap();
 }
 
-/// A page of a real Garage with a queue of blocks, as it was recorded but for the buckets of histograms.
+/// The recorded metrics of a real Garage with a resync queue, without histogram buckets.
 async fn garage(servers: &mut JoinSet<()>) -> Target {
     let page = workspace().join("tests/fixtures/garage/2.5.0/metrics-resyncing.txt");
     let page = std::fs::read_to_string(page).unwrap();

@@ -12,7 +12,7 @@ use holdfast_tests::bed::tools::workspace;
 const BASICS: &str = "bash cat chmod cp date dirname env find flock grep head ln mkdir mv readlink realpath rm sed sleep sort \
                       tail touch tr uname";
 
-/// Stands in for a conda client: records its arguments, and makes a Garage that reports a commit, as that of conda-forge does.
+/// A mock conda client. It records its arguments, and creates a Garage that reports a commit, as that of conda-forge does.
 const CONDA: &str = r#"echo "$*" >>"$HOME/conda.log"
 while [ "$1" != --prefix ]; do shift; done
 mkdir -p "$2/bin" "$2/conda-meta"

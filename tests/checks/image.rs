@@ -25,7 +25,7 @@ struct Image {
 }
 
 static IMAGE: LazyLock<Image> = LazyLock::new(|| {
-    // Nothing is dropped with a static: a folder that a next run finds and clears, where a temporary one would stay.
+    // A static is never dropped, so a temporary directory would remain. The next run clears this fixed one.
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("image");
     if folder.exists() {
         fs::remove_dir_all(&folder).unwrap();
@@ -71,7 +71,7 @@ fn digest(file: &Path) -> String {
     format!("sha256:{}", hex::encode(hash.finalize()))
 }
 
-/// The blob of a descriptor, which is what its digest and its size say.
+/// The blob of a descriptor, checked against its digest and size.
 fn blob(layout: &Path, descriptor: &Value) -> PathBuf {
     let named = descriptor["digest"].as_str().unwrap();
     let path = layout.join("blobs").join(named.replace(':', "/"));
@@ -107,7 +107,7 @@ fn run(program: &str, arguments: &[&str]) -> Output {
         command.args(["--user", "--map-root-user", "chroot"]);
         command
     };
-    // The way to chroot itself, which is not on everybody's; what it runs is named by its whole path.
+    // chroot is not on every user's PATH. The program that it runs has an absolute path.
     let path = format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap_or_default());
     command.env_clear().env("PATH", path).arg(&image.root).arg(program).args(arguments).output().unwrap()
 }
@@ -145,7 +145,7 @@ fn serve_starts_inside_the_image_and_says_what_it_lacks_outside_of_a_cluster() {
     assert!(output.contains("no Kubernetes API server is configured"), "{output}");
 }
 
-/// What a static binary of glibc could not do: Kubernetes mounts `hosts` and `resolv.conf`, the C library reads them.
+/// A static glibc binary could not do this: Kubernetes mounts `hosts` and `resolv.conf`, and the C library reads them.
 #[test]
 fn names_are_looked_up_inside_the_image() {
     let server = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -165,7 +165,7 @@ fn names_are_looked_up_inside_the_image() {
         request
     });
     let status = run("/usr/bin/kubectl-holdfast", &["--kubeconfig=/kubeconfig", "status"]);
-    // Ends the thread where nobody came before.
+    // Ends the thread if no client has connected.
     TcpStream::connect(address).and_then(|mut connection| connection.write_all(b"none")).ok();
     let output = String::from_utf8_lossy(&status.stderr);
     assert_eq!(asked.join().unwrap(), *b"GET ", "{output}");
@@ -175,7 +175,7 @@ fn names_are_looked_up_inside_the_image() {
 fn nothing_in_the_image_can_be_changed_by_its_user_or_gives_more_rights() {
     let user = IMAGE.config["config"]["User"].as_str().unwrap();
     let (user, group) = user.split_once(':').unwrap();
-    // As the chart runs it, and numbers: a kubelet cannot tell whether a name is root's.
+    // The same IDs as in the chart. They are numeric, because a kubelet cannot tell whether a name is root.
     assert_eq!((user, group), ("65532", "65532"));
     let mut archive = tar::Archive::new(File::open(&IMAGE.archive).unwrap());
     let wanted: Vec<String> = IMAGE.manifest["layers"]

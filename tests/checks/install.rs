@@ -1,4 +1,4 @@
-//! The programs as somebody installs them from the repository, used where there is no checkout.
+//! Installs the programs from the repository, and runs them outside of a checkout.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::process::Command;

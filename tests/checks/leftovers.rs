@@ -11,7 +11,7 @@ use holdfast_tests::bed::assets;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-/// A bed with a control plane, as a process of its own.
+/// A test environment with a control plane, as a process of its own.
 struct Started {
     child: Child,
     processes: BTreeSet<u32>,
@@ -71,7 +71,7 @@ fn descendants(of: u32) -> BTreeSet<u32> {
 }
 
 fn lives(pid: u32) -> bool {
-    // A zombie that nobody collects (in a container without an init) does nothing any more.
+    // An unreaped zombie, as in a container without an init process, no longer runs.
     parent_and_state(pid).is_some_and(|(_, state)| state != "Z")
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use holdfast_tests::mock_cluster::MockCluster;
 
 const ROUNDS: usize = 3;
-/// Every cluster was looked at by then.
+/// Every cluster has been reconciled by then.
 const IDLE: Duration = Duration::from_secs(3);
 
 #[tokio::test]

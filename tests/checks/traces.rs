@@ -24,10 +24,10 @@ use tokio::task::JoinSet;
 const CLUSTERS: &str = "/validate-garage-rajsingh-info-v1beta2-garagecluster";
 const OTLP: &str = "application/x-protobuf";
 
-/// What a collector was sent: each body as it came.
+/// The raw request bodies that a collector received.
 type Sent = Arc<Mutex<Vec<Bytes>>>;
 
-/// A collector that takes everything.
+/// A collector that accepts everything.
 async fn collector(servers: &mut JoinSet<()>) -> (SocketAddr, Sent) {
     let sent = Sent::default();
     let kept = sent.clone();
@@ -63,7 +63,7 @@ fn named<'s>(spans: &'s [Span], name: &str) -> Vec<&'s Span> {
     spans.iter().filter(|span| span.name == name).collect()
 }
 
-/// A hold is asked for, by an annotation's value.
+/// A review that requests a hold with this annotation value.
 fn review(hold: &str) -> Value {
     let object = |annotations: Value| {
         json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
@@ -86,7 +86,7 @@ fn conversion() -> Value {
              "spec": {"replication": {"factor": 3}}}]}})
 }
 
-/// The passes that went well, by the metrics page.
+/// The number of successful reconciles, from the metrics.
 async fn reconciles(operator: &MockCluster) -> u64 {
     let page = operator.page().await.unwrap();
     let line = page.lines().find(|line| line.starts_with("garage_holdfast_passes_total{result=\"ok\"}"));
@@ -103,7 +103,7 @@ async fn the_spans_of_requests_and_of_a_reconcile_reach_a_collector() {
         ("OTEL_BSP_SCHEDULE_DELAY", "200"),
         ("POD_NAME", "replica-0"),
         ("POD_NAMESPACE", "default"),
-        // A log that wants everything gets no spans either.
+        // The most verbose log level creates no spans either.
         ("HOLDFAST_LOG", "info,holdfast_webhook=trace,holdfast_reconciler=trace"),
     ])
     .await
@@ -179,7 +179,7 @@ async fn the_spans_of_requests_and_of_a_reconcile_reach_a_collector() {
             "{secret} is in a trace"
         );
     }
-    // The last ones come when the product ends.
+    // The last spans are exported at shutdown.
     client.post(operator.webhooks, CLUSTERS, &review("fast/x")).await.unwrap();
     let (_, well) = operator.end().await.unwrap();
     assert!(well, "{}", operator.log());
@@ -189,13 +189,12 @@ async fn the_spans_of_requests_and_of_a_reconcile_reach_a_collector() {
     assert!(!operator.log().contains("does not accept spans"), "{}", operator.log());
 }
 
-/// Requests are answered and passes go on with this collector; the log says once what is wrong, and the end is not held
-/// up.
+/// With this collector, requests and reconciles continue, the problem is logged once, and shutdown is not delayed.
 async fn changes_nothing(endpoint: &str, why: &str) {
     let environment = [
         ("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint),
         ("OTEL_BSP_SCHEDULE_DELAY", "100"),
-        // A queue that is full after a moment.
+        // A queue that fills quickly.
         ("OTEL_BSP_MAX_QUEUE_SIZE", "16"),
         ("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "16"),
     ];
@@ -225,7 +224,7 @@ async fn changes_nothing(endpoint: &str, why: &str) {
 
 #[tokio::test]
 async fn a_collector_that_never_answers_changes_nothing() {
-    // It is connected to by the system, and nobody ever reads.
+    // The kernel accepts connections, but nothing reads from them.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     changes_nothing(&format!("http://{}", silent.local_addr().unwrap()), "deadline has elapsed").await;
 }

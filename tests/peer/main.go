@@ -1,5 +1,5 @@
 // Peer is a webhook server as an operator's author writes it with controller-runtime: conversion of GarageClusters and
-// validation of GarageClusters and GarageNodes, over typed objects. The benchmark compares the product with it on one
+// validation of GarageClusters and GarageNodes, over typed objects. The benchmark compares the operator with it on one
 // machine (make bench AGAINST=https://127.0.0.1:PORT). It is never shipped.
 //
 // Its argument is the port. It prints its address when it serves, and ends when its input does.

@@ -26,7 +26,7 @@ var nodeID = regexp.MustCompile(`^[0-9a-fA-F]{64}$`)
 // member is what an operator reads from the GarageNodes in its cache.
 type member struct{ pool, node, id, pin string }
 
-// clusterValidator judges the service annotations of a GarageCluster, V1 to V9. It has members by namespace/name.
+// clusterValidator validates the service annotations of a GarageCluster, V1 to V9. It has members by namespace/name.
 type clusterValidator struct{ members map[string][]member }
 
 func (v *clusterValidator) ValidateCreate(_ context.Context, c *v1beta2.GarageCluster) (admission.Warnings, error) {

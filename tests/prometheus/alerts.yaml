@@ -8,7 +8,7 @@ tests:
     input_series:
       - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="FullyReplicated",status="False",reason="Stalled"}
         values: 1x15 stale
-      # Whoever waits does not stall.
+      # Waiting is not a stall.
       - series: garage_holdfast_condition{namespace="objects",cluster="site-b",type="FullyReplicated",status="False",reason="Verifying"}
         values: 1x30
       - series: garage_holdfast_condition{namespace="objects",cluster="site-c",type="Ready",status="False",reason="Stalled"}
@@ -22,7 +22,7 @@ tests:
             exp_annotations:
               summary: The proof of objects/site-a is not making progress.
               description: Run kubectl holdfast status to find the node, and kubectl holdfast explain Stalled for the next step.
-      # It goes on.
+      # It makes progress.
       - { eval_time: 17m, alertname: GarageProofStalled, exp_alerts: [] }
 
   - name: metadata that may be lost
@@ -85,7 +85,7 @@ tests:
     input_series:
       - series: garage_holdfast_member_rollout_since_timestamp_seconds{namespace="objects",cluster="site-a"}
         values: 1772323200x150
-      # A member is renewed every half an hour or so, and then there is no roll any more.
+      # A member restarts about every half hour, and then the rollout ends.
       - series: garage_holdfast_member_rollout_since_timestamp_seconds{namespace="objects",cluster="site-b"}
         values: 1772323200x40 1772325600x50 1772328600x30 stale
     alert_rule_test:
@@ -132,7 +132,7 @@ tests:
         values: 1772323200x20
       - series: garage_holdfast_service_phase{namespace="objects",cluster="site-b",operation="OutOfService",phase="InService"}
         values: 1x20
-      # A refill is another matter.
+      # A refill does not count.
       - series: garage_holdfast_service_start_timestamp_seconds{namespace="objects",cluster="site-c"}
         values: 1772323200x20
       - series: garage_holdfast_service_phase{namespace="objects",cluster="site-c",operation="ReplaceIdentity",phase="Waiting"}
@@ -201,7 +201,7 @@ tests:
     input_series:
       - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="NodeLocalPoolsReady",status="False",reason="MemberFails"}
         values: 1x15
-      # One that is held fails nobody.
+      # A held member causes no failures.
       - series: garage_holdfast_condition{namespace="objects",cluster="site-b",type="NodeLocalPoolsReady",status="False",reason="WaitingForMembers"}
         values: 1x15
     alert_rule_test:
@@ -219,10 +219,10 @@ tests:
     input_series:
       - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="NodeLocalPoolsReady",status="False",reason="WaitingForMembers"}
         values: 1x15 stale
-      # Another word for the same outage.
+      # A different reason for the same outage.
       - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="NodeLocalPoolsReady",status="Unknown",reason="NotObserved"}
         values: _x15 1x45
-      # Somebody has it in hand.
+      # An administrator is handling it.
       - series: garage_holdfast_condition{namespace="objects",cluster="site-b",type="NodeLocalPoolsReady",status="False",reason="OutOfService"}
         values: 1x60
       # A restart.
@@ -263,7 +263,7 @@ tests:
         values: 1x60
       - series: garage_holdfast_verified_timestamp_seconds{namespace="objects",cluster="site-a"}
         values: 1774828800x60
-      # None was asked for yet.
+      # None was requested yet.
       - series: garage_holdfast_condition{namespace="objects",cluster="site-b",type="FullyReplicated",status="Unknown",reason="NotVerified"}
         values: 1x60
       - series: garage_holdfast_verified_timestamp_seconds{namespace="objects",cluster="site-b"}
@@ -305,7 +305,7 @@ tests:
       # In a week.
       - series: garage_holdfast_certificate_not_after_timestamp_seconds{pod="holdfast-2"}
         values: 1772928000x90
-      # None yet: a replica that starts says so by its readiness.
+      # None yet: a starting replica reports that through its readiness.
       - series: garage_holdfast_certificate_not_after_timestamp_seconds{pod="holdfast-3"}
         values: 0x90
       # Renewed within the hour.
@@ -328,7 +328,7 @@ tests:
         values: 0+1x30
       - series: garage_holdfast_webhook_verdicts_total{pod="holdfast-2",kind="GarageCluster",verdict="undecided",rule="V9"}
         values: 0+1x30
-      # Refusing is its work.
+      # A refusal is not an error.
       - series: garage_holdfast_webhook_requests_total{pod="holdfast-3",route="validate",result="ok"}
         values: 0+100x30
       - series: garage_holdfast_webhook_verdicts_total{pod="holdfast-3",kind="GarageCluster",verdict="refused",rule="V5"}
@@ -451,7 +451,7 @@ tests:
       # The day before.
       - series: garage_holdfast_verified_timestamp_seconds{namespace="objects",cluster="site-b"}
         values: 1774828800x90
-      # Asked for at once and proven within the hour.
+      # Requested immediately and proven within the hour.
       - series: garage_holdfast_verified_timestamp_seconds{namespace="objects",cluster="site-c"}
         values: 0x40 1774917600x50
       - series: garage_holdfast_verified_timestamp_seconds{namespace="objects",cluster="site-d"}

@@ -1,4 +1,4 @@
-//! The admission cases on a real API server: [`prepare`] stores what a case begins with, [`perform`] sends its request.
+//! Runs the admission cases on a real API server. [`prepare`] stores a case's initial objects, and [`perform`] sends its request.
 //!
 //! Prepare all cases before the ValidatingWebhookConfiguration exists: some begin with objects that the rules refuse.
 //! The conversion webhook must serve by then. Each case has a namespace of its own.
@@ -110,7 +110,7 @@ async fn store(client: &Client, namespace: &str, object: &Value) -> Result<()> {
     Ok(())
 }
 
-/// Stores what a case begins with.
+/// Stores the initial objects of a case.
 ///
 /// # Errors
 /// The API server refused a part of it.

@@ -18,7 +18,7 @@ pub enum Act {
     Create,
     /// PUT of the whole object.
     Update,
-    /// Server-side apply of the changed fields alone.
+    /// Server-side apply of only the changed fields.
     Ssa,
     /// PUT with `dryRun=All`.
     DryRun,
@@ -32,11 +32,11 @@ pub enum Act {
     Status,
 }
 
-/// What must come of it.
+/// The expected outcome.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Expect {
-    /// Whether it passes.
+    /// Whether the request is allowed.
     pub allowed: bool,
     /// The rule that refuses it.
     pub rule: Option<String>,
@@ -44,7 +44,7 @@ pub struct Expect {
     pub message: Option<String>,
     /// A part of a warning; empty: there is none.
     pub warning: Option<String>,
-    /// The refusal says that it could not be judged.
+    /// The refusal says that the request could not be validated.
     #[serde(default)]
     pub undecided: bool,
 }
@@ -76,13 +76,13 @@ pub struct Case {
     /// Of a GarageNode: merge patch to its GarageCluster; null: there is none.
     #[serde(default = "no_change")]
     pub parent: Value,
-    /// Facts that cannot be had (`members`, `parent`, `site`); such a case is judged offline only.
+    /// Facts that are unavailable (`members`, `parent`, `site`). Such a case runs only offline.
     #[serde(default)]
     pub unknown: Vec<String>,
     /// Only true of the version that the client wrote, not of its converted view.
     #[serde(default)]
     pub native: bool,
-    /// What must come of it.
+    /// The expected outcome.
     pub expect: Expect,
 }
 
@@ -97,14 +97,14 @@ pub enum CaseError {
     /// Its file.
     #[error("{path}: {reason}")]
     File {
-        /// Which.
+        /// The file's path.
         path: String,
-        /// Why.
+        /// The error.
         reason: String,
     },
 }
 
-/// The folder of the cases; the crate beside this one that judges them offline includes this module, too.
+/// The folder of the cases. The path also works from `crds`, which includes this module.
 fn folder() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../tests/fixtures/admission")
 }
@@ -189,7 +189,7 @@ impl Case {
 
     /// The patch from the stored to the requested object, with its paddings.
     pub fn change(&self) -> Value {
-        // Not merged into anything: a null says that something goes.
+        // It is not applied here, so that nulls remain and mark removals.
         let mut change = if self.new.is_null() { json!({}) } else { self.new.clone() };
         pad(&mut change);
         change
@@ -225,7 +225,7 @@ impl Case {
         Ok(Some(patched(base("cluster")?, &self.parent)))
     }
 
-    /// Whether a real API server can show it.
+    /// Whether the case cannot run on a real API server.
     pub fn is_offline_only(&self) -> bool {
         !self.unknown.is_empty()
     }
@@ -254,12 +254,12 @@ impl Case {
     }
 }
 
-/// What came of a case.
+/// The outcome of a case.
 #[derive(Debug, Clone, Default)]
 pub struct Outcome {
-    /// Whether it passed.
+    /// Whether the request was allowed.
     pub allowed: bool,
-    /// The rule; a message of the product begins with it.
+    /// The rule code at the start of the operator's message.
     pub rule: Option<String>,
     /// The message of the refusal.
     pub message: String,

@@ -26,7 +26,7 @@ pub const EVERYTHING: &[&str] = &[
 /// [`SKIP_MISSING_TOOLS`] is set.
 ///
 /// # Errors
-/// What helm says when it refuses, for example by the schema.
+/// Helm's error, for example by the schema.
 pub fn template(values: &[&str]) -> Result<Option<Vec<Value>>> {
     template_of(&tools::chart(), values)
 }
@@ -34,7 +34,7 @@ pub fn template(values: &[&str]) -> Result<Option<Vec<Value>>> {
 /// The same of a copy of the chart.
 ///
 /// # Errors
-/// What helm says when it refuses.
+/// Helm's error.
 pub fn template_of(chart: &Path, values: &[&str]) -> Result<Option<Vec<Value>>> {
     let Some(helm) = built(assets::control_plane("helm", assets::KUBERNETES))? else { return Ok(None) };
     let mut command = Command::new(helm);
@@ -56,7 +56,7 @@ pub fn template_of(chart: &Path, values: &[&str]) -> Result<Option<Vec<Value>>> 
 /// The chart as `helm package` makes it, in a folder.
 ///
 /// # Errors
-/// What helm says when it refuses.
+/// Helm's error.
 pub fn package(into: &Path) -> Result<Option<std::path::PathBuf>> {
     let Some(helm) = built(assets::control_plane("helm", assets::KUBERNETES))? else { return Ok(None) };
     let output =

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
-/// A result of the bed.
+/// A result of the test environment.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// A failure of the bed or of what runs on it; the text says what was being done.
+/// A failure of the test environment or of what runs on it; the text says what was being done.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A call to the system failed.
@@ -13,7 +13,7 @@ pub enum Error {
     Io {
         /// What was being done.
         doing: String,
-        /// The system's answer.
+        /// The underlying error.
         source: std::io::Error,
     },
     /// A call to the API server failed.
@@ -21,7 +21,7 @@ pub enum Error {
     Kube {
         /// What was being done.
         doing: String,
-        /// The client's answer.
+        /// The underlying error.
         source: Box<kube::Error>,
     },
     /// A call by HTTP failed.
@@ -29,7 +29,7 @@ pub enum Error {
     Http {
         /// What was being done.
         doing: String,
-        /// The client's answer.
+        /// The underlying error.
         source: reqwest::Error,
     },
     /// A command ended with an error.
@@ -39,7 +39,7 @@ pub enum Error {
         command: String,
         /// How it ended.
         status: String,
-        /// What it said.
+        /// Its standard error.
         stderr: String,
     },
     /// Something did not happen in time.
@@ -49,10 +49,10 @@ pub enum Error {
         waited_for: String,
         /// How long.
         seconds: u64,
-        /// What was there instead.
+        /// The last observed state.
         state: String,
     },
-    /// A binary of the bed is not built.
+    /// A binary of the test environment is not built.
     #[error("{} is missing: run `make assets` (once, about 25 minutes)", .0.display())]
     NoAsset(PathBuf),
     /// Anything else.

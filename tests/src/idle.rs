@@ -8,9 +8,8 @@ use crate::bed::Bed;
 use crate::error::{Error, Result};
 use crate::site::Site;
 
-/// Waits for so long and fails if the product wrote anything of the site meanwhile. Garage compares its tables every ten
-/// minutes, and a pass that falls into that has something to write; and on a machine full of suites Garage may not answer in
-/// time, which has to be written too. Then once more, at most three times.
+/// Waits, and fails if the operator wrote to the site meanwhile. Two causes of writes are legitimate: Garage's table sync every ten
+/// minutes, and a late response from Garage on a busy machine. The check is then repeated, at most three times.
 pub async fn stays_idle(bed: &Bed, site: &Site, window: Duration) -> Result<()> {
     for _ in 0..3 {
         let before = site.get(&bed.client).await?.data;
@@ -47,8 +46,7 @@ fn reports_unresponsive_garage(written: &Value) -> bool {
         .any(|condition| condition["reason"] == "NotObserved")
 }
 
-/// Whether a status write has nothing else than how many table partitions a node has yet to compare, and how far the site has
-/// caught up since it was started.
+/// Whether a status write changes only the number of table partitions left to sync, and the site's catch-up progress.
 fn only_table_syncs(before: &Value, written: &Value) -> bool {
     let settled = |redundancy: &Value, field: &str| {
         let mut value = redundancy[field].clone();

@@ -31,7 +31,7 @@ const REGION: &str = "garage";
 /// Longer than Garage needs to notice a dead connection; a frozen node makes a request last longer.
 const REQUEST_WITHIN: Duration = Duration::from_secs(30);
 const SIGNATURE_VALID: Duration = Duration::from_secs(300);
-/// How often S3 clients ask while the answer is 503 or breaks off, unless they are told otherwise.
+/// The default number of attempts that S3 clients make after a 503 or a truncated response.
 const ATTEMPTS: u32 = 3;
 
 /// One bucket of a site, with a key of its own.
@@ -134,7 +134,7 @@ impl Store {
         let deadline = Instant::now() + REQUEST_WITHIN;
         loop {
             let url = self.bucket(endpoint)?.list_objects_v2(Some(&self.credentials)).sign(SIGNATURE_VALID);
-            // One that does not answer is the scenario's.
+            // The scenario may have stopped an endpoint on purpose.
             let Ok(answer) = self.http.get(url.as_str()).send().await else { return Ok(()) };
             if !answer.status().is_client_error() {
                 return Ok(());
@@ -184,7 +184,7 @@ impl Store {
         lock(&self.endpoints).clone()
     }
 
-    /// Writes an object through one endpoint after the other in turn.
+    /// Writes an object, using the endpoints in turn.
     pub async fn put(&self, key: &str, content: Bytes) -> Result<()> {
         let endpoint = self.turn()?;
         let bucket = self.bucket(endpoint)?;
@@ -196,7 +196,7 @@ impl Store {
         if status.is_success() { Ok(()) } else { Err(failed(&status)) }
     }
 
-    /// Writes an object through one endpoint, with something that happens when two thirds of it are there.
+    /// Writes an object through one endpoint, and runs an action after two thirds of it are sent.
     pub async fn put_around(
         &self,
         endpoint: SocketAddr,
@@ -215,7 +215,7 @@ impl Store {
         let mut stream = TcpStream::connect(endpoint).await.doing(doing)?;
         stream.write_all(head.as_bytes()).await.doing(doing)?;
         stream.write_all(first).await.doing(doing)?;
-        // Garage has taken it in, and written down that it comes.
+        // Garage has received the data and recorded the upload.
         tokio::time::sleep(Duration::from_secs(1)).await;
         between.await?;
         stream.write_all(rest).await.doing(doing)?;
@@ -229,8 +229,8 @@ impl Store {
         }
     }
 
-    /// Writes an object during which a Node loses its power: it knows of the upload and not of its end. Garage would take
-    /// the upload for given up on the next day but one.
+    /// Writes an object while a Node loses power, so that the Node knows of the upload but not of its completion. Two days later,
+    /// Garage would treat the upload as abandoned.
     pub async fn finish_without(&self, agent: &Agent, key: &str) -> Result<()> {
         self.abort_uploads_after_a_day().await?;
         let content = content(key, 3 << 20);
@@ -267,7 +267,7 @@ impl Store {
         if status.is_success() { Ok(()) } else { Err(failed(&status)) }
     }
 
-    /// Deletes an object through one endpoint after the other in turn.
+    /// Deletes an object, using the endpoints in turn.
     pub async fn delete(&self, key: &str) -> Result<()> {
         let endpoint = self.turn()?;
         let bucket = self.bucket(endpoint)?;
@@ -279,13 +279,13 @@ impl Store {
         if status.is_success() { Ok(()) } else { Err(failed(&status)) }
     }
 
-    /// Reads a whole object through one endpoint after the other in turn.
+    /// Reads a whole object, using the endpoints in turn.
     pub async fn get(&self, key: &str) -> Result<Bytes> {
         self.get_at(self.turn()?, key).await
     }
 
-    /// Reads a whole object through one endpoint. Garage answers 200 and breaks off when a block is nowhere,
-    /// so only a whole body counts.
+    /// Reads a whole object through one endpoint. If a block is missing everywhere, Garage returns 200 with a truncated body, so
+    /// only a complete body counts.
     pub async fn get_at(&self, endpoint: SocketAddr, key: &str) -> Result<Bytes> {
         let bucket = self.bucket(endpoint)?;
         let url = bucket.get_object(Some(&self.credentials), key).sign(SIGNATURE_VALID);
@@ -296,15 +296,15 @@ impl Store {
         if status.is_success() { Ok(body) } else { Err(failed(&status)) }
     }
 
-    /// The whole answer that an S3 client would go by. Garage says 503, or breaks off, when a node that it needs was silent for too
-    /// long.
+    /// The final response that an S3 client would use. Garage returns 503, or truncates the body, if a node that it needs times
+    /// out.
     async fn answer(&self, request: reqwest::RequestBuilder) -> reqwest::Result<(StatusCode, Bytes)> {
         let whole = async |request: reqwest::RequestBuilder| {
             let answer = request.send().await?;
             reqwest::Result::Ok((answer.status(), answer.bytes().await?))
         };
         for attempt in 1..ATTEMPTS {
-            // None has a body that can be sent but once.
+            // No request has a streaming body, so each can be cloned.
             let Some(request) = request.try_clone() else { break };
             match whole(request).await {
                 Ok((StatusCode::SERVICE_UNAVAILABLE, _)) => {}
@@ -332,7 +332,7 @@ impl Store {
     }
 }
 
-/// How a load goes about it.
+/// The settings of a load.
 #[derive(Debug, Clone, Copy)]
 pub struct Pace {
     /// Bytes of an object; from 3,073 on Garage stores it in blocks and not inline.
@@ -349,24 +349,24 @@ impl Default for Pace {
     }
 }
 
-/// What a load saw.
+/// The results of a load.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Report {
     /// Objects that Garage acknowledged.
     pub written: u64,
-    /// Objects read back, whole and right.
+    /// Objects that were read back intact.
     pub read: u64,
     /// PUTs that failed or were not answered in time.
     pub failed_puts: u64,
     /// GETs that failed or were not answered in time.
     pub failed_gets: u64,
-    /// Objects that came back different. Never anything but 0.
+    /// Objects that were read back with different content. Must be 0.
     pub wrong: u64,
-    /// Requests that were put off with 503, or broken off.
+    /// Requests that were retried after a 503 or a truncated response.
     pub asked_again: u64,
     /// The longest request.
     pub slowest: Duration,
-    /// The last failures, for a person.
+    /// The latest failures, for diagnosis.
     pub failures: Vec<String>,
 }
 
@@ -385,20 +385,21 @@ struct Shared {
     number: AtomicU64,
 }
 
-/// What Garage has acknowledged. What it did not answer is in neither: it may or may not be there.
+/// The changes that Garage has acknowledged. An object whose request got no response is in neither set, because it may or may not
+/// exist.
 #[derive(Default)]
 struct Objects {
-    /// Objects that must be there, and how often each was written anew.
+    /// Objects that must exist, and how often each was overwritten.
     there: BTreeMap<String, u32>,
     /// Objects that must not.
     deleted: BTreeSet<String>,
 }
 
-/// So many of its own objects a writer leaves behind before it deletes the oldest, or writes it anew.
+/// How many objects a writer keeps before it deletes or overwrites the oldest.
 const KEPT: usize = 8;
 
 impl Load {
-    /// A load that writes nothing by itself yet.
+    /// Creates a load without starting its writers.
     pub fn new(store: Arc<Store>) -> Self {
         Self { store, shared: Arc::default(), stop: CancellationToken::new(), tasks: Vec::new() }
     }
@@ -433,7 +434,7 @@ impl Load {
         }
     }
 
-    /// Ends the writing after the requests in flight, and says what it saw.
+    /// Stops after the requests in flight, and returns the results.
     pub async fn stop(&mut self) -> Report {
         self.stop.cancel();
         for task in self.tasks.drain(..) {
@@ -446,7 +447,7 @@ impl Load {
         self.report()
     }
 
-    /// What it saw until now.
+    /// The results so far.
     pub fn report(&self) -> Report {
         let asked_again = self.store.asked_again.load(Ordering::Relaxed);
         Report { asked_again, ..lock(&self.shared.report).clone() }
@@ -515,7 +516,7 @@ impl Shared {
         lock(&self.objects).there.insert(key, written);
     }
 
-    /// Deletes the oldest object, or writes it anew, in turn.
+    /// Alternately deletes and overwrites the oldest object.
     async fn change(&self, store: &Store, own: &mut VecDeque<String>) {
         let Some(key) = own.pop_front() else { return };
         let Some(written) = lock(&self.objects).there.remove(&key) else { return };
@@ -577,14 +578,14 @@ impl Shared {
     }
 }
 
-/// What an object of a key holds: random bytes (nothing to compress) that the key alone decides.
+/// The content of an object: incompressible random bytes that depend only on the key.
 pub fn content(key: &str, size: usize) -> Bytes {
     let mut bytes = vec![0; size];
     StdRng::from_seed(digest(key.as_bytes())).fill_bytes(&mut bytes);
     Bytes::from(bytes)
 }
 
-/// What the object of a key holds after it was written anew so many times.
+/// The content of an object after it was overwritten `times` times.
 fn overwritten_content(key: &str, times: u32) -> Bytes {
     let size = size_of_key(key);
     if times == 0 { content(key, size) } else { content(&format!("{key} {times}"), size) }

@@ -24,7 +24,7 @@ use crate::error::{Doing as _, Error, Result};
 pub const SITE_NAMESPACE: &str = "objects";
 /// Name of the site.
 pub const SITE: &str = "site-a";
-/// Name of the product's Service, which its certificate is for.
+/// Name of the operator's Service, which its certificate is for.
 pub const SERVICE: &str = "garage-holdfast.default.svc";
 
 /// Where an object is: the API's prefix, its namespace, its plural, its name.
@@ -54,26 +54,26 @@ impl Objects {
     }
 }
 
-/// What runs: it ends when this is dropped.
+/// The operator and its mock servers. Dropping it stops them.
 pub struct MockCluster {
     folder: tempfile::TempDir,
     operator: Child,
-    /// Where the product serves its webhooks.
+    /// Where the operator serves its webhooks.
     pub webhooks: SocketAddr,
     /// Where it serves its metrics.
     pub metrics: SocketAddr,
     /// The PEM of the CA of its certificate.
     pub ca: String,
-    /// From its start until it said that it is ready.
+    /// The time from startup to readiness.
     pub ready_after: Duration,
     _servers: JoinSet<()>,
 }
 
 impl MockCluster {
-    /// Starts them, with further environment of the product, and waits until it is ready.
+    /// Starts the servers and the operator, with additional environment variables, and waits until it is ready.
     ///
     /// # Errors
-    /// The product is not built, or did not become ready in time: with its log.
+    /// The operator is not built, or did not become ready in time: with its log.
     pub async fn start(environment: &[(&str, &str)]) -> Result<Self> {
         let folder = tempfile::tempdir().doing(|| "making a folder")?;
         let mut servers = JoinSet::new();
@@ -132,7 +132,7 @@ impl MockCluster {
         answer.text().await.doing(|| "reading the metrics")
     }
 
-    /// The names of the product's threads.
+    /// The names of the operator's threads.
     pub fn threads(&self) -> Vec<String> {
         let tasks = std::fs::read_dir(format!("/proc/{}/task", self.operator.id()));
         let names = tasks.into_iter().flatten().filter_map(|task| {
@@ -141,7 +141,7 @@ impl MockCluster {
         names.collect()
     }
 
-    /// Resident memory of the product in bytes.
+    /// Resident memory of the operator in bytes.
     ///
     /// # Errors
     /// It is gone.
@@ -153,15 +153,15 @@ impl MockCluster {
         kib.map(|kib| kib << 10).ok_or_else(|| Error::other(format!("{path} says nothing of its memory")))
     }
 
-    /// What the product logged.
+    /// What the operator logged.
     pub fn log(&self) -> String {
         std::fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
     }
 
-    /// Waits until something holds, half a minute.
+    /// Waits up to 30 seconds for a condition.
     ///
     /// # Errors
-    /// It does not: with the log.
+    /// The wait timed out. The error includes the log.
     pub async fn until<F: Future<Output = bool>>(&self, what: &str, holds: impl Fn() -> F) -> Result<()> {
         let begun = Instant::now();
         while !holds().await {
@@ -173,7 +173,7 @@ impl MockCluster {
         Ok(())
     }
 
-    /// Asks the product to end, and says how long that took and whether it ended well.
+    /// Terminates the operator, and returns how long that took and whether it exited successfully.
     ///
     /// # Errors
     /// It did not end in time.
@@ -220,7 +220,7 @@ pub async fn serve(app: Router, servers: &mut JoinSet<()>) -> Result<SocketAddr>
     Ok(address)
 }
 
-/// Writes a serving certificate into a folder and returns the PEM of its CA, which it is itself.
+/// Writes a self-signed serving certificate into a folder, and returns its PEM.
 fn certificate(folder: &Path) -> Result<String> {
     let made = rcgen::generate_simple_self_signed([SERVICE.to_owned()])
         .map_err(|error| Error::other(format!("making a certificate: {error}")))?;
@@ -274,7 +274,7 @@ fn site(garages: &[SocketAddr]) -> Objects {
     let mut objects = Objects::default();
     let cluster = json!({
         "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
-        // A proof and a hold are asked for, so that there is something to show of both.
+        // Request a proof and a hold, so that both have something to report.
         "metadata": {"generation": 1, "annotations": {
             "garage.rajsingh.info/verify-redundancy": "now",
             "garage.rajsingh.info/node-local-out-of-service": "fast/kn-1",
@@ -379,7 +379,7 @@ fn given(code: StatusCode, object: &Value) -> Response {
     (code, [(header::CONTENT_TYPE, "application/json")], object.to_string()).into_response()
 }
 
-/// Reads, lists, and keeps what is written. Watches tell nothing, and nothing is checked.
+/// Serves reads and lists, and stores writes. Watches send no events, and nothing is validated.
 async fn answer(State(objects): State<Arc<Mutex<Objects>>>, request: Request) -> Response {
     let Some(Asked { api, namespace, plural, name }) = asked(request.uri().path()) else {
         return status_response(StatusCode::NOT_FOUND, "NotFound");

@@ -1,6 +1,5 @@
-//! The network of a bed: one bridge that has the bed's own address, one more bridge for each
-//! Kubernetes Node, a network namespace with its own address for each Pod, and the faults that can
-//! happen between them.
+//! The network of a test environment: one bridge that has the test environment's own address, one more bridge for each Kubernetes
+//! Node, a network namespace with its own address for each Pod, and the faults that can happen between them.
 //!
 //! ```text
 //!                 hub (10.77.0.1: control plane, the tests)
@@ -10,12 +9,12 @@
 //!         pod 1  pod 2   pod 3       pod 4        network namespaces with one `eth0`
 //! ```
 //!
-//! Everything runs in the bed's network namespace, in which the caller is root (perhaps only as a
-//! mapped, unprivileged user): bridges, veth pairs and namespaces need nothing more. All addresses
-//! are of one subnet, so no Pod has a default route: what is not in the bed is unreachable at once.
+//! Everything runs in the test environment's network namespace, in which the caller is root (perhaps only as a mapped, unprivileged
+//! user): bridges, veth pairs and namespaces need nothing more. All addresses are of one subnet, so no Pod has a default route:
+//! what is not in the test environment is unreachable at once.
 //!
-//! A pulled cable takes the port down: no FIN and no RST is seen by anybody, as in a power cut.
-//! There is no artificial latency (netem needs more rights than a bed has).
+//! A pulled cable takes the port down: no FIN and no RST is seen by anybody, as in a power cut. There is no artificial latency
+//! (netem needs more rights than a test environment has).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
@@ -29,15 +28,15 @@ use tokio::sync::watch;
 
 use crate::error::{Doing as _, Error, Result};
 
-/// Length of the network prefix that all addresses of a bed share.
+/// Length of the network prefix that all addresses of a test environment share.
 pub const PREFIX: u8 = 16;
 /// The hub's address: where the control plane and the tests are reached from every Pod.
 pub const HOST_IP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 const HUB: &str = "hub";
 /// The last number of the first Node's address; the hub's own are before it.
 const FIRST_NODE: u8 = 10;
-/// Pods begin at 10.77.1.0; each gets the next address, and the range wraps after 64,000 Pods, so an
-/// address that was given back is not seen again in one bed's life.
+/// Pods begin at 10.77.1.0; each gets the next address, and the range wraps after 64,000 Pods, so an address that was given back is
+/// not seen again in one test environment's life.
 const FIRST_POD: u32 = 0x0a4d_0100;
 const LAST_POD: u32 = 0x0a4d_fffe;
 
@@ -71,25 +70,25 @@ struct State {
     further_hosts: u8,
 }
 
-/// Else each packet passes the bed's empty firewall on each of three bridges, which is a tenth of the work of copying blocks.
+/// Otherwise each packet traverses the empty firewall on three bridges, which is a tenth of the cost of copying blocks.
 fn bridge_without_firewall() -> Result<()> {
     use std::io::ErrorKind::{NotFound, PermissionDenied, ReadOnlyFilesystem};
     match std::fs::write("/proc/sys/net/bridge/bridge-nf-call-iptables", "0") {
-        // The kernel has no such filter, or keeps the setting to itself: the bed works either way.
+        // The kernel may lack the filter or refuse the setting. The network works either way.
         Err(error) if matches!(error.kind(), NotFound | PermissionDenied | ReadOnlyFilesystem) => Ok(()),
         written => written.doing(|| "turning off the firewall of the bed's bridges".to_owned()),
     }
 }
 
-/// The network of one bed. Methods block for some milliseconds each (they run `ip`).
+/// The network of one test environment. Methods block for some milliseconds each (they run `ip`).
 pub struct Network {
     run: PathBuf,
     state: Mutex<State>,
 }
 
 impl Network {
-    /// Brings up the loopback and the hub in the current network namespace. Handles of the Pods'
-    /// namespaces are files in `run`, which must be in the bed's mount namespace.
+    /// Brings up the loopback and the hub in the current network namespace. Handles of the Pods' namespaces are files in `run`,
+    /// which must be in the test environment's mount namespace.
     pub fn new(run: &Path) -> Result<Self> {
         std::fs::create_dir_all(run).doing(|| format!("making {}", run.display()))?;
         ip_batch(
@@ -106,12 +105,12 @@ impl Network {
         Ok(Self { run: run.to_owned(), state: Mutex::default() })
     }
 
-    /// The bed's own address.
+    /// The test environment's own address.
     pub fn host_ip(&self) -> Ipv4Addr {
         HOST_IP
     }
 
-    /// Gives the hub one more address, as if one more machine stood there: up to 8.
+    /// Gives the hub another address, to simulate another machine. At most 8 are supported.
     pub fn add_host(&self) -> Result<Ipv4Addr> {
         let mut state = self.lock();
         let [a, b, c, first] = HOST_IP.octets();
@@ -191,13 +190,12 @@ impl Network {
         Ok(net)
     }
 
-    /// Takes a Pod's namespace away. Its processes must be gone, or they keep it alive, unreachable.
-    /// An unknown Pod is no error.
+    /// Removes a Pod's namespace. Remaining processes would keep it alive, but unreachable. An unknown Pod is ignored.
     pub fn detach_pod(&self, pod_uid: &str) -> Result<()> {
         let mut state = self.lock();
         let Some(pod) = state.pods.remove(pod_uid) else { return Ok(()) };
         state.isolated.retain(|(a, b)| a != pod_uid && b != pod_uid);
-        // The peer inside goes with it, at once and not when the kernel gets to the namespace.
+        // This deletes the veth peer immediately, without waiting for the kernel to clean up the namespace.
         let removed = ip_batch(None, &format!("link del {}\n", pod.port));
         remove_netns(&pod.net.netns);
         removed
@@ -208,8 +206,7 @@ impl Network {
         self.lock().pods.get(pod_uid).map(|pod| pod.net.clone())
     }
 
-    /// Pulls or plugs a Node's cable: its Pods still reach each other, and nobody else. The Node's
-    /// agent falls silent too, as it reaches no API server.
+    /// Sets a Node's link up or down. While it is down, its Pods reach only each other, and its agent cannot reach the API server.
     pub fn set_node_link(&self, node: &str, up: bool) -> Result<()> {
         let state = self.lock();
         let node = state.nodes.get(node).ok_or_else(|| unknown_node(node))?;
@@ -218,14 +215,14 @@ impl Network {
         Ok(())
     }
 
-    /// Follows a Node's cable: true while it is plugged.
+    /// Watches whether a Node's link is up.
     pub fn watch_node_link(&self, node: &str) -> Result<watch::Receiver<bool>> {
         let state = self.lock();
         let node = state.nodes.get(node).ok_or_else(|| unknown_node(node))?;
         Ok(node.up.subscribe())
     }
 
-    /// Pulls or plugs a Pod's cable. The Node's agent still probes it from inside.
+    /// Sets a Pod's link up or down. The Node's agent still probes it from inside.
     pub fn set_pod_link(&self, pod_uid: &str, up: bool) -> Result<()> {
         let state = self.lock();
         let pod = state.pods.get(pod_uid).ok_or_else(|| unknown_pod(pod_uid))?;
@@ -286,15 +283,15 @@ fn pod_address(number: u32) -> Ipv4Addr {
     Ipv4Addr::from(FIRST_POD + number % (LAST_POD - FIRST_POD))
 }
 
-/// A locally administered address made from the IP, so that it never moves: a bridge that is left to
-/// itself takes the lowest one of its ports, and neighbours would have to learn it anew.
+/// A stable, locally administered MAC address derived from the IP. By default, a bridge takes the lowest address of its ports, and
+/// neighbours would have to relearn it.
 fn mac(ip: Ipv4Addr) -> String {
     let [a, b, c, d] = ip.octets();
     format!("02:42:{a:02x}:{b:02x}:{c:02x}:{d:02x}")
 }
 
 fn remove_netns(path: &Path) {
-    // Both may fail only if the bed is being taken down around us; nothing is left to do then.
+    // Both may fail only if the test environment is being taken down around us; nothing is left to do then.
     if let Err(error) = run(Command::new("umount").arg("--lazy").arg(path), None) {
         tracing::debug!(%error, "a network namespace's handle stays");
     }
@@ -330,7 +327,7 @@ fn run(command: &mut Command, input: Option<&str>) -> Result<()> {
         .spawn()
         .doing(|| format!("running {text} (is iproute2 and util-linux installed?)"))?;
     if let (Some(mut pipe), Some(lines)) = (child.stdin.take(), input) {
-        // A command that ends before it read everything says why by itself.
+        // If the command exits before it has read its input, its own error is reported.
         let _ = pipe.write_all(lines.as_bytes());
     }
     let output = child

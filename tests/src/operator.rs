@@ -22,7 +22,7 @@ pub const NAMESPACE: &str = "garage-holdfast";
 
 const ON_ITS_OWN_NODES: &str = "nodeSelector.bed/role=infra";
 
-/// A replica of the product.
+/// A replica of the operator.
 pub struct Replica {
     /// The agent of its Node.
     pub agent: Arc<Agent>,
@@ -31,8 +31,7 @@ pub struct Replica {
 }
 
 impl Bed {
-    /// Installs the product where no test before did, on machines of its own: what happens to a storage machine must not happen to
-    /// it as well.
+    /// Installs the operator unless an earlier test did. It gets its own Nodes, so that faults of storage Nodes do not affect it.
     pub async fn ensure_operator(&self) -> Result<()> {
         if !self.replicas().await?.is_empty() {
             return Ok(());
@@ -43,7 +42,7 @@ impl Bed {
         self.install(&[ON_ITS_OWN_NODES]).await.map(drop)
     }
 
-    /// Installs or upgrades it on the Nodes of [`Self::stand`], and overrides what kubectl has changed.
+    /// Installs or upgrades it on the Nodes of [`Self::ensure_operator`], and overrides what kubectl has changed.
     pub async fn reinstall(&self, set: &[&str]) -> Result<()> {
         self.install_with(&["--force-conflicts"], &[&[ON_ITS_OWN_NODES], set].concat()).await?;
         self.wait_serving(Duration::from_secs(120)).await
@@ -112,8 +111,7 @@ impl Bed {
         Ok(leader.pod)
     }
 
-    /// Kills the leader so many times, each time when the product has written something new since a mark, so that
-    /// it never gets far.
+    /// Kills the leader repeatedly, each time after a new write since the mark, so that it makes little progress in between.
     pub async fn kill_leaders(&self, mark: u64, times: u32) -> Result<()> {
         let (mut killed, mut seen) = (0, 0);
         while killed < times {
@@ -126,7 +124,7 @@ impl Bed {
         Ok(())
     }
 
-    /// Wakes the replica that leads until it has looked at a site three times in a row and changed nothing but a status.
+    /// Triggers reconciles of a site until three in a row change nothing but a status.
     pub async fn wait_until_idle(&self, site: &Site, within: Duration) -> Result<()> {
         let deadline = Instant::now() + within;
         let pause = async |waited_for: &str| {
@@ -144,7 +142,7 @@ impl Bed {
                 && object["resource"] == "garageclusters"
                 && object["name"] == site.name.as_str()
         };
-        // A pass has ended when the next one begins.
+        // A reconcile has ended when the next one begins.
         let (mut begun, mut quiet_since) = (0, self.audit_mark()?);
         while begun <= 3 {
             let mark = self.audit_mark()?;
@@ -178,8 +176,8 @@ impl Bed {
         Ok(std::fs::metadata(log).doing(|| format!("reading {}", log.display()))?.len())
     }
 
-    /// The audit events since a mark: every write, with what was written to objects of the product's group, and the
-    /// product's own reads.
+    /// The audit events since a mark: every write, with what was written to objects of the operator's group, and the operator's own
+    /// reads.
     pub fn audited_since(&self, mark: u64) -> Result<Vec<Value>> {
         let log = &self.control_plane.audit_log;
         let read = || -> std::io::Result<String> {
@@ -193,8 +191,8 @@ impl Bed {
         Ok(text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect())
     }
 
-    /// The product's own writes since a mark, as `verb resource/subresource name`, each with what it wrote
-    /// (null for what is not of the product's group). Without its Lease and its Events.
+    /// The operator's writes since a mark, as `verb resource/subresource name`, each with its body (null outside of the operator's
+    /// API group). Leases and Events are excluded.
     pub fn operator_writes_since(&self, mark: u64) -> Result<Vec<(String, Value)>> {
         let events = self.audited_since(mark)?;
         Ok(events
@@ -216,7 +214,7 @@ impl Bed {
     }
 }
 
-/// Whether an audit event is a request of the product itself.
+/// Whether an audit event is a request of the operator itself.
 pub fn is_operator_request(event: &Value) -> bool {
     event["user"]["username"] == format!("system:serviceaccount:{NAMESPACE}:garage-holdfast").as_str()
 }

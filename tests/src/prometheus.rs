@@ -23,7 +23,7 @@ const WITHIN: Duration = Duration::from_secs(120);
 pub struct Target {
     /// The label `job`.
     pub job: String,
-    /// Where.
+    /// The target's address.
     pub address: SocketAddr,
     /// The page, such as `/metrics`.
     pub path: String,
@@ -51,7 +51,7 @@ impl Prometheus {
     /// scraped each target twice. `None` if Prometheus is missing and [`built`] allows that.
     ///
     /// # Errors
-    /// It did not come so far in time: with its log, or with why a target could not be scraped.
+    /// Startup timed out. The error includes the log, or why a target could not be scraped.
     pub async fn start(targets: &[Target], rules: Option<&Value>) -> Result<Option<Self>> {
         let Some(binary) = built(assets::prometheus("prometheus"))? else { return Ok(None) };
         let folder = tempfile::tempdir().doing(|| "making a folder")?;
@@ -93,7 +93,7 @@ impl Prometheus {
     /// The series of an instant vector now, each with `metric` and `value`; of a scalar one without `metric`.
     ///
     /// # Errors
-    /// Prometheus refuses the query, in its words.
+    /// Prometheus refuses the query, with its message.
     pub async fn query(&self, expression: &str) -> Result<Vec<Value>> {
         let data = self.get("query", &[("query", expression)]).await?;
         Ok(match data["result"].as_array() {
@@ -115,7 +115,7 @@ impl Prometheus {
     /// The names of the metrics that an expression selects, as Prometheus' own parser reads it.
     ///
     /// # Errors
-    /// It is no expression, in Prometheus' words.
+    /// Prometheus cannot parse the expression.
     pub async fn selected(&self, expression: &str) -> Result<BTreeSet<String>> {
         fn walk(node: &Value, out: &mut BTreeSet<String>) {
             match node {
@@ -141,7 +141,7 @@ impl Prometheus {
     /// Every rule with its `name`, `query`, `health` and `lastError`, evaluated at least once.
     ///
     /// # Errors
-    /// They are not in time.
+    /// They are not evaluated in time.
     pub async fn rules(&self) -> Result<Vec<Value>> {
         let begun = Instant::now();
         loop {
@@ -162,7 +162,7 @@ impl Prometheus {
     /// One endpoint of the HTTP API under `/api/v1/`: its `data`.
     ///
     /// # Errors
-    /// It does not answer, or refuses, in its words.
+    /// It does not answer, or refuses, with its message.
     pub async fn get(&self, endpoint: &str, parameters: &[(&str, &str)]) -> Result<Value> {
         let url = format!("http://{}/api/v1/{endpoint}", self.address);
         let url = reqwest::Url::parse_with_params(&url, parameters)

@@ -1,8 +1,7 @@
 //! Injects faults into one Garage Pod's Admin API, without changing the operator, Garage or their configuration.
 //!
-//! The Admin port of the Pod's own address is routed, inside the Pod's network namespace, to one more
-//! namespace that has the same address on its loopback. There a proxy of ours answers; it passes calls on to
-//! the real port inside the Pod's namespace. Everything else of the Pod (RPC, S3) is as it was.
+//! Inside the Pod's network namespace, the Admin port is routed to another namespace that has the same address on its loopback. The
+//! proxy listens there, and forwards calls to the real port. RPC and S3 are unaffected.
 //!
 //! ```text
 //! client -> eth0 [Pod's namespace] -- tcp port 3903 --> admin0 = admin1 [proxy's namespace, same address]
@@ -42,13 +41,13 @@ const TABLE: u32 = 39;
 pub enum Fault {
     /// The call waits this long, and then goes on.
     Delay(Duration),
-    /// No answer, ever; Garage does not hear of the call.
+    /// The call hangs and never reaches Garage.
     Hang,
-    /// Garage does what it was told; the connection ends before its answer.
+    /// Garage processes the call, but the connection closes before the response.
     CutAfterProcessed,
-    /// Garage does not hear of the call; an answer with this status and an empty body.
+    /// Responds with this status and an empty body. The call does not reach Garage.
     Status(u16),
-    /// Garage does not hear of the call; an error of its own form, with this status and code.
+    /// Responds with an error in Garage's format, with this status and code. The call does not reach Garage.
     Refusal(u16, &'static str),
     /// Garage's answer, changed.
     Change(Arc<dyn Fn(&mut Value) + Send + Sync>),
@@ -116,8 +115,8 @@ pub struct AdminProxy {
 }
 
 impl AdminProxy {
-    /// Puts a proxy before the Admin port of a Pod. It passes every call on until told otherwise. It stays
-    /// while the Pod lives, over restarts of its container.
+    /// Puts a proxy in front of a Pod's Admin port. It forwards every call until a fault is injected, and survives container
+    /// restarts.
     pub fn place(pod: &PodNet, port: u16) -> Result<Self> {
         let namespace = pod.netns.with_extension("admin");
         interpose(pod, &namespace, port)?;
@@ -128,18 +127,18 @@ impl AdminProxy {
         Ok(Self { pod: pod.clone(), namespace, port, state, open, task: task.abort_handle() })
     }
 
-    /// Every call whose path and query contain `path` (all for an empty one) meets the fault from now on;
-    /// the first rule that fits counts. `times`: only so often, then the rule is over.
+    /// Injects the fault into every call whose path and query contain `path`, which may be empty. The first matching rule applies.
+    /// `times` limits how often.
     pub fn inject(&self, path: &str, times: Option<u32>, fault: Fault) {
         lock(&self.state).rules.push(Rule { path: path.to_owned(), times, fault });
     }
 
-    /// How many faults of a path (all for an empty one) have not met all their calls yet.
+    /// How many faults are still pending for a path, or for all paths if it is empty.
     pub fn armed(&self, path: &str) -> usize {
         lock(&self.state).rules.iter().filter(|rule| rule.path.contains(path)).count()
     }
 
-    /// Takes the faults of a path back.
+    /// Removes the faults of a path.
     pub fn disarm(&self, path: &str) {
         lock(&self.state).rules.retain(|rule| rule.path != path);
     }
@@ -149,13 +148,13 @@ impl AdminProxy {
         self.open.send_replace(!on);
     }
 
-    /// Ends all faults. A call that hangs goes on hanging; its client gives up by itself.
+    /// Removes all faults. A call that already hangs does so until its client times out.
     pub fn heal(&self) {
         lock(&self.state).rules.clear();
         self.refuse(false);
     }
 
-    /// The calls that arrived, and forgets them.
+    /// Returns and clears the recorded calls.
     pub fn take_calls(&self) -> Vec<Call> {
         std::mem::take(&mut lock(&self.state).calls)
     }
@@ -241,7 +240,7 @@ fn ip(namespace: &Path, lines: &str) -> Result<()> {
         .spawn()
         .doing(|| "starting nsenter")?;
     if let Some(mut pipe) = child.stdin.take() {
-        // A command that ends before it read everything says why by itself.
+        // If the command exits before it has read its input, its own error is reported.
         let _ = pipe.write_all(lines.as_bytes());
     }
     let output = child.wait_with_output().doing(|| "running ip")?;
@@ -292,7 +291,7 @@ async fn serve(
                 return;
             }
         };
-        // Connections end with the listener: to be refused also means to lose what was open.
+        // Open connections close with the listener, as they would if the server stopped.
         let mut connections = JoinSet::new();
         loop {
             tokio::select! {
@@ -301,7 +300,7 @@ async fn serve(
                     let (pod, state) = (pod.clone(), state.clone());
                     connections.spawn(async move {
                         let service = service_fn(move |request| answer(request, pod.clone(), port, state.clone()));
-                        // A client that goes away is no news.
+                        // A client may disconnect at any time.
                         let _ = hyper::server::conn::http1::Builder::new()
                             .serve_connection(TokioIo::new(stream), service)
                             .await;

@@ -1,18 +1,18 @@
 //! The queries that the chart's dashboard, the alerts and the documentation ask Prometheus.
-// What they read is part of this checkout; a test that finds it broken has found what it looks for.
+// These functions read files of this checkout, so a broken file should fail the test.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::missing_panics_doc)]
 
 use serde_json::Value;
 
 use crate::bed::tools::workspace;
 
-/// A query and where it stands.
+/// A query and its location.
 pub struct Query {
     /// The panel, alert or page.
     pub place: String,
     /// PromQL.
     pub expression: String,
-    /// Whether it finds something whenever its metrics are there: an alert's mostly does not.
+    /// Whether it returns data whenever its metrics exist. Most alert queries do not.
     pub finds: bool,
 }
 

@@ -4,7 +4,7 @@ use crate::bed::Bed;
 use crate::error::{Doing as _, Result};
 use crate::site::Site;
 
-/// What Garage 2.x says when a repair begins, and when it drops a block.
+/// What Garage 2.x logs when a repair starts, and when it deletes a block.
 const TABLES: &str = "Launching a full sync of tables";
 const BLOCKS: &str = "Repairing the stored blocks";
 const DELETION: &str = "Deleting unneeded block";
@@ -29,12 +29,12 @@ impl Site {
         Ok(launches)
     }
 
-    /// The first line that tells of a block that was deleted because nothing refers to it.
+    /// The first log line about the deletion of an unreferenced block.
     pub fn deleted_block(&self, bed: &Bed) -> Result<Option<String>> {
         Ok(self.deleted_blocks(bed)?.into_iter().next())
     }
 
-    /// The lines that tell of such blocks; each has the first 16 digits of its name.
+    /// All such log lines. Each has the first 16 digits of the block's hash.
     pub fn deleted_blocks(&self, bed: &Bed) -> Result<Vec<String>> {
         let logs = self.garage_logs(bed)?;
         let lines = logs.iter().flat_map(|(name, log)| log.lines().map(move |line| (name, line)));

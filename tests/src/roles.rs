@@ -21,7 +21,7 @@ pub struct Permission {
 }
 
 impl Permission {
-    /// A permission by its words.
+    /// Creates a permission.
     pub fn new(group: &str, resource: &str, verb: &str) -> Self {
         Self { group: group.to_owned(), resource: resource.to_owned(), verb: verb.to_owned() }
     }
@@ -42,7 +42,7 @@ impl fmt::Display for Permission {
     }
 }
 
-/// What rendered roles grant to the product's own account; the roles of `helm test` are another account's.
+/// What rendered roles grant to the operator's own account; the roles of `helm test` are another account's.
 pub fn granted(documents: &[Value]) -> BTreeSet<Permission> {
     let words = |list: &Value| -> Vec<String> {
         list.as_array().into_iter().flatten().filter_map(|word| word.as_str().map(str::to_owned)).collect()
@@ -64,7 +64,7 @@ pub fn granted(documents: &[Value]) -> BTreeSet<Permission> {
     granted
 }
 
-/// What the product asked for since a mark of the audit log, and what of it was forbidden (with the object's name).
+/// The operator's requests since a mark in the audit log. Forbidden ones include the object's name.
 #[derive(Debug, Default)]
 pub struct Asked {
     /// Allowed requests.
@@ -74,7 +74,7 @@ pub struct Asked {
 }
 
 impl Bed {
-    /// Reads the audit log for the product's requests, reads included.
+    /// Reads the audit log for the operator's requests, reads included.
     pub fn asked_since(&self, mark: u64) -> Result<Asked> {
         let mut asked = Asked::default();
         for event in self.audited_since(mark)?.iter().filter(|event| is_operator_request(event)) {

@@ -15,16 +15,16 @@ use crate::site::Site;
 
 /// Shorter values are found everywhere by chance.
 const SHORTEST: usize = 12;
-/// What `kubectl` shows of the bed, Secrets left out.
+/// What `kubectl` shows of the test environment, Secrets left out.
 const KINDS: &str = "garageclusters.garage.rajsingh.info,garagenodes,events,configmaps,pods,daemonsets,statefulsets,deployments,nodes,\
                      leases,services,poddisruptionbudgets,validatingwebhookconfigurations,customresourcedefinitions";
 
-/// Secret values by what they are.
+/// Secret values by description.
 pub type Secrets = BTreeMap<String, String>;
 /// Texts by where they were seen.
 pub type Shown = BTreeMap<String, String>;
 
-/// Every place in which a secret is seen, in words without the secret: as it is, or in base64.
+/// Describes each place where a secret appears as plain text or in base64, without quoting the secret.
 pub fn leaks(secrets: &Secrets, shown: &Shown) -> Vec<String> {
     use base64::Engine as _;
     let mut found = Vec::new();
@@ -41,7 +41,7 @@ pub fn leaks(secrets: &Secrets, shown: &Shown) -> Vec<String> {
     found
 }
 
-/// The part of a value by which it is found: of a private key the longest line, since logs break lines.
+/// The part of a value to search for. For a private key it is the longest line, because logs split lines.
 fn search_pattern(value: &str) -> Option<&str> {
     if value.contains("-----BEGIN CERTIFICATE") {
         return None;
@@ -50,7 +50,7 @@ fn search_pattern(value: &str) -> Option<&str> {
 }
 
 impl Bed {
-    /// Every secret of the bed: the values of all Secrets, the tokens of all service accounts that a Pod got, and the
+    /// Every secret of the test environment: the values of all Secrets, the tokens of all service accounts that a Pod got, and the
     /// secret keys of the S3 keys of a site.
     ///
     /// # Errors
@@ -65,7 +65,7 @@ impl Bed {
             }
             let name = format!("Secret {}/{}", secret.namespace().unwrap_or_default(), secret.name_any());
             for (key, value) in secret.data.unwrap_or_default() {
-                // Times and the words of a request beside a CA's key.
+                // The timestamps and the request that are stored with a CA's key are not secret.
                 let open = key.ends_with("-at") || key == "handled-rotation";
                 let value = String::from_utf8_lossy(&value.0).into_owned();
                 if let (false, Some(search_pattern)) = (open, search_pattern(&value)) {
@@ -75,7 +75,7 @@ impl Bed {
         }
         for (at, file) in files(&self.root).into_iter().filter(|file| file.ends_with("token")).enumerate() {
             let text = std::fs::read_to_string(&file).unwrap_or_default();
-            // Its signature is what lets somebody in.
+            // The signature is the secret part.
             if let Some(signature) = text.trim().rsplit('.').next().filter(|s| s.len() >= SHORTEST) {
                 secrets.insert(format!("service account token {at}"), signature.to_owned());
             }
@@ -92,8 +92,8 @@ impl Bed {
         Ok(secrets)
     }
 
-    /// Everything that the bed produced and somebody may read: all logs (of Pods, of the control plane and of the audit,
-    /// which has every status that was written), all objects but Secrets, Events included, and the product's metrics.
+    /// Everything that the test environment produced and somebody may read: all logs (of Pods, of the control plane and of the
+    /// audit, which has every status that was written), all objects but Secrets, Events included, and the operator's metrics.
     ///
     /// # Errors
     /// Something cannot be read.

@@ -18,9 +18,9 @@ use crate::load::Store;
 use crate::times::sleep;
 
 const MIB: u64 = 1 << 20;
-/// Long enough for a machine that builds beside it.
+/// Long enough for a machine that is compiling at the same time.
 const UP_WITHIN: Duration = Duration::from_secs(240);
-/// Between two questions to a Garage that is waited for: each costs it 30 ms of processor time for the token alone.
+/// The interval for polling Garage. Checking the token costs it 30 ms of CPU time per call.
 pub const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A node-local pool and its Nodes.
@@ -41,7 +41,7 @@ pub struct Pool {
 }
 
 impl Pool {
-    /// A pool over Nodes with disks as small as Garage is content with.
+    /// A pool on these Nodes, with the smallest disks that Garage accepts.
     pub fn new(name: &str, nodes: &[&str]) -> Self {
         Self {
             name: name.to_owned(),
@@ -76,7 +76,7 @@ pub struct Site {
     pub namespace: String,
     /// Its name.
     pub name: String,
-    /// Garage's image: a name of the bed's image table.
+    /// Garage's image: a name of the test environment's image table.
     pub image: String,
     /// The admin token in its Secret.
     pub token: String,
@@ -133,8 +133,7 @@ impl Site {
         self.pools.iter().flat_map(|pool| pool.nodes.clone()).chain(self.claim_nodes.clone()).collect()
     }
 
-    /// What is done to the machines before Kubernetes hears of the site: Nodes with the pools' labels, a
-    /// mounted disk and its marker for each HostPath.
+    /// Prepares the machines: Nodes with the pools' labels, and a mounted, marked disk for each HostPath.
     pub async fn prepare(&self, bed: &Bed) -> Result<()> {
         for pool in &self.pools {
             for node in &pool.nodes {
@@ -216,8 +215,8 @@ impl Site {
         self.wait_up(bed).await
     }
 
-    /// Installs the product on machines of its own and brings the site up, where no test before did: so that any test of
-    /// a suite can run alone.
+    /// Installs the operator on its own Nodes and starts the site, unless an earlier test did. This lets each test run
+    /// individually.
     pub async fn ensure_up(&self, bed: &Bed) -> Result<()> {
         if self.get(&bed.client).await.is_ok() {
             return Ok(());
@@ -231,11 +230,11 @@ impl Site {
         self.wait_up_within(bed, UP_WITHIN).await
     }
 
-    /// The same with a deadline of one's own.
+    /// The same with a custom timeout.
     pub async fn wait_up_within(&self, bed: &Bed, within: Duration) -> Result<()> {
         let deadline = tokio::time::Instant::now() + within;
         self.wait_condition(bed, "NodeLocalPoolsReady", "True", within).await?;
-        // The condition is what one process of Garage sees; each of the others takes its own time.
+        // The condition reflects one Garage process. The others may lag behind.
         while let Err(unlike) = self.all_healthy(bed).await {
             if tokio::time::Instant::now() > deadline {
                 return Err(unlike);
@@ -277,7 +276,7 @@ impl Site {
         .await
     }
 
-    /// Waits until the GarageCluster is as wanted; `judge` says what is missing.
+    /// Waits until `check` accepts the GarageCluster. Its error describes what is missing.
     pub async fn wait<T>(
         &self,
         bed: &Bed,
@@ -369,12 +368,12 @@ impl Site {
         Ok(roles.iter().filter_map(|role| role["id"].as_str().map(str::to_owned)).collect())
     }
 
-    /// Asks a member's Admin API, `GET /v2/<call>`.
+    /// Sends `GET /v2/<call>` to a member's Admin API.
     pub async fn admin_get(&self, member: &Member, call: &str) -> Result<Value> {
         self.call(member, reqwest::Method::GET, call, None).await
     }
 
-    /// Tells a member's Admin API something, `POST /v2/<call>`.
+    /// Sends `POST /v2/<call>` to a member's Admin API.
     pub async fn admin_post(&self, member: &Member, call: &str, body: Value) -> Result<Value> {
         self.call(member, reqwest::Method::POST, call, Some(body)).await
     }
@@ -405,7 +404,7 @@ impl Site {
     }
 }
 
-/// The image name of Garage of a version in the bed's table.
+/// The image name of Garage of a version in the test environment's table.
 pub fn garage_image(version: &str) -> String {
     format!("dxflrs/garage:v{version}")
 }

@@ -28,7 +28,7 @@ use crate::service::{HOLD, REPLACE, VERIFY, answered};
 use crate::site::{Member, Site, condition};
 use crate::times::sleep;
 
-/// How long, and which story.
+/// The duration and the scenario.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// Disruptions begin until then.
@@ -41,16 +41,16 @@ pub struct Options {
 
 const PROOF: Duration = Duration::from_secs(900);
 const STEP_TIMEOUT: Duration = Duration::from_secs(600);
-/// From so many minutes on, what chance has left out comes at the end.
+/// A run of at least this many minutes ends with the disruptions that were not drawn.
 const EVERY_KIND_FROM: u64 = 30;
 
 const DEPLOYMENT: &str = "deployment/garage-holdfast";
 const CA_SECRET: &str = "garage-holdfast-ca";
-/// A CA can be replaced when the leaves of the one before it have expired. Renewed when 40 s are left: longer than the API
-/// server is ever away.
+/// A CA can be replaced once the leaves of the previous one have expired. Leaves are renewed with 40 s left, which is longer than
+/// any outage of the API server.
 const LEAF_LIFETIME: &str = "HOLDFAST_CERTS_LEAF_LIFETIME=120";
 
-/// One thing that happens.
+/// A kind of disruption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Disruption {
     KillGarage,
@@ -68,7 +68,7 @@ enum Disruption {
     SwapDisk,
 }
 
-/// Each as often as it stands here.
+/// A repeated entry is drawn more often.
 const DISRUPTIONS: [Disruption; 15] = [
     Disruption::KillGarage,
     Disruption::FreezeGarage,
@@ -87,7 +87,7 @@ const DISRUPTIONS: [Disruption; 15] = [
     Disruption::SwapDisk,
 ];
 
-/// Plays it in an empty bed.
+/// Runs the soak test in an empty test environment.
 pub async fn run(bed: Arc<Bed>, options: &Options) -> Result<()> {
     println!("soak: {} minutes, Garage {}, seed {}", options.minutes, options.garage, options.seed);
     for node in ["infra-1", "infra-2"] {
@@ -314,7 +314,7 @@ impl Soak {
     async fn verify(&mut self) -> Result<()> {
         let token = format!("soak-{}", self.proofs + 1);
         self.site.annotate(&self.bed, VERIFY, Some(&token)).await?;
-        // Not before every node has what the others know: see there.
+        // Uploads may be ended only after every node has synced its metadata.
         self.site
             .wait(&self.bed, "the tables round of a proof", PROOF, |object| {
                 let verification = &object["status"]["redundancy"]["verification"];
@@ -357,8 +357,8 @@ impl Soak {
         Ok(())
     }
 
-    /// What docs/src/missing-block.md tells a person to do after a node died: it leaves references to blocks that nobody
-    /// wrote, and no proof ends over them.
+    /// Follows docs/src/missing-block.md. A node that dies leaves references to blocks that were never written, and these block
+    /// every proof.
     async fn end_unfinished_uploads(&mut self) -> Result<()> {
         let members = self.site.members(&self.bed).await?;
         let member = members.first().ok_or_else(|| Error::other("no members"))?;
@@ -374,7 +374,7 @@ impl Soak {
         Ok(())
     }
 
-    /// Has the site's GarageCluster converted and a change of it reviewed, again and again, and keeps what fails.
+    /// Repeatedly requests a conversion and an admission review of the GarageCluster, and records the failures.
     async fn ask_webhooks(&mut self) -> Infallible {
         let old = GroupVersionKind::gvk("garage.rajsingh.info", "v1beta1", "GarageCluster");
         let client = self.bed.client.clone();
@@ -403,7 +403,7 @@ impl Soak {
         Ok(())
     }
 
-    /// Waits until the site has all it should have, and sends the load to all members.
+    /// Waits until the site is healthy, and sends the load to all members.
     async fn wait_healthy(&self) -> Result<()> {
         self.site
             .wait(&self.bed, "a site that is well", STEP_TIMEOUT, |object| {
@@ -422,7 +422,7 @@ fn left_out(done: &BTreeMap<Disruption, u32>) -> BTreeSet<Disruption> {
     DISRUPTIONS.into_iter().filter(|disruption| !done.contains_key(disruption)).collect()
 }
 
-/// What follows an attempt that failed: a moment, or its error when the time is over.
+/// Pauses after a failed attempt, or returns its error after the deadline.
 async fn pause(deadline: Instant, error: Error) -> Result<()> {
     if Instant::now() > deadline {
         return Err(error);
@@ -451,12 +451,12 @@ async fn move_leader(bed: &Bed) -> Result<()> {
     }
 }
 
-/// Who holds the product's Lease: another name for each process.
+/// The holder of the operator's Lease. Each process has a unique name.
 async fn leader(bed: &Bed) -> Result<String> {
     bed.kubectl(&["-n", NAMESPACE, "get", "lease", NAMESPACE, "-o", "jsonpath={.spec.holderIdentity}"]).await
 }
 
-/// Waits until every replica of the product is ready: one may have died with the disruption before.
+/// Waits until every replica of the operator is ready: one may have died with the disruption before.
 async fn wait_replicas(bed: &Bed) -> Result<()> {
     bed.kubectl(&["-n", NAMESPACE, "rollout", "status", DEPLOYMENT, "--timeout=600s"]).await?;
     // After an outage of the API server, the status does not show yet that the leader has lost its Lease and restarts.
@@ -477,7 +477,7 @@ async fn rotate(bed: &Bed, token: &str) -> Result<()> {
         if handled && switched { Ok(()) } else { Err(format!("handled: {handled}, switched: {switched}")) }
     })
     .await?;
-    // Each replica looks every five seconds.
+    // Each replica polls every five seconds.
     sleep(Duration::from_secs(10)).await;
     Ok(())
 }

@@ -30,13 +30,13 @@ pub type TestResult = Result<(), Box<dyn std::error::Error + Send + Sync>>;
 /// A test's body.
 pub type Body = Box<dyn FnOnce(Arc<Bed>) -> Pin<Box<dyn Future<Output = TestResult> + Send>> + Send>;
 
-/// Set, suites on the bed do nothing: for runs of everything else.
+/// If this is set, cluster suites do nothing, so that only the other tests run.
 pub(crate) const NO_BED: &str = "HOLDFAST_NO_BED";
 /// `2/3`: only the second third of the suite's tests, so that its parts run beside each other.
 const PART: &str = "HOLDFAST_PART";
-/// No test of the bed takes longer; one that hangs must not hang the suite.
+/// The timeout of a test, so that one that hangs does not block the suite.
 const LIMIT: Duration = Duration::from_secs(1200);
-/// With the product's own waiting times, and where whole disks are filled to measure it.
+/// The timeout with production waits, and for benchmarks that fill whole disks.
 const LONG_LIMIT: Duration = Duration::from_secs(3600);
 
 /// One test of a suite.
@@ -55,14 +55,14 @@ macro_rules! test {
     };
 }
 
-/// Runs a suite inside a bed of its own. The bed is started with the first test that runs; listing tests
-/// starts nothing. When a test failed, the bed's state is printed and its logs are kept.
+/// Runs a suite inside a test environment of its own. The test environment is started with the first test that runs; listing tests
+/// starts nothing. When a test failed, the test environment's state is printed and its logs are kept.
 pub fn run(suite: &str, options: &bed::Options, tests: Vec<Test>) -> ExitCode {
-    // The tests share one bed and change it.
+    // The tests share one test environment and change it.
     run_parallel(suite, options, 1, tests)
 }
 
-/// The same for tests of which each goes on where the one before ended: one that is asked for by name runs after those before it.
+/// Like [`run`], for tests that build on each other. Selecting a test also runs those before it.
 pub fn run_scenario(suite: &str, options: &bed::Options, mut tests: Vec<Test>) -> ExitCode {
     let mut arguments = Arguments::from_args();
     let names: Vec<_> = tests.iter().map(|test| test.name).collect();
@@ -71,13 +71,13 @@ pub fn run_scenario(suite: &str, options: &bed::Options, mut tests: Vec<Test>) -
     run_with(suite, options, 1, tests, arguments)
 }
 
-/// How many tests of a story lead up to the last one that is asked for, with it.
+/// How many tests of a scenario must run, up to and including the last selected one.
 fn needed(names: &[&str], arguments: &Arguments) -> usize {
     let is_asked = |name: &&str| !arguments.is_filtered_out(&Trial::test(*name, || Ok(())));
     names.iter().rposition(is_asked).map_or(0, |last| last + 1)
 }
 
-/// The same for tests that leave each other alone (each has a site of its own): at most so many run at once.
+/// Like [`run`], for independent tests with a site each. At most `at_once` run concurrently.
 pub fn run_parallel(suite: &str, options: &bed::Options, at_once: usize, tests: Vec<Test>) -> ExitCode {
     let tests = part(tests, std::env::var(PART).ok().as_deref());
     run_with(suite, options, at_once, tests, Arguments::from_args())
@@ -129,7 +129,7 @@ fn run_with(
     conclusion.exit_code()
 }
 
-/// The part of the tests that is asked for; all of them where nothing, or no part, is.
+/// The selected part of the tests, or all of them if the selection is missing or invalid.
 fn part<T>(mut tests: Vec<T>, asked: Option<&str>) -> Vec<T> {
     let asked = asked.and_then(|asked| asked.split_once('/'));
     let numbers = asked.and_then(|(part, of)| Some((part.parse::<usize>().ok()?, of.parse::<usize>().ok()?)));
@@ -158,7 +158,7 @@ fn run_one(
             })
             .await
             .clone()?;
-        // A task of its own, so that a failed assertion does not take the bed's state with it.
+        // Use a separate task, so that the state can still be printed after a panic.
         let times_of_it = times.clone();
         let body = (test.body)(bed.clone());
         let running = tokio::spawn(async move { times_of_it.of(test.name, body).await });
@@ -173,7 +173,7 @@ fn run_one(
             }
             .to_string(),
         };
-        // Told once more at the end; a long suite is watched while it runs.
+        // The summary repeats this, but a long suite should show failures as they happen.
         eprintln!("failed: {failure}");
         Err(Failed::from(format!("{failure}\n\nThe bed at that moment:\n{}", bed.state().await)))
     })

@@ -14,7 +14,7 @@ tokio::task_local! {
 pub async fn waiting<T>(what: impl Future<Output = T>) -> T {
     let begun = Instant::now();
     let result = what.await;
-    // Outside of a test nobody asks.
+    // Outside of a test, waits are not recorded.
     let _ = WAITED
         .try_with(|waited| waited.lock().unwrap_or_else(PoisonError::into_inner).push(begun..Instant::now()));
     result
@@ -42,7 +42,7 @@ fn covered(waits: &mut [Range<Instant>]) -> Duration {
 pub struct Times(Mutex<Vec<(String, Duration, Duration)>>);
 
 impl Times {
-    /// Runs a test, or what stands for one, and keeps what it took.
+    /// Runs a test or a setup step, and records its duration.
     pub async fn of<T>(&self, name: &str, test: impl Future<Output = T>) -> T {
         let (begun, waited) = (Instant::now(), Arc::new(Mutex::default()));
         let result = WAITED.scope(waited.clone(), test).await;

@@ -1,5 +1,5 @@
-//! A client of the webhooks that goes past the API server: one TLS connection for each request, checked against a CA
-//! bundle as the API server checks it.
+//! A webhook client that bypasses the API server. It opens one TLS connection per request, and verifies it against a CA bundle as
+//! the API server does.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub enum Failure {
     /// Nothing within five seconds.
     #[error("no answer in time")]
     Timeout,
-    /// It was something else than JSON.
+    /// The response was not JSON.
     #[error("not JSON: {0}")]
     Body(String),
 }
@@ -93,7 +93,7 @@ impl WebhookClient {
         let broken = |error: &dyn std::fmt::Display| Failure::Connection(error.to_string());
         let stream = TcpStream::connect(replica).await.map_err(|e| broken(&e))?;
         let connector = TlsConnector::from(self.tls.clone());
-        // A connection that was cut is no refused certificate.
+        // A dropped connection is not a rejected certificate.
         let stream =
             connector.connect(self.name.clone(), stream).await.map_err(|error| match error.kind() {
                 std::io::ErrorKind::InvalidData => Failure::Tls(error.to_string()),

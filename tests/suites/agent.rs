@@ -1,5 +1,5 @@
-//! The node agent against a real control plane: what a Pod sees, what the API server is told, and in which
-//! order. The end-to-end suites lean on it, so it is compared here with what a kubelet does.
+//! Tests the node agent against a real control plane: what a Pod sees, and what is reported to the API server in which order. The
+//! other suites depend on it behaving like a kubelet.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::collections::BTreeMap;
@@ -366,14 +366,14 @@ async fn a_garage_runs_with_its_configuration_at_its_true_path(bed: Arc<Bed>) ->
     }))
     .await;
     let pod = test.until("g", "a ready Garage", is_ready).await;
-    // Asked from the bed's own address, as the product's reconciler asks from its Pod.
+    // The request comes from outside of the Pod, as the operator's requests do.
     let url = format!("http://{}:3903/v2/GetNodeInfo?node=self", ip(&pod));
     let answer = reqwest::Client::new().get(url).header("Authorization", "Bearer admin-token").send().await?;
     let answer: Value = answer.json().await?;
     assert!(answer.to_string().contains("v2.5.0") || answer.to_string().contains("2.5.0"), "{answer}");
     let info = test.info("g");
     let pid = info.containers[0].pid.unwrap();
-    // The main process is Garage itself, seen from the bed.
+    // The main process is Garage itself, seen from the test environment.
     let command = std::fs::read_to_string(format!("/proc/{pid}/cmdline"))?;
     assert!(command.starts_with("/garage\0server"), "{command}");
     assert!(bed.disks.path("kn-1", "/srv/g/meta/node_key").exists());
@@ -561,7 +561,7 @@ async fn a_security_context_is_applied_or_reported_as_not_applied(bed: Arc<Bed>)
     assert!(log.contains("CapEff: 0000000000000000 NoNewPrivs: 1"), "{log}");
     let notes = test.info("p").notes;
     assert!(notes.iter().any(|note| note.contains("seccompProfile")), "{notes:?}");
-    // A bed of root has every user, one of an unprivileged user has that one alone.
+    // Under root, every user is mapped. Under an unprivileged user, only that user is.
     let is_single_user =
         std::fs::read_to_string("/proc/self/uid_map")?.split_whitespace().nth(2) == Some("1");
     assert_eq!(notes.iter().any(|note| note.contains("runAsUser")), is_single_user, "{notes:?}");
@@ -704,7 +704,7 @@ async fn a_pulled_cable_is_silent_and_two_pods_can_be_kept_apart(bed: Arc<Bed>) 
     let limit = Duration::from_secs(2);
     let reaches = |from: &str, to: &str| {
         let netns = bed.network.pod(&pods[from].0).unwrap().netns;
-        // Nobody listens: a refusal is an answer, silence or no route is none.
+        // Nothing listens there. A refused connection shows reachability, unlike a timeout or a missing route.
         let error = connect_in(&netns, SocketAddr::new(pods[to].1, 9), limit).unwrap_err();
         error.kind() == std::io::ErrorKind::ConnectionRefused
     };
@@ -722,7 +722,7 @@ async fn a_pulled_cable_is_silent_and_two_pods_can_be_kept_apart(bed: Arc<Bed>) 
     // The kernel remembers for a moment that the neighbour did not answer.
     eventually("the cable to carry again", || reaches("c", "b")).await;
 
-    // A Node's cable: its Pods reach each other, and the agent falls silent.
+    // With a Node's link down, its Pods still reach each other, and its agent stops reporting.
     bed.network.set_node_link("kn-2", false)?;
     assert!(!reaches("a", "b") && reaches("b", "c"));
     test.delete("c").await;

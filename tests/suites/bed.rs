@@ -90,8 +90,8 @@ async fn a_token_of_a_service_account_is_that_account(bed: Arc<Bed>) -> TestResu
     Ok(())
 }
 
-/// Bad input at the start: no cluster, a wrong kubeconfig, no CRDs, no permissions. No suite before this one
-/// in the same bed has installed the product.
+/// Bad input at the start: no cluster, a wrong kubeconfig, no CRDs, no permissions. No suite before this one in the same test
+/// environment has installed the operator.
 async fn serve_names_what_is_missing_at_its_start(bed: Arc<Bed>) -> TestResult {
     // The tests before this one may not have run.
     for what in
@@ -155,7 +155,7 @@ async fn garage_runs_in_the_pods_of_a_daemon_set_and_keeps_objects(bed: Arc<Bed>
         ["kn-1", "kn-2", "kn-3"]
     );
 
-    // What the product does for its pools, by hand.
+    // Do manually what the operator does for its pools.
     let mut peers = Vec::new();
     let mut roles = Vec::new();
     for member in &members {
@@ -167,8 +167,8 @@ async fn garage_runs_in_the_pods_of_a_daemon_set_and_keeps_objects(bed: Arc<Bed>
     site.admin_post(first, "ConnectClusterNodes", Value::from(peers)).await?;
     site.admin_post(first, "UpdateClusterLayout", json!({"roles": roles})).await?;
     site.admin_post(first, "ApplyClusterLayout", json!({"version": 1})).await?;
-    // Each by itself: the first sees all others before those have connected to each other, and then a write
-    // through one of them has no quorum.
+    // Check each member. The first sees all others before they have connected to each other, when a write through one of them still
+    // lacks quorum.
     for member in &members {
         health(&site, member, "healthy", 3).await?;
     }
@@ -234,7 +234,7 @@ async fn two_members_that_cannot_reach_each_other_are_both_reached_by_the_third(
     let site = site();
     let members = ready(&bed, &site, 3).await?;
     bed.network.isolate(&members[1].uid, &members[2].uid, true)?;
-    // The two see it; the third is told that all is well.
+    // The two members notice it, but the third reports a healthy cluster.
     health(&site, &members[1], "degraded", 2).await?;
     health(&site, &members[2], "degraded", 2).await?;
     health(&site, &members[0], "healthy", 3).await?;
@@ -244,7 +244,7 @@ async fn two_members_that_cannot_reach_each_other_are_both_reached_by_the_third(
     Ok(())
 }
 
-/// Garage alone, without what the product's Pods run before it: if this stops being so, that can go.
+/// Plain Garage, without the operator's init container. If Garage stops behaving this way, that container can be removed.
 async fn a_member_that_was_down_for_days_deletes_what_was_finished_meanwhile(bed: Arc<Bed>) -> TestResult {
     let site = site();
     let members = ready(&bed, &site, 3).await?;
@@ -262,7 +262,7 @@ async fn a_member_that_was_down_for_days_deletes_what_was_finished_meanwhile(bed
         }
     };
     assert!(gone.contains("404"), "{gone}");
-    // The others go on with a member of today.
+    // Later tests need the member's clock to be correct.
     agent.power_off().await;
     agent.set_clock(0)?;
     agent.power_on();
@@ -352,14 +352,14 @@ async fn a_disk_can_disappear_under_the_running_garage(bed: Arc<Bed>) -> TestRes
     };
     assert_eq!(total(&members[2]).await?, Some(site.pools[0].data_size));
     bed.unmount_under(&site.namespace, &members[2], "/data/data")?;
-    // Garage looks at its disks every 10 s and says nothing of it but other numbers.
+    // Garage checks its disks every 10 s, and only the reported sizes change.
     let deadline = tokio::time::Instant::now() + MINUTE;
     while total(&members[2]).await? == Some(site.pools[0].data_size) {
         assert!(tokio::time::Instant::now() < deadline, "Garage still reports the disk that is gone");
         holdfast_tests::times::sleep(Duration::from_millis(500)).await;
     }
     health_now(&site, &members[0], "healthy", 3).await?;
-    // A new Pod mounts it anew.
+    // A new Pod mounts it again.
     bed.kubectl(&["-n", &site.namespace, "delete", "pod", &members[2].pod]).await?;
     reconnect(&bed, &site).await?;
     let members = ready(&bed, &site, 3).await?;
@@ -367,7 +367,7 @@ async fn a_disk_can_disappear_under_the_running_garage(bed: Arc<Bed>) -> TestRes
     Ok(())
 }
 
-/// What the runbook says of it.
+/// Confirms what the runbook describes.
 async fn a_new_data_disk_under_old_metadata_is_taken_once_garage_forgot_the_old_one(
     bed: Arc<Bed>,
 ) -> TestResult {
@@ -486,7 +486,7 @@ async fn ready(bed: &Bed, site: &Site, wanted: i32) -> Result<Vec<Member>, holdf
         if current { Ok(()) } else { Err(format!("{} of {wanted} are ready", status.number_ready)) }
     });
     pods_ready.await?;
-    // A machine that has just got its power back is ready by what was last heard of it, and then has another address.
+    // Just after power returns, a Pod still has its old ready status and is about to get another address.
     let deadline = tokio::time::Instant::now() + 2 * MINUTE;
     loop {
         let members = site.members(bed).await?;
@@ -525,7 +525,7 @@ async fn wait_for_error(site: &Site, member: &Member, call: &str) -> String {
     "no error".to_owned()
 }
 
-/// Waits until a member's view of the health is so; there is nothing to watch in Garage.
+/// Polls until a member reports this health. Garage has no watch API.
 async fn health(site: &Site, member: &Member, status: &str, up: u64) -> TestResult {
     let deadline = tokio::time::Instant::now() + 2 * MINUTE;
     loop {
@@ -553,7 +553,7 @@ fn node_ready(node: Option<&k8s_openapi::api::core::v1::Node>, wanted: &str) -> 
     if ready.status == wanted { Ok(()) } else { Err(format!("Ready is {}", ready.status)) }
 }
 
-/// A Garage site as a person would write it: what the product makes of a pool, in short.
+/// Hand-written manifests for a Garage site: a short form of what the operator creates for a pool.
 fn manifests(site: &Site) -> String {
     let pool = &site.pools[0];
     let config = r#"metadata_dir = "/data/metadata"

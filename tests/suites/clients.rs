@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 const STEP_TIMEOUT: Duration = Duration::from_secs(600);
 const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
-/// What a client may take to hear of a new endpoint.
+/// How long a client may take to learn of a new endpoint.
 const ENDPOINT_DELAY: Duration = Duration::from_secs(2);
 const OBJECT: &str = "known-40000";
 
@@ -73,7 +73,7 @@ impl Reader {
                     let answer = right(&store, *endpoint).await;
                     answered.fetch_add(1, Ordering::Relaxed);
                     if let Err(why) = answer
-                        // Nobody is sent to one that left meanwhile.
+                        // Clients no longer use an endpoint that was removed meanwhile.
                         && let Ok(after) = endpoints(&bed, &site).await
                         && after.contains(endpoint)
                     {
@@ -86,7 +86,7 @@ impl Reader {
         Ok(Self { stop, read, task })
     }
 
-    /// Every answer was right, and there were some. Where a peer went without a word one may take its RPC timeout.
+    /// Asserts that there were responses and that all were correct. After a peer fails silently, one may take an RPC timeout.
     async fn all_right(self) {
         let deadline = Instant::now() + Duration::from_secs(120);
         while self.read.load(Ordering::Relaxed) < 5 && Instant::now() < deadline {
@@ -189,7 +189,7 @@ async fn serviced(bed: &Arc<Bed>, site: &Site) -> TestResult {
     site.swap_disks(bed, nodes[2])?;
     site.annotate(bed, HOLD, None).await?;
     site.wait_reason(bed, OUT_OF_SERVICE, "DifferentIdentity", STEP_TIMEOUT).await?;
-    // It runs, without a role and without keys, until a person asks for more.
+    // It runs without a role and without keys until the administrator acts.
     sleep(Duration::from_secs(20)).await;
     sent_to(bed, site, &nodes[..2]).await?;
     site.annotate(bed, REPLACE, Some(&format!("{pair}/{old}"))).await?;
@@ -206,7 +206,7 @@ async fn serviced(bed: &Arc<Bed>, site: &Site) -> TestResult {
     Ok(())
 }
 
-/// By the API server's own controller, which says `SyncFailed` of one that it cannot compute.
+/// Kubernetes' disruption controller reports `SyncFailed` for a budget that it cannot compute.
 async fn the_budget_is_computed(bed: &Bed, site: &Site) -> TestResult {
     let budget = bed.kubectl(&["-n", &site.namespace, "get", "pdb", &site.name, "-o", "json"]).await?;
     let budget: Value = serde_json::from_str(&budget)?;
@@ -228,7 +228,7 @@ async fn the_service_keeps_serving_while_the_operator_is_down(bed: Arc<Bed>) -> 
     };
     scale("0").await?;
     let reader = Reader::start(&bed, &site, "without-the-product").await?;
-    // One machine goes without a word, and one Pod is deleted: Kubernetes alone takes both out.
+    // One machine fails silently, and one Pod is deleted. Kubernetes removes both endpoints without the operator.
     bed.kubectl(&["-n", &site.namespace, "delete", "pod", &members[1].pod]).await?;
     sent_to(&bed, &site, &["kn-01", "kn-03"]).await?;
     sleep(Duration::from_secs(20)).await;

@@ -16,11 +16,11 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-/// A whole proof, with the bed's short waits on a loaded machine.
+/// The timeout of a proof, with short waits on a busy machine.
 const PROOF: Duration = Duration::from_secs(900);
-/// A step of a hold or of a refill.
+/// The timeout of one step of a hold or a refill.
 const STEP_TIMEOUT: Duration = Duration::from_secs(400);
-/// Above what Garage keeps in its tables: each object has one block.
+/// Too large for Garage to store inline, so each object has one block.
 const OBJECT: usize = 40_000;
 const OBJECTS: u64 = 40;
 
@@ -45,7 +45,7 @@ fn main() -> ExitCode {
 
 static INSTALLED: OnceCell<()> = OnceCell::const_new();
 
-/// A site on machines of its own, with its objects on all of them, and a proof of that.
+/// A proven site on its own machines, with its objects on all of them.
 async fn ensure_site(
     bed: &Arc<Bed>,
     number: usize,
@@ -76,7 +76,7 @@ fn broken(site: &Site) -> String {
     site.nodes().pop().unwrap()
 }
 
-/// What a person types: the plugin, in the site's namespace.
+/// Runs the plugin in the site's namespace.
 async fn run_plugin(bed: &Bed, site: &Site, words: &str) -> Result<(Option<i32>, String), Error> {
     let mut line: Vec<&str> = words.split(' ').collect();
     line.extend(["-n", &site.namespace]);
@@ -84,8 +84,8 @@ async fn run_plugin(bed: &Bed, site: &Site, words: &str) -> Result<(Option<i32>,
     Ok((output.code, output.out + &output.err))
 }
 
-/// By the runbook's section on a dead disk, until the member is off. Where the proof from before still stands, the others have
-/// everything, and its disk may be wiped at once.
+/// Follows the runbook for a dead disk until the member has stopped. If the earlier proof is still valid, the others have all data,
+/// and the disk may be wiped immediately.
 async fn held(bed: &Bed, site: &Site) -> TestResult {
     let node = broken(site);
     let (code, output) =
@@ -199,7 +199,7 @@ async fn a_member_ends_at_every_start(bed: Arc<Bed>) -> TestResult {
     ends_at_every_start(&bed, 3, &Value::Null).await
 }
 
-/// One is left, and nobody can write before the disk is swapped.
+/// One member remains, so writes fail until the disk is swapped.
 async fn with_factor_2_a_member_ends_at_every_start(bed: Arc<Bed>) -> TestResult {
     ends_at_every_start(&bed, 5, &json!({"replication": {"factor": 2}})).await
 }
@@ -213,7 +213,7 @@ async fn ends_at_every_start(bed: &Arc<Bed>, number: usize, spec: &Value) -> Tes
     bed.agent(&member.node)?.signal(&site.namespace, &member.pod, Signal::SIGKILL)?;
     held(bed, &site).await?;
     if members == 2 {
-        // Nobody is there to compare the other one with, and the runbook keeps the old disk.
+        // The remaining member has no peer to be compared with, so the runbook keeps the old disk.
         site.annotate(bed, VERIFY, Some("the-other")).await?;
         site.wait(bed, "what cannot be proven", STEP_TIMEOUT, |object| {
             let reported = condition(object, REPLICATED);
@@ -240,13 +240,13 @@ async fn the_broken_member_has_the_only_copies_of_some_blocks(bed: Arc<Bed>) -> 
         }
     }
 
-    // The disk is no candidate for a wipe, and the condition says of how many blocks.
+    // The disk must not be wiped, and the condition reports the number of affected blocks.
     site.annotate(&bed, VERIFY, Some("the-others")).await?;
     let errors = site.wait_reason(&bed, REPLICATED, "BlockErrors", PROOF).await?;
     assert!(errors["message"].as_str().is_some_and(|message| message.contains('3')), "{errors}");
     assert_ne!(condition(&site.get(&bed.client).await?.data, OUT_OF_SERVICE)["status"], "True");
 
-    // It comes back with what only it has.
+    // It returns with the blocks that no other member has.
     assert_eq!(bed.disks.blocks(&node, &data)?, kept);
     let (code, message) = run_plugin(&bed, &site, &format!("release {}", site.name)).await?;
     assert_eq!(code, Some(0), "{message}");
@@ -254,7 +254,7 @@ async fn the_broken_member_has_the_only_copies_of_some_blocks(bed: Arc<Bed>) -> 
     everything_is_there(&bed, &site, &load).await
 }
 
-/// As 'A disk is full' has it, where nothing can be deleted.
+/// Follows 'A disk is full' for the case in which nothing can be deleted.
 async fn a_full_disk_is_copied_to_a_larger_one(bed: Arc<Bed>) -> TestResult {
     let (site, mut load) = ensure_site(&bed, 6, assets::GARAGE, &Value::Null).await?;
     let (node, data) = (broken(&site), site.pools[0].data());

@@ -1,6 +1,5 @@
-//! A Writer and a Follower of one Garage layout, each with a control plane of its own. Each repairs its own nodes; what one
-//! knows of the other it reads in Garage. Their GarageClusters have the same name and namespace, as one Git repository for
-//! both makes them.
+//! A Writer and a Follower of one Garage layout, each with its own control plane. Each repairs its own nodes, and learns about the
+//! other only from Garage. Their GarageClusters have the same name and namespace, as they would with a shared Git repository.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::process::ExitCode;
@@ -38,7 +37,7 @@ fn main() -> ExitCode {
     )
 }
 
-/// One site in the cluster that it is in.
+/// A site and its Kubernetes cluster.
 struct Place {
     bed: Arc<Bed>,
     site: Site,
@@ -47,7 +46,7 @@ struct Place {
 /// The second cluster, once the first test has started it.
 static SOUTH: OnceCell<Arc<Bed>> = OnceCell::const_new();
 
-/// North, which is the suite's own bed, and south.
+/// North, which is the suite's own test environment, and south.
 async fn places(bed: &Arc<Bed>) -> Result<[Place; 2], Error> {
     let south = async || bed.another("south", &bed::Options::default()).await.map(Arc::new);
     let south = SOUTH.get_or_try_init(south).await?.clone();
@@ -119,8 +118,8 @@ async fn two_sites_of_one_layout_are_told_apart_and_without_a_role_nothing_runs(
         site.prepare(bed).await?;
         bed.apply(&site.manifest()?).await?;
     }
-    // One layout of both, by hand: without a site role nobody makes one. With the roles as the pools write them the
-    // Writer has nothing to change later.
+    // Create the shared layout manually, because no operator does so without a site role. The roles match those of the pools, so
+    // the Writer has nothing to change later.
     let (mut peers, mut roles, mut everybody) = (Vec::new(), Vec::new(), Vec::new());
     for place in &places {
         let Place { bed, site } = place;
@@ -157,7 +156,7 @@ async fn two_sites_of_one_layout_are_told_apart_and_without_a_role_nothing_runs(
     let load = Load::new(Arc::new(places[0].site.store(&members, "federated").await?));
     load.write(30, 40_000).await?;
 
-    // Nobody knows who may begin.
+    // Neither site knows whether it may start.
     for Place { bed, site } in &places {
         site.annotate(bed, VERIFY, Some("without-a-role")).await?;
         site.wait_reason(bed, REPLICATED, "SiteRoleUnset", STEP_TIMEOUT).await?;

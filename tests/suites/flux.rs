@@ -17,9 +17,9 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 const FLUX: &str = "kustomize-controller";
-/// The name under which the product owns what it keeps.
+/// The field manager with which the operator preserves requests.
 const OURS: &str = "garage-holdfast";
-/// A step of a hold, on a loaded machine.
+/// The timeout of one step of a hold, on a busy machine.
 const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 /// A member whose hold ended runs again after some 9 s.
 const A_WHILE: Duration = Duration::from_secs(20);
@@ -35,7 +35,7 @@ fn main() -> ExitCode {
     )
 }
 
-/// Runs the plugin and returns what it said on both streams.
+/// Runs the plugin and returns both output streams.
 async fn plugin(
     bed: &Bed,
     args: &str,
@@ -107,7 +107,7 @@ async fn ensure_site(bed: &Bed) -> Result<Site, Box<dyn std::error::Error + Send
     Ok(site)
 }
 
-/// Without a proof it only waits, and that it was answered is all that Flux has to wait for.
+/// Without a proof, the hold only waits. It must merely be acknowledged before Flux runs.
 async fn a_hold_survives_flux_whoever_set_it_and_is_released_manually(bed: Arc<Bed>) -> TestResult {
     let site = ensure_site(&bed).await?;
     let before = site.get(&bed.client).await?;
@@ -124,7 +124,7 @@ async fn a_hold_survives_flux_whoever_set_it_and_is_released_manually(bed: Arc<B
         assert_eq!(object.data["spec"], before.data["spec"]);
         assert_eq!(object.metadata.generation, before.metadata.generation);
 
-        // It goes for all its owners, whoever removes it.
+        // Removing the annotation removes it for all field managers.
         if by_plugin {
             site.annotate(&bed, HOLD, None).await?;
         } else {
@@ -136,7 +136,7 @@ async fn a_hold_survives_flux_whoever_set_it_and_is_released_manually(bed: Arc<B
             if reported.is_null() { Ok(()) } else { Err(reported.to_string()) }
         })
         .await?;
-        // And what was read before does not bring it back.
+        // A stale read does not restore it.
         let late = json!({
             "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
             "metadata": {"uid": object.metadata.uid, "resourceVersion": object.metadata.resource_version,
@@ -167,7 +167,7 @@ async fn a_disk_that_plain_kubectl_freed_stays_free_when_flux_comes(bed: Arc<Bed
         "Garage runs on a held disk"
     );
 
-    // The same steps lose it where they take our own share as well: it is that which keeps it.
+    // The hold is lost if Flux also takes over the operator's field manager, which shows that this ownership preserves it.
     reconcile(&bed, &site, &[OURS]).await?;
     assert_eq!(held(&bed, &site).await?, Value::Null);
     site.wait_reason(&bed, "NodeLocalOutOfService", "InService", STEP_TIMEOUT).await?;

@@ -33,7 +33,7 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>
 const WITHIN: Duration = Duration::from_secs(900);
 const PACE: Pace = Pace { object_size: 16 << 10, pause: Duration::from_millis(500), writers: 1 };
 
-/// What the tests hand on to each other. A test that fails does not put it back.
+/// The state that each test passes to the next. A failed test does not put it back.
 static SCENARIO: Mutex<Option<Scenario>> = Mutex::const_new(None);
 
 struct Scenario {
@@ -45,7 +45,7 @@ struct Scenario {
     operated: Vec<Range<usize>>,
 }
 
-/// Makes a test of an `async fn(&mut Story)`.
+/// Makes a test of an `async fn(&mut Scenario)`.
 macro_rules! then {
     ($function:ident) => {
         Test {

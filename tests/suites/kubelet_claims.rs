@@ -32,7 +32,7 @@ const SECOND: &str = "second";
 const FIRST_OBJECTS: usize = 40;
 const DRAIN: &str = "drain --ignore-daemonsets --delete-emptydir-data --timeout=15m";
 
-/// What the tests hand on to each other. A test that fails does not put it back.
+/// The state that each test passes to the next. A failed test does not put it back.
 static SCENARIO: Mutex<Option<Scenario>> = Mutex::const_new(None);
 
 struct Scenario {

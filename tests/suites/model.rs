@@ -1,5 +1,5 @@
-//! The executable model of Garage against real Garage: the same list of events happens to both, and at each rest both
-//! must show the same. What the simulated schedules find is worth as much as this.
+//! Compares the executable Garage model with real Garage. Both get the same events, and must show the same state whenever they
+//! settle. The simulation's results depend on this agreement.
 //!
 //! `cargo test --workspace --features holdfast-tests/simulation --test model`
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
@@ -25,13 +25,13 @@ use tokio::time::Instant;
 const NODES: [&str; 3] = ["kn-1", "kn-2", "kn-3"];
 /// Garage's `rpc_timeout` here and in the model, in seconds.
 const RPC_TIMEOUT: i64 = 5;
-/// What the model is given to come to rest: the slowest of it is a peer's absence that is noticed.
+/// The time that the model gets to settle. Detecting a missing peer takes the longest.
 const REST: i64 = 240;
-/// What real Garage may take longer than the model, on a loaded machine.
+/// How much longer than the model real Garage may take on a busy machine.
 const LATER: Duration = Duration::from_secs(240);
-/// What is at rest stays as it is.
+/// How long a settled state must remain unchanged.
 const STAYS: Duration = Duration::from_secs(15);
-/// Above what Garage keeps in its tables: each object has one block.
+/// Too large for Garage to store inline, so each object has one block.
 const OBJECT: usize = 40_000;
 
 fn main() -> ExitCode {
@@ -39,7 +39,7 @@ fn main() -> ExitCode {
         "model",
         &bed::Options::default(),
         vec![
-            // First: before the nodes' own comparison of tables, every ten minutes, mends what the model leaves.
+            // Runs first, before Garage's table sync every ten minutes repairs what the model leaves unrepaired.
             test!(what_was_written_while_a_machine_was_off_comes_with_the_tables_of_its_peers),
             test!(lost_files_go_unnoticed_until_the_blocks_are_compared),
             test!(a_block_that_is_nowhere_is_an_error_where_it_was_looked_for),
@@ -50,7 +50,7 @@ fn main() -> ExitCode {
     )
 }
 
-/// What happens to both.
+/// An event for both the model and real Garage.
 #[derive(Debug, Clone, Copy)]
 enum Event {
     /// An object is written.
@@ -63,21 +63,21 @@ enum Event {
     Blocks(usize),
     /// A machine loses its power.
     Off(usize),
-    /// It is there again.
+    /// Its power returns.
     On(usize),
     /// Two members no longer reach each other.
     Cut(usize, usize),
-    /// They do again.
+    /// They reach each other again.
     Heal(usize, usize),
     /// A process is stopped (SIGSTOP).
     Freeze(usize),
-    /// It goes on.
+    /// The process resumes.
     Thaw(usize),
     /// A process is killed, and its container starts again.
     Restart(usize),
 }
 
-/// What both show at rest.
+/// The settled state that is compared.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Seen {
     /// For each member that answers: whom it counts as up.
@@ -106,7 +106,7 @@ fn modelled(garage: &Garage) -> Seen {
     }
 }
 
-/// Both, and what of the one is what of the other.
+/// The model and real Garage, with the mapping between them.
 struct Pair {
     bed: Arc<Bed>,
     site: Site,
@@ -118,7 +118,7 @@ struct Pair {
     ids: Vec<String>,
     alive: [bool; 3],
     bucket: String,
-    /// Repairs of earlier lists, which real Garage lists until it is started anew.
+    /// Repairs from earlier tests, which real Garage lists until it restarts.
     earlier: [usize; 3],
 }
 
@@ -310,7 +310,7 @@ impl Pair {
             let errors = errors["success"][&self.ids[x]]
                 .as_array()
                 .ok_or_else(|| Error::other(format!("no errors of {}: {errors}", NODES[x])))?;
-            // Of this list's own objects: the other lists' are not the model's.
+            // Only this test's objects, because the model does not have those of other tests.
             let ours =
                 errors.iter().filter(|error| self.hashes.iter().any(|h| error["blockHash"] == h.as_str()));
             seen.errors.insert(x, ours.count());
@@ -318,8 +318,8 @@ impl Pair {
         Ok(seen)
     }
 
-    /// Lets events happen to both and waits until both rest alike; `expected` says what the model must show there, so
-    /// that a model in which nothing happens passes nothing.
+    /// Applies events to both, and waits until they settle in the same state. `expected` describes the model's state, so that a
+    /// model that does nothing fails.
     async fn play(&mut self, events: &[Event], expected: impl Fn(&Seen) -> bool) -> TestResult {
         for event in events {
             self.happen(*event).await.map_err(|error| format!("{event:?}: {error}"))?;
@@ -371,7 +371,7 @@ async fn what_was_written_while_a_machine_was_off_comes_with_the_tables_of_its_p
     pair.play(&[], |seen| whole(seen, 3)).await?;
     pair.play(&[Event::Off(2)], |seen| seen.up[&0].len() == 2).await?;
     pair.play(&[Event::Write, Event::Write], |seen| seen.blocks[2].len() == 3).await?;
-    // Its own pass after its start gives what it has, and takes nothing.
+    // Its own sync after startup only sends data, and fetches none.
     pair.play(&[Event::On(2)], |seen| seen.up[&0].len() == 3 && seen.blocks[2].len() == 3).await?;
     pair.play(&[Event::Tables(0)], |seen| whole(seen, 5)).await
 }

@@ -24,7 +24,7 @@ const WRITERS: u64 = 8;
 /// R20: so many may be left to Garage's own pace.
 const STRAY: u64 = 20;
 
-/// `resync-worker-count` and `resync-tranquility`, as Garage has them by itself and as a refill sets them.
+/// `resync-worker-count` and `resync-tranquility`: Garage's defaults, and the values during a refill.
 const OWN: [u32; 2] = [1, 2];
 const FAST: [u32; 2] = [8, 0];
 

@@ -107,7 +107,7 @@ impl Scenario {
         self.bed.plugin(&[&[verb, "-n", &self.site.namespace, &self.site.name], arguments].concat()).await
     }
 
-    /// Admission refuses until each GarageNode shows its figures.
+    /// Admission refuses until each GarageNode reports its usage.
     async fn remove(&self, flags: &[&str]) {
         eventually!("the request is accepted", {
             let output =

@@ -22,13 +22,13 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 const ALLOWED: &str = "DisruptionAllowed";
-/// A machine catches up, with the bed's short waits and on a loaded machine.
+/// The timeout for a member to catch up, with short waits on a busy machine.
 const CAUGHT_UP: Duration = Duration::from_secs(600);
-/// A change comes to all three.
+/// The timeout of a rollout to all three members.
 const ROLLED: Duration = Duration::from_secs(1100);
-/// As a machine takes to start anew.
+/// The duration of a reboot.
 const REBOOT: Duration = Duration::from_secs(40);
-/// The operator reads the Secrets of an idle site once a minute. The rest is for a loaded machine.
+/// The operator reads the Secrets of an idle site once a minute. The rest is for a busy machine.
 const NOTICED: Duration = Duration::from_secs(150);
 const OLD_TOKEN: &str = "OldTokenAccepted";
 
@@ -146,7 +146,7 @@ async fn take_image(bed: &Bed, site: &Site, image: &str) -> TestResult {
     Ok(())
 }
 
-/// As a runbook waits for it: at the generation of the spec.
+/// Waits for the rollout of the spec's generation, as a runbook does.
 async fn rolled_out(bed: &Bed, site: &Site) -> Result<(), Error> {
     site.wait(bed, "the rollout", ROLLED, |object| {
         let reported = condition(object, "StorageRolloutReady");
@@ -429,7 +429,7 @@ async fn machines_are_rebooted_by_a_script_that_waits_on_nothing_but_the_conditi
     let members = site.members(&bed).await?;
     load.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
     load.verify().await?;
-    // Nobody asked for a proof, and none was made.
+    // No proof was requested, and none ran.
     let object = site.get(&bed.client).await?.data;
     assert_eq!(object["status"]["redundancy"]["verification"]["phase"], "Idle");
     Ok(())

@@ -16,9 +16,9 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 const MINUTE: Duration = Duration::from_secs(60);
-/// A whole proof with the bed's short waits, on a loaded machine.
+/// The timeout of a proof, with short waits on a busy machine.
 const PROOF: Duration = Duration::from_secs(600);
-/// A step of a hold or of a refill.
+/// The timeout of one step of a hold or a refill.
 const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 
 const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
@@ -34,7 +34,7 @@ fn main() -> ExitCode {
             test!(a_completed_replacement_applied_again_does_nothing),
             test!(blocks_that_vanished_from_one_disk_are_found_by_the_proof_and_only_then_it_is_true),
             test!(a_restarted_member_voids_what_was_proven_and_starts_nothing),
-            // `tests/run.sh` runs the rest beside these, in a bed of its own.
+            // `tests/run.sh` runs the rest beside these, in a test environment of its own.
             test!(a_disk_that_is_kept_comes_back_as_it_was_without_a_layout_version),
             test!(a_hold_waits_while_two_others_cannot_reach_each_other),
             test!(a_label_that_returns_during_a_hold_is_removed_again_and_counted),
@@ -78,7 +78,7 @@ async fn activation(bed: &Bed, node: &str) -> Result<Option<(String, String)>, E
 async fn hold(bed: &Bed, site: &Site, node: &str) -> TestResult {
     site.annotate(bed, HOLD, Some(&format!("{}/{node}", site.pools[0].name))).await?;
     site.wait_reason(bed, OUT_OF_SERVICE, "SafeToService", STEP_TIMEOUT).await?;
-    // What the condition promises, seen with other eyes.
+    // Verify independently what the condition promises.
     let members = site.members(bed).await?;
     assert!(members.iter().all(|member| member.node != node), "a Pod runs on {node}: {members:?}");
     assert_eq!(activation(bed, node).await?, None, "{node} is still active");
@@ -123,7 +123,7 @@ async fn a_hold_without_a_proof_waits_and_touches_nothing(bed: Arc<Bed>) -> Test
     bed.kubectl(&["uncordon", "kn-1"]).await?;
     site.wait_reason(&bed, OUT_OF_SERVICE, "WaitingForProof", 2 * MINUTE).await?;
     bed.kubectl(&["uncordon", "kn-3"]).await?;
-    // Another hold is refused while this one stands.
+    // Another hold is refused while this one is set.
     let output = site.annotate(&bed, HOLD, Some("fast/kn-2")).await.expect_err("a second hold was accepted");
     assert!(output.to_string().contains("kn-3"), "{output}");
     site.annotate(&bed, HOLD, None).await?;
@@ -160,7 +160,7 @@ async fn a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost(bed: A
     }
     let history = site.admin_get(&rest[0], "GetClusterLayoutHistory").await?;
     assert!(!history.to_string().contains("Draining"), "the old version is settled: {history}");
-    // Without its request nothing stays True that the next request could be taken for answered by.
+    // Once the request is removed, no condition stays True that could be mistaken for the result of the next request.
     site.annotate(&bed, REPLACE, None).await?;
     site.wait(&bed, "no answer without a request", MINUTE, |object| {
         let replaced = condition(object, REPLACED);
@@ -172,7 +172,7 @@ async fn a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost(bed: A
     assert_eq!((report.wrong, report.failed_puts, report.failed_gets), (0, 0, 0), "{report:?}");
     assert!(report.written > 0, "{report:?}");
 
-    // Nothing says True before a new proof.
+    // The condition is not True before a new proof.
     let object = site.get(&bed.client).await?.data;
     assert_ne!(condition(&object, "FullyReplicated")["status"], "True");
     site.verify(&bed, "after-the-service", PROOF).await?;
@@ -205,7 +205,7 @@ async fn blocks_that_vanished_from_one_disk_are_found_by_the_proof_and_only_then
     let site = ensure_site(&bed).await?;
     let data = site.pools[0].data();
     let members = site.members(&bed).await?;
-    // Of what was deleted before Garage still has blocks, which nobody needs to get back.
+    // Garage still has blocks of deleted objects, which need not be restored.
     let before = bed.disks.blocks("kn-2", &data)?;
     // No other test writes this size: blocks of the same content would be there already.
     Load::new(Arc::new(site.store(&members, "vanishing").await?)).write(40, 41_000).await?;
@@ -224,7 +224,7 @@ async fn blocks_that_vanished_from_one_disk_are_found_by_the_proof_and_only_then
     for block in &lost {
         Disks::remove_block(block)?;
     }
-    // Everything passive reads healthy: nothing but a proof finds it.
+    // All passive checks report health. Only a proof detects the loss.
     for member in &members {
         assert_eq!(site.admin_get(member, "GetClusterHealth").await?["status"], "healthy");
     }
@@ -389,7 +389,7 @@ async fn a_disk_that_died_without_a_hold_is_refilled_while_the_reconciler_is_kil
     Ok(())
 }
 
-/// Last, when everything has happened that this suite makes happen.
+/// Runs last, so that it covers the output of all other tests.
 async fn no_secret_is_in_anything_that_the_bed_produced(bed: Arc<Bed>) -> TestResult {
     let site = ensure_site(&bed).await?;
     let members = site.members(&bed).await?;

@@ -24,9 +24,9 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 const MINUTE: Duration = Duration::from_secs(60);
-/// A whole proof with the bed's short waits, on a loaded machine.
+/// The timeout of a proof, with short waits on a busy machine.
 const PROOF: Duration = Duration::from_secs(600);
-/// A step of a hold or of a refill.
+/// The timeout of one step of a hold or a refill.
 const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 
 const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
@@ -109,7 +109,8 @@ async fn expect_reason(bed: &Bed, site: &Site, kind: &str, reason: &str, named: 
     Ok(())
 }
 
-/// Waits until nobody can say that the Pod's process has ended, with its Pod there ("is terminating, but") or not ("disappeared").
+/// Waits until the termination of the Pod's process is reported as unconfirmed, whether the Pod exists ("is terminating, but") or
+/// not ("disappeared").
 async fn unconfirmed(bed: &Bed, site: &Site, pod: &str) -> TestResult {
     let ways_out = ["bring the Node back to Ready", OFF];
     site.wait(bed, &format!("an unconfirmed end of a Pod that {pod}"), STEP_TIMEOUT, |object| {
@@ -149,7 +150,7 @@ async fn a_machine_that_lost_its_power_in_a_hold_is_safe_only_when_its_end_is_ce
     let (name, other) = (name_on(&bed, &site, "kn-3").await?, name_on(&bed, &site, "kn-2").await?);
     let rest = others(&bed, &site, "kn-3").await?;
     bed.kubectl(&["cordon", "kn-3"]).await?;
-    // What keeps the Pod's object keeps it longer than its process: nobody confirms an end meanwhile.
+    // The Pod object outlives its process, and nothing confirms the termination meanwhile.
     let namespace = site.namespace.as_str();
     let finalizers = |value: &str| format!("{{\"metadata\":{{\"finalizers\":{value}}}}}");
     let keep = finalizers("[\"example.com/held\"]");
@@ -188,11 +189,11 @@ async fn a_machine_that_lost_its_power_in_a_hold_is_safe_only_when_its_end_is_ce
     let drop = finalizers("null");
     bed.kubectl(&["-n", namespace, "patch", "pod", &held.pod, "--type=merge", "-p", &drop]).await?;
     unconfirmed(&bed, &site, "disappeared").await?;
-    // The administrator looked: the machine is off.
+    // The administrator has checked that the machine is off.
     bed.kubectl(&["taint", "node", "kn-3", &format!("{OFF}=nodeshutdown:NoExecute")]).await?;
     expect_reason(&bed, &site, OUT_OF_SERVICE, "SafeToService", &[&name]).await?;
 
-    // While Garage does not answer nobody knows, and what was said is taken back.
+    // While Garage does not respond, the state is unknown and the earlier report is withdrawn.
     let proxies = rest.iter().map(|member| bed.admin_proxy(member)).collect::<Result<Vec<_>, _>>()?;
     for proxy in &proxies {
         proxy.refuse(true);
@@ -257,7 +258,7 @@ async fn a_replacement_survives_failing_calls_a_second_machine_and_a_deleted_pod
     let first = name_on(&bed, &site, "kn-1").await?;
     site.annotate(&bed, HOLD, Some(&first)).await.expect_err("a hold in the middle of a replacement");
 
-    // A second machine fails. Nothing is skipped, and it is said what to do.
+    // A second machine fails. Nothing is skipped, and the condition says what to do.
     let second = identity(&bed, &site, &name_on(&bed, &site, "kn-2").await?).await?;
     let machine = bed.agent("kn-2")?;
     machine.power_off().await;
@@ -360,8 +361,8 @@ async fn everything_is_there_after_all_of_that(bed: Arc<Bed>) -> TestResult {
         before.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
         assert_eq!(before.verify().await?, 20);
     }
-    // Every member has every block by itself. An object's content follows from its key, and Garage keeps equal blocks
-    // once: the ten written last have those of the first ten.
+    // Every member has its own copy of every block. An object's content follows from its key, and Garage deduplicates blocks, so
+    // the last ten objects share those of the first ten.
     let counts: Vec<usize> = blocks(&bed, &site)?.iter().map(Vec::len).collect();
     assert!(counts.iter().all(|count| *count >= 20), "{counts:?} blocks of 20 contents");
     Ok(())

@@ -1,4 +1,4 @@
-//! A proof while clients write and read all the time: it ends, and not before what was missing is back.
+//! A proof under constant client traffic completes, but not before the missing data is restored.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::process::ExitCode;
@@ -13,7 +13,7 @@ use holdfast_tests::times::sleep;
 use holdfast_tests::{Error, test};
 use serde_json::json;
 
-/// A proof with the bed's short waits, on a loaded machine.
+/// The timeout of a proof, with short waits on a busy machine.
 const PROOF: Duration = Duration::from_secs(600);
 
 fn main() -> ExitCode {
@@ -56,9 +56,9 @@ fn site(number: usize, garage: &str) -> Site {
     site
 }
 
-/// What missing-block.md warns of. A node that was away while an object came takes it for unfinished until it has what the
-/// others know; Garage asks each node for itself who is unfinished, and what is ended then is gone everywhere, although it
-/// was acknowledged.
+/// Shows what missing-block.md warns of. A node that was down during an upload considers it unfinished until it has synced. Garage
+/// finds unfinished uploads from each node's own view, and aborting one deletes the object everywhere, although it was
+/// acknowledged.
 async fn unfinished_uploads_are_ended_only_after_a_proof_has_synced_the_tables(bed: Arc<Bed>) -> TestResult {
     let site = site(0, assets::GARAGE);
     let members = site.members(&bed).await?;
@@ -96,7 +96,8 @@ async fn unfinished_uploads_are_ended_only_after_a_proof_has_synced_the_tables(b
             assert_eq!(end().await?, 0);
             assert_eq!(store.get_at(writes.s3(), &key).await?, content);
         } else {
-            // Apart until the end: a connection outlives a short cut and delivers late, and a read repairs the nodes that it asks.
+            // Keep them partitioned until the end: a connection survives a short cut and delivers late, and a read repairs the
+            // nodes that it queries.
             assert_eq!(store.get_at(writes.s3(), &key).await?, content);
             assert_eq!(end().await?, 1, "Garage asks the others too: the warning can go");
             let gone = store.get_at(writes.s3(), &key).await.unwrap_err().to_string();
@@ -108,7 +109,7 @@ async fn unfinished_uploads_are_ended_only_after_a_proof_has_synced_the_tables(b
     Ok(())
 }
 
-/// The same return without the product's part loses the object: the suite `bed` shows it.
+/// Without the operator's protection, the same return loses the object, as the suite `bed` shows.
 async fn a_member_that_was_without_power_for_days_undoes_nothing_on_the_newest_and_the_oldest_garage(
     bed: Arc<Bed>,
 ) -> TestResult {
@@ -122,7 +123,7 @@ async fn a_member_that_was_without_power_for_days_undoes_nothing_on_the_newest_a
         agent.set_clock(3)?;
         agent.power_on();
         site.wait_up_within(&bed, PROOF).await?;
-        // What is lost is lost within seconds after the member reaches the others.
+        // Any loss would occur within seconds after the member reaches the others.
         sleep(Duration::from_secs(10)).await;
         store.get("finished").await?;
 
@@ -148,7 +149,7 @@ async fn proven_under_load(bed: &Arc<Bed>, site: &Site) -> TestResult {
     load.write(40, 40_000).await?;
     load.run(Pace { object_size: 8 << 10, pause: Duration::from_millis(40), writers: 3 });
 
-    // Files vanish from a disk: nothing passive says so.
+    // Files disappear from a disk, which no passive check detects.
     let blocks = bed.disks.blocks(&members[0].node, &site.pools[0].data())?;
     let lost: Vec<_> = blocks.into_iter().step_by(4).collect();
     assert!(lost.len() >= 10, "{} blocks", lost.len());

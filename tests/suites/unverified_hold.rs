@@ -1,4 +1,4 @@
-//! A disk fails: its member is broken, so no proof that includes it can complete.
+//! Unverified holds after a disk or a machine fails. The member is broken, so no proof that includes it can complete.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use std::process::ExitCode;
@@ -13,11 +13,11 @@ use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::test;
 use serde_json::{Value, json};
 
-/// A whole proof, with the bed's short waits on a loaded machine.
+/// The timeout of a proof, with short waits on a busy machine.
 const PROOF: Duration = Duration::from_secs(600);
-/// A step of a hold or of a refill.
+/// The timeout of one step of a hold or a refill.
 const STEP_TIMEOUT: Duration = Duration::from_secs(300);
-/// Above what Garage keeps in its tables: each object has one block.
+/// Too large for Garage to store inline, so each object has one block.
 const OBJECT: usize = 40_000;
 
 const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
@@ -42,7 +42,7 @@ fn site() -> Site {
     site
 }
 
-/// What a person types: the plugin, in the site's namespace.
+/// Runs the plugin in the site's namespace.
 async fn run_plugin(
     bed: &Bed,
     site: &Site,
@@ -70,7 +70,7 @@ async fn a_damaged_database_is_serviced_without_a_proof_and_every_object_reads_b
     let database = format!("{metadata}/db.lmdb/data.mdb");
     bed.disks.damage("kn-3", &database)?;
     load.run(Pace { writers: 1, object_size: OBJECT, pause: Duration::from_millis(200) });
-    // Garage calls the member healthy, or ends at once and again at each start; both are said with its name.
+    // Garage either reports the member as healthy or crashes at each start. In both cases, the report names the member.
     let is_named = |object: &Value| {
         let reported = condition(object, POOLS);
         let named = reported["message"].as_str().is_some_and(|message| message.contains("fast/kn-3"));
@@ -83,7 +83,7 @@ async fn a_damaged_database_is_serviced_without_a_proof_and_every_object_reads_b
         site.wait(&bed, what, STEP_TIMEOUT, is_named).await?;
     }
 
-    // A planned hold waits, and says what else there is.
+    // A planned hold waits, and names the alternative.
     site.annotate(&bed, HOLD, Some("fast/kn-3")).await?;
     site.wait(&bed, "the way out in the hold's condition", STEP_TIMEOUT, |object| {
         let reported = condition(object, OUT_OF_SERVICE);
@@ -99,12 +99,12 @@ async fn a_damaged_database_is_serviced_without_a_proof_and_every_object_reads_b
     assert_eq!((code, reported.contains("Stopped")), (Some(3), true), "{reported}");
     site.wait_reason(&bed, POOLS, "OutOfService", STEP_TIMEOUT).await?;
 
-    // The others were whole when it broke: once they are proven without it, its disk may be wiped.
+    // The others had all data when it failed. Once they are proven without it, its disk may be wiped.
     site.annotate(&bed, VERIFY, Some("the-others")).await?;
     site.wait_reason(&bed, OUT_OF_SERVICE, "SafeToService", PROOF).await?;
     assert_eq!(condition(&site.get(&bed.client).await?.data, REPLICATED)["reason"], "Partial");
 
-    // Only its database goes; the identity and the blocks stay.
+    // Only its database is removed. The identity and the blocks stay.
     bed.disks.put_aside("kn-3", &format!("{metadata}/db.lmdb"))?;
     let (code, reported) = run_plugin(&bed, &site, &format!("release {}", site.name)).await?;
     assert_eq!(code, Some(0), "{reported}");
@@ -127,7 +127,7 @@ async fn a_machine_without_power_is_held_and_its_disk_is_kept_until_it_was_seen_
     let members = site.members(&bed).await?;
     let load = Load::new(Arc::new(site.store(&members[..1], "dark").await?));
     load.write(20, OBJECT).await?;
-    // Not proven since the last disk was in somebody's hands.
+    // The site has not been proven since the last disk maintenance.
     let machine = bed.agent("kn-2")?;
     machine.power_off().await;
     site.wait_reason(&bed, POOLS, "NodeNotReady", STEP_TIMEOUT).await?;
@@ -138,7 +138,7 @@ async fn a_machine_without_power_is_held_and_its_disk_is_kept_until_it_was_seen_
         run_plugin(&bed, &site, &format!("hold {} kn-2 --unverified --yes", site.name)).await?;
     assert_eq!(code, Some(0), "{output}");
     site.wait_reason(&bed, OUT_OF_SERVICE, "TerminationUnconfirmed", STEP_TIMEOUT).await?;
-    // Its new disks are in, and it starts: Garage stays off it.
+    // The machine boots with new disks, but Garage does not start on it.
     let old = site.identity(&bed, "kn-2").await?;
     site.swap_disks(&bed, "kn-2")?;
     machine.power_on();
@@ -156,7 +156,7 @@ async fn a_machine_without_power_is_held_and_its_disk_is_kept_until_it_was_seen_
     Ok(())
 }
 
-/// By the runbook's section on a machine whose successor has another name, and then the old one comes back after all.
+/// Follows the runbook for a machine whose successor has another name. Then the old machine returns.
 async fn a_machine_is_gone_and_the_next_one_has_another_name(bed: Arc<Bed>) -> TestResult {
     let mut site = site();
     site.ensure_up(&bed).await?;
@@ -202,7 +202,7 @@ async fn a_machine_is_gone_and_the_next_one_has_another_name(bed: Arc<Bed>) -> T
     assert_eq!(code, Some(0), "{reported}");
     site.wait_reason(&bed, OUT_OF_SERVICE, "InService", STEP_TIMEOUT).await?;
 
-    // The old disk gets no role, and what the condition says takes the machine away again.
+    // The old disk gets no role, and following the condition's advice removes the machine again.
     machine.power_on();
     site.wait(
         &bed,

@@ -14,10 +14,10 @@ use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::test;
 use serde_json::json;
 
-/// A whole proof, or a wait for Garage's next try of a block, with the bed's short waits on a loaded machine.
+/// The timeout of a proof or of Garage's next retry of a block, with short waits on a busy machine.
 const LONG: Duration = Duration::from_secs(600);
 const STEP_TIMEOUT: Duration = Duration::from_secs(300);
-/// Above what Garage keeps in its tables: each object has one block.
+/// Too large for Garage to store inline, so each object has one block.
 const OBJECT: usize = 40_000;
 
 const OUT_OF_SERVICE: &str = "NodeLocalOutOfService";
@@ -62,7 +62,7 @@ async fn a_member_is_not_taken_out_of_service_while_another_misses_writes(bed: A
     assert_eq!(runs(&site.members(&bed).await?), runs(&members), "a member went");
     assert_eq!(bed.disks.blocks("kn-3", &data)?.len(), 10);
 
-    // Mended, the hold goes on by itself, and every block is on both disks that stay.
+    // After the fix, the hold continues automatically, and both remaining disks have every block.
     bed.disks.read_only("kn-3", &data, false)?;
     site.wait_reason(&bed, OUT_OF_SERVICE, "SafeToService", LONG).await?;
     for node in ["kn-2", "kn-3"] {

@@ -1,5 +1,5 @@
-//! The documentation: every relative link and anchor leads somewhere, in the sources and in the book that mdBook makes
-//! of them, and every page is in the table of contents.
+//! Checks that every relative link and anchor resolves, in the sources and in the built book, and that every page is in the table
+//! of contents.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 mod argo;
@@ -32,7 +32,7 @@ fn name(page: &Path) -> &str {
     page.strip_prefix(root().join("docs/src")).unwrap().to_str().unwrap()
 }
 
-/// Text without code, in which brackets are no links.
+/// The text without code, where brackets are not links.
 fn prose(text: &str) -> String {
     let mut fenced = false;
     let mut out = String::new();
@@ -113,7 +113,7 @@ fn every_page_is_in_the_table_of_contents_once() {
     }
 }
 
-/// Tables of the pages are tables: every row has as many cells as its head.
+/// Every row of a table has as many cells as its header.
 #[test]
 fn every_row_of_a_table_has_the_cells_of_its_head() {
     for page in pages() {
@@ -130,7 +130,7 @@ fn every_row_of_a_table_has_the_cells_of_its_head() {
     }
 }
 
-/// What an attribute of the tags of a page says, each time: `href`, `id`.
+/// All values of an HTML attribute in a page, such as `href` or `id`.
 fn attributes<'p>(page: &'p str, name: &str) -> Vec<&'p str> {
     let start = format!(" {name}=\"");
     page.split(start.as_str()).skip(1).map(|rest| rest.split('"').next().unwrap()).collect()

@@ -1,8 +1,8 @@
-//! The reference promises no reason that nothing sets. Only the reconciler writes conditions.
+//! Checks that every documented reason is set somewhere. Only the reconciler writes conditions.
 
 use super::rules::{Files, read, regex};
 
-/// What of the reconciler only tests use.
+/// The parts of the reconciler that only tests use.
 const FOR_TESTS: [&str; 5] = ["/tests", "/testing/", "/sim/", "/models/", "/transitions.rs"];
 
 /// The enums of reasons and the reasons of each.
@@ -32,7 +32,7 @@ fn production_code(source: &str) -> String {
     regex(r"const \w+: [^=]*= &?\[[^\]]*\];").replace_all(&code, "").into_owned()
 }
 
-/// Whether it names the reason for more than to compare with it.
+/// Whether the code uses the reason outside of comparisons and patterns.
 fn sets(production_code: &str, of: &str, reason: &str) -> bool {
     let renamed = regex(&format!(r"\b{of} as (\w+)"));
     let names = renamed.captures_iter(production_code).map(|name| name[1].to_owned()).chain([of.to_owned()]);

@@ -1,14 +1,14 @@
-//! The rule book and the sources say the same: each rule code that is cited has its rule, each file, symbol and test that a
-//! rule names exists, and no document is named that is not in the repository.
+//! Checks the rule book against the sources: each cited rule exists, as does each file, symbol and test that a rule names, and each
+//! document that is mentioned.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use regex_lite::Regex;
 
-/// Letters of the rules.
+/// Matches a rule code.
 const CODE: &str = r"(?:^|[^\w:./-])([BVCOPFHRNKGD]\d{1,3}[a-z]?)(?:$|[^\w:/-]|[:/-](?:$|\W))";
-/// What a person may read as a rule or a reference: everything but generated lists of packages and text of others.
+/// The extensions of files that may cite a rule or a document. Generated package lists and third-party text are excluded.
 const READ: [&str; 10] = ["rs", "md", "sh", "yaml", "yml", "toml", "tpl", "go", "json", "txt"];
 
 /// The files of the repository by their path, `/` between its parts.
@@ -27,7 +27,7 @@ pub fn read(folder: &Path, below: &str, files: &mut Files) {
         let entry = entry.unwrap();
         let name = entry.file_name().into_string().unwrap();
         let path = format!("{below}{name}");
-        // Folders of tools beside the sources, and what cargo makes.
+        // Skip Git's and Cargo's directories.
         if entry.file_type().unwrap().is_dir() {
             if !matches!(name.as_str(), ".git" | "target") {
                 read(&entry.path(), &format!("{path}/"), files);
@@ -107,7 +107,7 @@ fn missing(text: &str, files: &Files) -> Vec<String> {
     out
 }
 
-/// What is a comment or prose in a line: where codes are cited.
+/// The comment or prose in a line, where rules are cited.
 fn prose<'l>(path: &str, line: &'l str) -> &'l str {
     let mark = match path.rsplit('.').next() {
         Some("md" | "txt") => return line,
@@ -118,7 +118,7 @@ fn prose<'l>(path: &str, line: &'l str) -> &'l str {
     line.find(mark).map_or("", |at| &line[at..])
 }
 
-/// What does not fit together, a line each.
+/// The inconsistencies, one per line.
 fn problems(files: &Files) -> Vec<String> {
     let mut out = Vec::new();
     let rules = rules(files);
@@ -150,7 +150,7 @@ fn problems(files: &Files) -> Vec<String> {
         }
     }
     let code = regex(CODE);
-    // Parts of documents that were never here.
+    // References to documents outside of the repository.
     let elsewhere = regex(r"\bFACTS\b|\b[Ss]ections? \d");
     let document = regex(r"[\w./-]*\w\.md\b");
     for (path, text) in files {
@@ -168,10 +168,10 @@ fn problems(files: &Files) -> Vec<String> {
             if let Some(cited) = elsewhere.find(prose) {
                 wrong(format!("{:?} is of no document here", cited.as_str()));
             }
-            // In sources also those in texts for people.
+            // In Rust sources, also check string literals.
             let named = if is_rust(path) { line } else { prose };
             for name in document.find_iter(named).map(|name| name.as_str()) {
-                // What follows a scheme is somewhere else.
+                // Skip URLs.
                 if !name.starts_with("//") && !is_there(path, name, files) {
                     wrong(format!("there is no document {name}"));
                 }
@@ -181,7 +181,7 @@ fn problems(files: &Files) -> Vec<String> {
     out
 }
 
-/// Whether a document is where the text that names it would look: beside it, at the top, or among the pages.
+/// Whether a document exists relative to the citing file, the repository root or the manual.
 fn is_there(path: &str, name: &str, files: &Files) -> bool {
     let mut beside: Vec<&str> = path.split('/').collect();
     beside.pop();
@@ -201,7 +201,7 @@ fn is_there(path: &str, name: &str, files: &Files) -> bool {
 fn what_the_sources_cite_has_its_rule_and_what_a_rule_names_exists() {
     let mut files = Files::new();
     read(&super::root(), "", &mut files);
-    // It breaks books on purpose.
+    // This file contains deliberately broken examples.
     files.remove("tests/checks/docs/rules.rs").unwrap();
     let rules = rules(&files);
     assert!(rules.len() > 80, "{} rules", rules.len());

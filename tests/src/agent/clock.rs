@@ -8,7 +8,7 @@ use crate::error::{Error, Result};
 const FOLDERS: [&str; 2] = ["/usr/lib", "/usr/lib64"];
 const LIBRARY: &str = "faketime/libfaketime.so.1";
 
-/// What every program that starts gets into its environment.
+/// The environment variables for each program that starts.
 pub fn environment(days_ahead: u32) -> Result<Vec<(String, String)>> {
     if days_ahead == 0 {
         return Ok(Vec::new());

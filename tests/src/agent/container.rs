@@ -14,19 +14,19 @@ use super::script::{self, Identity, Plan};
 /// Building a root takes milliseconds; a script that hangs must not hang the Pod.
 const START_LIMIT: Duration = Duration::from_secs(60);
 
-/// What stands above a container's main process and passes on how it ended. (`unshare --fork` would do, but
-/// it does not tell a SIGKILL.) The first process that it starts is the first of the new PID namespace.
+/// The parent of a container's main process, which propagates its exit status. (`unshare --fork` does not report a SIGKILL.) Its
+/// first child becomes PID 1 of the new PID namespace.
 const HOLDER: &str = "sh \"$1\"; exit $?";
 
 /// A container that was started.
 pub struct Running {
     child: Child,
-    /// The main process in the bed's PID namespace.
+    /// The main process in the test environment's PID namespace.
     pub pid: Pid,
     ended: bool,
 }
 
-/// Starts a container. The error is a text for a person, with the end of its log.
+/// Starts a container. The error message includes the end of its log.
 pub async fn start(plan: &Plan, folder: &Path, netns: &Path) -> Result<Running, String> {
     let text = |error: std::io::Error| format!("failed to create the container: {error}");
     for folder in [&plan.root, &folder.to_owned()] {
@@ -54,7 +54,7 @@ pub async fn start(plan: &Plan, folder: &Path, netns: &Path) -> Result<Running, 
                 if let Some(number) = line.strip_prefix("pid ") {
                     pid = number.parse().ok().map(Pid::from_raw);
                 } else if line == "started" {
-                    // The holder keeps the pipe open; there is no end to wait for.
+                    // The holder keeps the pipe open, so do not wait for EOF.
                     started = true;
                     break;
                 }
@@ -99,7 +99,7 @@ impl Drop for Running {
     }
 }
 
-/// Sends a signal. A process that ended already is no error.
+/// Sends a signal. A process that ended already is not an error.
 pub fn send(pid: Pid, signal: Signal) {
     if let Err(error) = kill(pid, signal) {
         tracing::debug!(%pid, %signal, %error, "a signal found nobody");

@@ -37,10 +37,10 @@ pub fn references(container: &Container) -> (Vec<String>, Vec<String>) {
     (secrets, config_maps)
 }
 
-/// The environment in the kubelet's order: `base` (image, service variables), `envFrom`, `env`; a later
-/// value of a name replaces an earlier one, and `$(NAME)` sees what stands before it.
+/// Builds the environment in the kubelet's order: `base` (image, service variables), `envFrom`, `env`. A later value replaces an
+/// earlier one, and `$(NAME)` refers to earlier variables.
 ///
-/// Fails with a kubelet's words where a reference leads nowhere, and for sources that no bed has.
+/// Fails with a kubelet's message for an unresolved reference, and for unsupported sources.
 pub fn build(
     container: &Container,
     pod: &Pod,
@@ -125,7 +125,7 @@ pub fn field(pod: &Pod, place: &Place, path: &str) -> Result<String, String> {
     })
 }
 
-/// Replaces `$(NAME)` by the value of a name that stands before; `$$` is one `$`; the rest stays.
+/// Replaces `$(NAME)` with the value of an earlier variable, and `$$` with `$`. Other text is unchanged.
 pub fn expand(text: &str, env: &Ordered) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;

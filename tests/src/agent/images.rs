@@ -6,7 +6,7 @@ use std::path::PathBuf;
 /// What a container made from an image starts with.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Image {
-    /// Files of the image: where they are in the bed, and where in the container's root (absolute).
+    /// Files of the image: where they are in the test environment, and where in the container's root (absolute).
     pub files: Vec<(PathBuf, String)>,
     /// The image's `ENTRYPOINT`; a container's `command` replaces it and `cmd`.
     pub entrypoint: Vec<String>,
@@ -45,7 +45,7 @@ impl Image {
 pub struct ImageTable(BTreeMap<String, Image>);
 
 impl ImageTable {
-    /// Adds an image under a name as it would stand in a Pod (`dxflrs/garage:v2.5.0`).
+    /// Adds an image under the name that a Pod would use (`dxflrs/garage:v2.5.0`).
     #[must_use]
     pub fn with(mut self, name: &str, image: Image) -> Self {
         self.0.insert(normalize(name), image);

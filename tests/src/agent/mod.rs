@@ -5,13 +5,13 @@
 //! own. What a Pod sees and what the API server sees follow the kubelet; the agent refuses unsupported features
 //! with an event and a waiting container (`support.rs`).
 //!
-//! Where a bed differs from a cluster, on purpose:
+//! Where a test environment differs from a cluster, on purpose:
 //! - No image is pulled: [`ImageTable`] says which binary an image is.
 //! - No DNS, no Service addresses, no default route: Pods talk to Pod addresses. `KUBERNETES_SERVICE_HOST`
 //!   is the API server itself.
 //! - No cgroups: resources count for the scheduler and are not enforced. An emptyDir with a `sizeLimit` is
 //!   a disk of that size.
-//! - `runAsUser`, `runAsGroup`, `supplementalGroups` and `fsGroup` are applied where the bed's root can be
+//! - `runAsUser`, `runAsGroup`, `supplementalGroups` and `fsGroup` are applied where the test environment's root can be
 //!   other users (a bed started by root). In a bed of an unprivileged user there is only one user, so
 //!   programs run as the bed's root; [`PodInfo::notes`] says so. Dropped capabilities and
 //!   `allowPrivilegeEscalation: false` are applied in both. seccomp, AppArmor and SELinux are noted only.
@@ -57,10 +57,10 @@ use node::Node;
 use record::PodRecord;
 use worker::Desired;
 
-/// The API server's port in a bed.
+/// The API server's port in a test environment.
 const API_PORT: u16 = 6443;
 
-/// How one Node and its agent are made.
+/// The configuration of a Node and its agent.
 #[derive(Clone)]
 pub struct AgentConfig {
     /// The Kubernetes Node's name.
@@ -69,13 +69,13 @@ pub struct AgentConfig {
     pub labels: BTreeMap<String, String>,
     /// A client of the administrator.
     pub client: Client,
-    /// The bed's network; the agent adds its Node.
+    /// The test environment's network; the agent adds its Node.
     pub network: Arc<Network>,
-    /// What images there are.
+    /// The available images.
     pub images: Arc<ImageTable>,
     /// The Node's own file system: a HostPath `/srv/x` is `host_root/srv/x`.
     pub host_root: PathBuf,
-    /// What the agent keeps of its Pods; one folder for each Node, best on a tmpfs.
+    /// The directory for the state of this Node's Pods, preferably on a tmpfs.
     pub state: PathBuf,
     /// Where the containers' outputs go: `<namespace>_<pod>_<container>.<restart>.log`.
     pub logs: PathBuf,
@@ -86,15 +86,15 @@ pub struct AgentConfig {
     /// Between two heartbeats (Lease and Node status). Each costs an API server what any other request does, and a kubelet renews its
     /// Lease every 10 s too.
     pub heartbeat: Duration,
-    /// Between two attempts at what failed; ten times as long between refreshes of ConfigMap and Secret volumes.
+    /// The retry interval. ConfigMap and Secret volumes are refreshed at ten times this interval.
     pub retry: Duration,
     /// The version that the Node reports.
     pub kubelet_version: String,
 }
 
 impl AgentConfig {
-    /// A configuration with a bed's times. In the bed's folder `root` the agent keeps its state
-    /// (`agent/<node>`) and the logs (`logs/pods`); Pods find the API server at the bed's address.
+    /// A configuration with a test environment's times. In the test environment's folder `root` the agent keeps its state
+    /// (`agent/<node>`) and the logs (`logs/pods`); Pods find the API server at the test environment's address.
     pub fn new(
         node_name: &str,
         client: Client,
@@ -134,7 +134,7 @@ pub struct PodInfo {
     pub ip: Option<Ipv4Addr>,
     /// Its containers, init containers first.
     pub containers: Vec<ContainerInfo>,
-    /// What of the spec is not applied in this bed, one sentence each.
+    /// The parts of the spec that are not applied, one sentence each.
     pub notes: Vec<String>,
 }
 
@@ -143,7 +143,7 @@ pub struct PodInfo {
 pub struct ContainerInfo {
     /// Its name.
     pub name: String,
-    /// Its main process in the bed's PID namespace, while it runs.
+    /// Its main process in the test environment's PID namespace, while it runs.
     pub pid: Option<Pid>,
     /// How often it was started again.
     pub restarts: i32,
@@ -195,8 +195,7 @@ impl Agent {
         self.node.ip
     }
 
-    /// Creates the Node object again. Like a kubelet, the agent does so only when it starts: a Node object
-    /// that was deleted under it stays away until then.
+    /// Recreates the Node object. Like a kubelet, the agent does so only at startup, so a deleted Node stays absent until then.
     pub async fn register(&self) -> Result<()> {
         self.node
             .register()
@@ -235,20 +234,19 @@ impl Agent {
         let pid = self.pid_of(namespace, name).ok_or_else(gone)?;
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).map_err(|_| gone())?;
         let parent = status.lines().find_map(|line| line.strip_prefix("PPid:")?.trim().parse().ok());
-        // Its parent, for whose end the agent waits, does not hear of its child's.
+        // The agent waits for the parent process, which now cannot notice that its child exits.
         nix::sys::signal::kill(Pid::from_raw(parent.ok_or_else(gone)?), Signal::SIGSTOP)
             .map_err(|error| Error::other(format!("{namespace}/{name}: {error}")))
     }
 
-    /// Cuts the power: nobody hears of it. The Pods' cables go down first, so that their peers see no
-    /// connection end, then every process dies at once; the API server hears nothing more.
+    /// Cuts the power. The Pods' links go down first, so that their peers see no connection close. Then every process is killed,
+    /// and the API server receives no further updates.
     pub async fn power_off(&self) {
         self.node.set_power(false);
         self.halt().await;
     }
 
-    /// Turns the power on again: the agent registers, looks at what its Node should run, and starts that,
-    /// with higher restart counts and new addresses.
+    /// Restores the power. The agent registers and starts its Node's Pods, with higher restart counts and new addresses.
     pub fn power_on(&self) {
         if lock(&self.tasks).is_empty() {
             self.node.set_power(true);
@@ -256,14 +254,13 @@ impl Agent {
         }
     }
 
-    /// Sets the Node's clock so many days ahead, for every program that starts from now on. The agent itself and what runs
-    /// keep theirs.
+    /// Advances the Node's clock by some days for programs that start from now on. The agent and running programs are unaffected.
     pub fn set_clock(&self, days_ahead: u32) -> Result<()> {
         self.node.set_clock(clock::environment(days_ahead)?);
         Ok(())
     }
 
-    /// Whether the power is on and the cable plugged.
+    /// Whether the power is on and the link is up.
     pub fn is_online(&self) -> bool {
         self.node.is_online()
     }
@@ -284,7 +281,7 @@ impl Agent {
                 node.online().await;
                 tokio::select! {
                     () = follow(&node, &pods) => {}
-                    // A cut cable: what the API server says is not heard until it is plugged again.
+                    // While the link is down, updates from the API server are not processed.
                     () = node.offline() => {}
                 }
             }

@@ -46,7 +46,7 @@ impl CallError {
     }
 }
 
-/// Another one after each start of a machine.
+/// Changes with each boot.
 fn boot_id() -> String {
     format!("{:032x}", rand::random::<u128>())
 }
@@ -86,12 +86,12 @@ impl Node {
         self.config.client.clone()
     }
 
-    /// Whether the bed's root may become this user or group.
+    /// Whether the test environment's root may become this user or group.
     pub fn can_be(&self, id: i64) -> bool {
         self.ids.has(id)
     }
 
-    /// What gives programs the Node's clock, where that is not the machine's.
+    /// The variables that give programs the Node's clock, if it differs from the host's.
     pub fn clock(&self) -> Vec<(String, String)> {
         self.clock.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -108,11 +108,11 @@ impl Node {
         self.power.send_replace(on);
     }
 
-    /// Waits until the Node has power and its cable is plugged.
+    /// Waits until the Node has power and its link is up.
     pub async fn online(&self) {
         let (mut link, mut power) = (self.link.clone(), self.power.subscribe());
         loop {
-            // An end of either sender is the end of the bed: then nothing is ever online again.
+            // A sender is dropped only at shutdown, after which the Node never comes online.
             let plugged = link.wait_for(|up| *up).await.is_ok();
             let powered = power.wait_for(|on| *on).await.is_ok();
             if !plugged || !powered {
@@ -147,7 +147,7 @@ impl Node {
         }
     }
 
-    /// Creates the Node object. One that is there stays as it is: its labels and annotations are others'.
+    /// Creates the Node object. An existing one is unchanged, because other clients own its labels and annotations.
     pub async fn register(&self) -> Result<(), CallError> {
         let name = &self.config.node_name;
         let mut labels = self.config.labels.clone();
@@ -168,7 +168,7 @@ impl Node {
         self.report().await
     }
 
-    /// Renews the Lease and reports the status, forever. Errors are told and retried.
+    /// Renews the Lease and reports the status, forever. Errors are logged and retried.
     pub(super) async fn heartbeats(&self) {
         let mut ticks = tokio::time::interval(self.config.heartbeat);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -246,8 +246,8 @@ impl Node {
         })
     }
 
-    /// Tells an event about a Pod, on the side: nothing waits for it, and a Node that is cut off tells none.
-    /// Equal ones raise the count of the first, at most once in ten seconds.
+    /// Records an Event for a Pod in the background, unless the Node is offline. A repeat increments the count of the first, at
+    /// most once in ten seconds.
     pub fn event(self: &Arc<Self>, pod: &Arc<Pod>, warning: bool, reason: &str, message: &str) {
         if !self.is_online() {
             return;
@@ -257,8 +257,8 @@ impl Node {
         tokio::spawn(async move { node.write_event(&pod, warning, &reason, &message).await });
     }
 
-    /// A Secret or ConfigMap as a Pod refers to it: from the API server, or as it was seen last where that
-    /// does not answer, so that a Node that is cut off can start its containers again.
+    /// Reads a Secret or ConfigMap for a Pod. Falls back to the last known copy if the API server does not respond, so that an
+    /// offline Node can restart its containers.
     pub async fn referred<K>(&self, namespace: &str, name: &str) -> Result<Option<K>, CallError>
     where
         K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
@@ -377,7 +377,7 @@ fn fnv(bytes: &[u8]) -> u64 {
         .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
-/// The users that the bed's root may become: as a mapped, unprivileged user only itself.
+/// The users that the test environment's root may become: as a mapped, unprivileged user only itself.
 struct Ids(Vec<(i64, i64)>);
 
 impl Ids {

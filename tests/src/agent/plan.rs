@@ -96,8 +96,8 @@ async fn fetch(node: &Node, pod: &Pod, container: &Container) -> Result<Referred
     Ok(referred)
 }
 
-/// What stands in the environment before a container's own: the image's, the host name, and where the API
-/// server is. Other Services are not there (a bed has no Service addresses).
+/// The variables that precede a container's own: the image's, the host name and the API server's address. Other Services are
+/// omitted, because they have no addresses here.
 fn base_env(node: &Node, image: &Image, hostname: &str) -> Vec<(String, String)> {
     let (host, port) = node.config.api_server;
     let mut env = Ordered(image.env.clone());
@@ -126,7 +126,7 @@ fn argv(container: &Container, image: &Image, env: &Ordered) -> Result<Vec<Strin
     if words.is_empty() { Err("no command specified".to_owned()) } else { Ok(words) }
 }
 
-/// Who the program runs as. Where the bed's root cannot be others, that is noted and it stays root.
+/// The user that the program runs as. If root cannot switch users here, this records a note and stays root.
 fn identity(
     node: &Node,
     pod: &Pod,

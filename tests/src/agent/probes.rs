@@ -34,7 +34,7 @@ pub struct Target {
     pub identity: Identity,
 }
 
-/// The numbers of a probe; the API server fills in defaults.
+/// The timing and thresholds of a probe. The API server fills in defaults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Schedule {
     /// Before the first attempt.
@@ -49,7 +49,7 @@ pub struct Schedule {
     pub failures: u32,
 }
 
-/// Reads a probe's numbers.
+/// Reads a probe's timing and thresholds.
 pub fn schedule(probe: &Probe) -> Schedule {
     let seconds = |value: Option<i32>, default: i32| {
         Duration::from_secs(u64::from(value.unwrap_or(default).max(0).unsigned_abs()))
@@ -64,7 +64,7 @@ pub fn schedule(probe: &Probe) -> Schedule {
     }
 }
 
-/// Counts attempts and says when the verdict turns.
+/// Counts consecutive results until a threshold is reached.
 #[derive(Debug)]
 pub struct Counter {
     schedule: Schedule,
@@ -87,7 +87,7 @@ impl Counter {
     }
 }
 
-/// One attempt. The error says what went wrong, in a kubelet's words where it has some.
+/// Runs one attempt. The error uses a kubelet's message where one exists.
 pub async fn attempt(probe: &Probe, container: &Container, target: &Target) -> Result<(), String> {
     let timeout = schedule(probe).timeout;
     if let Some(action) = &probe.exec {
@@ -121,7 +121,7 @@ async fn tcp(
     .await
 }
 
-/// Asks a page; success is 200 to 399. A certificate is not checked, as a kubelet does not.
+/// Requests a page, and accepts the statuses 200 to 399. Like a kubelet, it does not verify certificates.
 pub async fn http(
     action: &HTTPGetAction,
     container: &Container,
@@ -290,7 +290,7 @@ mod tests {
         assert_eq!(status_code(b"SSH-2.0-Open"), None);
     }
 
-    /// Answers one connection, over TLS with a certificate that nobody knows if so wanted.
+    /// Serves one connection, optionally over TLS with an untrusted certificate.
     fn server(tls: bool, answer: &'static str) -> SocketAddr {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();

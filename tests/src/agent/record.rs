@@ -1,4 +1,4 @@
-//! What the agent knows of one Pod: shared by the tasks that run it, report it and answer for it.
+//! The agent's record of one Pod, shared by the tasks that run, report and inspect it.
 
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -16,9 +16,9 @@ use super::{ContainerInfo, PodInfo};
 /// Which container of a Pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Which {
-    /// An init container, by its place.
+    /// An init container, by index.
     Init(usize),
-    /// A container, by its place.
+    /// A container, by index.
     Main(usize),
 }
 
@@ -30,7 +30,7 @@ pub struct PodRecord {
     name: String,
     state: Mutex<PodState>,
     notes: Mutex<Vec<String>>,
-    /// Told at every change of the state.
+    /// Notified at every change of the state.
     pub changed: Notify,
 }
 
@@ -80,7 +80,7 @@ impl PodRecord {
         }
     }
 
-    /// Changes the state and tells whoever reports it.
+    /// Changes the state and notifies the task that reports it.
     pub fn update(&self, change: impl FnOnce(&mut PodState)) {
         change(&mut self.lock());
         self.changed.notify_one();
@@ -128,7 +128,7 @@ impl PodRecord {
         state.init.iter().chain(&state.main).filter_map(|record| record.pid).map(Pid::from_raw).collect()
     }
 
-    /// For the outside.
+    /// A snapshot for callers of the agent.
     pub fn info(&self) -> PodInfo {
         let state = self.lock();
         let containers = state
@@ -162,8 +162,8 @@ impl PodRecord {
     }
 }
 
-/// A container that ran under an earlier agent counts as ended: nobody saw how. It is made again, as every one is in a new
-/// sandbox, init containers too.
+/// A container that ran under an earlier agent counts as terminated with an unknown status. It is recreated, like every container
+/// and init container in a new sandbox.
 fn resumed(mut record: Record, before: Option<&ContainerStatus>) -> Record {
     let Some(before) = before else { return record };
     record.restarts = before.restart_count;

@@ -1,9 +1,9 @@
 //! Generates the script that turns a shell into a container. `container.rs` runs it in the Pod's network namespace and in new
 //! mount, PID, UTS and IPC namespaces. It is saved in the Pod's directory, where you can read it and run it manually.
 //!
-//! It tells the agent on standard output `pid N` (the main process in the bed's PID namespace, read from
-//! the bed's own `/proc`, which is still there at that moment) and `started`, and then closes it: the
-//! program gets the log for both outputs. Ending without `started` means that the container was not made.
+//! It tells the agent on standard output `pid N` (the main process in the test environment's PID namespace, read from the test
+//! environment's own `/proc`, which is still there at that moment) and `started`, and then closes it: the program gets the log for
+//! both outputs. Ending without `started` means that the container was not made.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 /// A bind mount into the container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bind {
-    /// What is mounted, in the bed.
+    /// What is mounted, in the test environment.
     pub source: PathBuf,
     /// Where, an absolute path in the container.
     pub target: String,
@@ -24,26 +24,26 @@ pub struct Bind {
 /// Who the program runs as.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Identity {
-    /// User and group; `None`: the bed's root.
+    /// User and group; `None`: the test environment's root.
     pub ids: Option<(i64, i64)>,
     /// Supplementary groups.
     pub groups: Vec<i64>,
     /// Capabilities taken away, in Kubernetes' spelling; `ALL` is all.
     pub drop: Vec<String>,
-    /// No program can gain rights.
+    /// No program can gain privileges.
     pub no_new_privileges: bool,
 }
 
-/// Everything that a container is.
+/// The complete description of a container.
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// An empty folder of the bed on which the root is built.
+    /// An empty folder of the test environment on which the root is built.
     pub root: PathBuf,
     /// A folder whose content becomes part of `/etc`.
     pub etc: PathBuf,
     /// Where the output goes.
     pub log: PathBuf,
-    /// A file that the program may write its last words to.
+    /// The file for the termination message.
     pub termination_log: Bind,
     /// Files of the image, then volumes.
     pub binds: Vec<Bind>,
@@ -131,8 +131,7 @@ pub fn script(plan: &Plan) -> String {
     text
 }
 
-/// The words that run a program with an environment as somebody: for the container's own program and for
-/// what is executed beside it later.
+/// The command line that runs a program with an environment and an identity. Used for the main process and for exec.
 pub fn command(identity: &Identity, env: &[(String, String)], argv: &[String]) -> Vec<String> {
     let mut words = vec!["env".to_owned(), "-i".to_owned()];
     if !env.iter().any(|(name, _)| name == "PATH") {
@@ -190,7 +189,7 @@ bind_dir() { mkdir -p ".$1"; mount --rbind "$1" ".$1"; mount -o remount,bind,ro 
 for d in /bin /sbin /lib /lib32 /lib64 /libx32; do
   if [ -L "$d" ]; then ln -s "$(readlink "$d")" ".$d"; elif [ -d "$d" ]; then bind_dir "$d"; fi
 done
-# Not /usr as a whole: an image's program may stand below /usr/local.
+# Not /usr as a whole: an image's program may be below /usr/local.
 for d in bin sbin lib lib32 lib64 libx32 libexec share; do
   if [ -d "/usr/$d" ] && ! [ -L "/usr/$d" ]; then bind_dir "/usr/$d"; elif [ -L "/usr/$d" ]; then ln -s "$(readlink "/usr/$d")" "usr/$d"; fi
 done

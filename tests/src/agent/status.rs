@@ -13,12 +13,12 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-/// What a container does.
+/// The state of a container.
 #[derive(Debug, Clone, PartialEq)]
 pub enum State {
     /// Not running, but meant to.
     Waiting {
-        /// Kubernetes' word, like `ContainerCreating` or `CrashLoopBackOff`.
+        /// The Kubernetes reason, such as `ContainerCreating` or `CrashLoopBackOff`.
         reason: String,
         /// Details; empty where a kubelet has none.
         message: String,
@@ -39,7 +39,7 @@ pub struct Record {
     pub name: String,
     /// Its image in the spec.
     pub image: String,
-    /// What it does.
+    /// Its state.
     pub state: State,
     /// How it ended the last time, once it was started again (or waits for that).
     pub last: Option<ContainerStateTerminated>,
@@ -47,11 +47,11 @@ pub struct Record {
     pub restarts: i32,
     /// Identifies the current or last run.
     pub id: Option<String>,
-    /// The readiness probe's word; without one, that it runs.
+    /// The result of the readiness probe. Without a probe, whether it runs.
     pub ready: bool,
-    /// The startup probe's word; without one, that it runs.
+    /// The result of the startup probe. Without a probe, whether it runs.
     pub started: bool,
-    /// The main process, while it runs, in the bed's PID namespace.
+    /// The main process, while it runs, in the test environment's PID namespace.
     pub pid: Option<i32>,
     /// Where its output goes.
     pub log: Option<std::path::PathBuf>,
@@ -95,7 +95,7 @@ pub struct PodState {
 }
 
 impl PodState {
-    /// Nothing starts again: a container that waited for it is reported as it ended last, as a kubelet does.
+    /// Ends all restarts. As with a kubelet, a container that waits for one reports its last termination.
     pub fn finish(&mut self) {
         self.finished = true;
         for container in &mut self.main {
@@ -408,7 +408,7 @@ mod tests {
         assert_eq!((ready.status.as_str(), ready.reason.as_deref()), ("False", Some("ContainersNotReady")));
         assert_eq!(ready.message.as_deref(), Some("containers with unready status: [garage]"));
 
-        // Deleted, it is told as it ended: nothing else says that no process is left.
+        // After deletion, it reports its termination, which is the only evidence that no process remains.
         state.finish();
         let status = pod_status(&pod("Always"), &state, HOST, at(1));
         assert_eq!(status.phase.as_deref(), Some("Failed"));

@@ -65,7 +65,7 @@ const VOLUMES: &[&str] = &[
 const PROJECTIONS: &[&str] = &["configMap", "downwardAPI", "secret", "serviceAccountToken"];
 const MOUNT: &[&str] = &["mountPath", "name", "readOnly"];
 const HANDLERS: &[&str] = &["exec", "httpGet", "tcpSocket", "sleep"];
-/// Handled, or without effect on what a process in a bed can do.
+/// Handled, or without effect on what a process in a test environment can do.
 const SECURITY: &[&str] = &[
     "allowPrivilegeEscalation",
     "capabilities",
@@ -78,7 +78,7 @@ const SECURITY: &[&str] = &[
     "supplementalGroups",
 ];
 
-/// What a Pod asks for that a bed has not: refusals, and notes of what is not applied.
+/// The unsupported features that a Pod requests, as refusals and notes.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Validation {
     /// The Pod must not start; one sentence each.
@@ -87,7 +87,7 @@ pub struct Validation {
     pub notes: Vec<String>,
 }
 
-/// Judges a Pod's spec.
+/// Validates a Pod's spec.
 pub fn validate(spec: &PodSpec) -> Validation {
     let mut validation = Validation::default();
     let Ok(value) = serde_json::to_value(spec) else {
@@ -98,7 +98,7 @@ pub fn validate(spec: &PodSpec) -> Validation {
         match key.as_str() {
             known if POD.contains(&known) => {}
             "dnsPolicy" | "dnsConfig" => note_once(&mut validation, "a bed has no DNS"),
-            // Turned off is what every Pod here has.
+            // Disabling the feature matches the behaviour of every Pod here.
             "hostNetwork" | "hostPID" | "hostIPC" | "shareProcessNamespace" | "setHostnameAsFQDN"
                 if value == &Value::Bool(false) => {}
             "hostUsers" if value == &Value::Bool(true) => {}
@@ -228,7 +228,7 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
-/// Fields that say something: an empty list or object is as good as none.
+/// The fields that are set. An empty list or object counts as unset.
 fn set_fields(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
     value.as_object().into_iter().flatten().filter(|(key, value)| {
         let empty = match value {

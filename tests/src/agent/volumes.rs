@@ -24,25 +24,25 @@ use super::node::Node;
 pub struct VolumeError {
     /// The volume's name.
     pub volume: String,
-    /// Why, in a kubelet's words where it has some.
+    /// The cause, with a kubelet's message where one exists.
     pub message: String,
 }
 
 /// A volume that is ready to be mounted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ready {
-    /// What is mounted, in the bed.
+    /// What is mounted, in the test environment.
     pub path: PathBuf,
     /// Kubernetes mounts this kind read-only always.
     pub read_only: bool,
-    /// A HostPath: looked at again at every start of a container, as a container runtime does.
+    /// Whether it is a HostPath, which is checked at every container start, as in a container runtime.
     pub host_path: bool,
 }
 
 /// Files of a volume by relative path: content and mode.
 type Payload = BTreeMap<String, (Vec<u8>, u32)>;
 
-/// Tokens by volume and path, with the time to ask for the next.
+/// Tokens by volume and path, with their renewal times.
 #[derive(Default)]
 pub struct Tokens(BTreeMap<(String, String), (String, Timestamp)>);
 
@@ -103,10 +103,10 @@ pub async fn refresh(node: &Node, pod: &Pod, place: &Place, folder: &Path, token
     }
 }
 
-/// Takes the volumes away; what HostPaths hold stays.
+/// Removes the volumes. The contents of HostPaths remain.
 pub fn tear_down(folder: &Path) {
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
-        // Only sized emptyDirs are mounts; for all others this says no, in silence.
+        // Only emptyDirs with a size limit are mounts. The error for other volumes is ignored.
         let _ = Command::new("umount").arg("--lazy").arg(entry.path()).output();
     }
     if let Err(error) = std::fs::remove_dir_all(folder) {
@@ -122,7 +122,7 @@ fn fs_group(pod: &Pod) -> Option<i64> {
     pod.spec.as_ref()?.security_context.as_ref()?.fs_group
 }
 
-/// Checks a HostPath as a kubelet does, and returns where it is in the bed.
+/// Checks a HostPath as a kubelet does, and returns where it is in the test environment.
 pub fn host_path(host_root: &Path, source: &HostPathVolumeSource) -> Result<PathBuf, String> {
     let named = &source.path;
     let path = host_root.join(named.trim_start_matches('/'));
@@ -460,7 +460,7 @@ fn mode(path: &Path, mode: u32) -> Result<(), String> {
 
 fn own(path: &Path, group: Option<i64>) {
     if let Some(group) = group.and_then(|group| u32::try_from(group).ok()) {
-        // Only possible where the bed's root may be other users; checked before, and noted there.
+        // Only possible where the test environment's root may be other users; checked before, and noted there.
         let _ = std::os::unix::fs::chown(path, None, Some(group));
     }
 }

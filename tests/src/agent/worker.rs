@@ -26,19 +26,19 @@ use super::status::{PodState, State, pod_status, whole_seconds};
 use super::support;
 use super::volumes::{self, Tokens};
 
-/// Later than anything in a bed.
+/// Longer than any test.
 const NEVER: Duration = Duration::from_secs(100_000);
 
-/// What the API server wants of a Pod.
+/// The desired state of a Pod.
 #[derive(Clone)]
 pub struct Desired {
     /// The object as it was seen last.
     pub pod: Arc<Pod>,
-    /// It is not there any more.
+    /// Whether the object was deleted.
     pub gone: bool,
 }
 
-/// When everything of a Pod must have ended, once it has to.
+/// The deadline for terminating a Pod, if it must stop.
 type Stop = watch::Receiver<Option<Instant>>;
 
 /// Runs a Pod until its object is gone and nothing of it is left.
@@ -126,7 +126,7 @@ async fn publish(node: Arc<Node>, record: Arc<PodRecord>, mut desired: watch::Re
     }
 }
 
-/// Writes the status once, until it is there or the Pod is not.
+/// Writes the status, and retries until that succeeds or the Pod is gone.
 async fn persist(node: &Node, record: &PodRecord, desired: &watch::Receiver<Desired>) {
     let mut pod = Pod::clone(&desired.borrow().pod);
     let name = pod.name_any();
@@ -258,7 +258,7 @@ async fn prepare(
     Some(Sandbox { folder, netns: net.netns, place, volumes })
 }
 
-/// Waits, but not longer than until the Pod has to end; true if it has to.
+/// Sleeps, but returns true early if the Pod must stop.
 async fn stopped(stop: &mut Stop, wait: Duration) -> bool {
     tokio::time::timeout(wait, stop.wait_for(Option::is_some)).await.is_ok()
 }
@@ -274,7 +274,7 @@ struct Runner {
 }
 
 impl Runner {
-    /// Runs the container, again and again as the restart policy says. True if it ended well for good.
+    /// Runs the container under its restart policy. Returns true if it completed successfully.
     async fn run(self, mut stop: Stop) -> bool {
         let mut back_off = BackOff::new(self.node.config.back_off);
         loop {
@@ -324,7 +324,7 @@ impl Runner {
         self.node.event(&self.pod, warning, reason, message);
     }
 
-    /// One start and its end; nothing if the Pod has to end before the container could start.
+    /// Runs the container once. Returns `None` if the Pod must stop before it can start.
     async fn once(&self, stop: &mut Stop) -> Option<ContainerStateTerminated> {
         let (plan, record) = loop {
             if stop.borrow().is_some() {
@@ -454,7 +454,7 @@ impl Runner {
     }
 }
 
-/// Waits until the Pod has to end, or sooner than was known.
+/// Waits until the Pod gets a termination deadline, or an earlier one.
 async fn next_stop(stop: &mut Stop, known: Option<Instant>) -> Instant {
     let sooner =
         stop.wait_for(|until| until.is_some_and(|until| known.is_none_or(|known| until < known))).await;
@@ -466,7 +466,7 @@ async fn next_stop(stop: &mut Stop, known: Option<Instant>) -> Instant {
     }
 }
 
-/// Ends a container gently: the `preStop` hook, then SIGTERM. Who follows it kills it at the deadline.
+/// Terminates a container gracefully: the `preStop` hook, then SIGTERM. Its supervisor kills it at the deadline.
 async fn terminate(
     node: Arc<Node>,
     pod: Arc<Pod>,
@@ -549,7 +549,7 @@ async fn probe(
         let mut attempts = attempts("Readiness", probe);
         loop {
             let ready = attempts.verdict().await;
-            // Only a change is a change of status.
+            // Update the status only if the result has changed.
             if record.get(which).is_some_and(|known| known.ready != ready) {
                 record.container(which, |record| record.ready = ready);
             }

@@ -4,19 +4,19 @@ use std::path::PathBuf;
 
 use crate::error::{Error, Result};
 
-/// The Kubernetes of the bed; `tests/assets.sh` builds it.
+/// The Kubernetes of the test environment; `tests/assets.sh` builds it.
 pub const KUBERNETES: &str = "1.37.2";
 /// The second API server that `make soak` tests; built by `tests/assets.sh oldest`.
 pub const OLDEST_KUBERNETES: &str = "1.34.4";
-/// The Garage that the bed runs if nothing else is said.
+/// The default Garage version.
 pub const GARAGE: &str = "2.5.0";
-/// The Prometheus that runs the chart's queries, and whose promtool judges its alerts.
+/// The Prometheus that runs the chart's queries, and whose promtool tests its alerts.
 pub const PROMETHEUS: &str = "3.13.5";
 /// The cert-manager that `make soak` tests with.
 pub const CERT_MANAGER: &str = "1.21.3";
 /// The mdBook that builds the documentation.
 pub const MDBOOK: &str = "0.5.2";
-/// The oldest Garage that the product supports.
+/// The oldest Garage that the operator supports.
 pub const OLDEST_GARAGE: &str = "2.0.0";
 
 /// `${XDG_CACHE_HOME:-~/.cache}/garage-holdfast`

@@ -1,6 +1,6 @@
 //! A real Kubernetes control plane: etcd, kube-apiserver, kube-controller-manager, kube-scheduler.
 //!
-//! Ports are fixed: each bed has a network namespace of its own, and each control plane in it addresses of its own.
+//! Ports are fixed: each test environment has a network namespace of its own, and each control plane in it addresses of its own.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ pub const API_PORT: u16 = 6443;
 /// The first address of the Service range: what `kubernetes.default.svc` is called. Nothing routes to it;
 /// Pods get the advertised address instead.
 const SERVICE_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 96, 0, 1));
-/// How long a component that ended by itself stays down.
+/// How long a component stays down after it exits unexpectedly.
 const REVIVED_AFTER: Duration = Duration::from_millis(500);
 const READY_WITHIN: Duration = Duration::from_secs(120);
 
@@ -57,14 +57,14 @@ pub struct ControlPlane {
 impl ControlPlane {
     /// Starts everything and waits until `/readyz` answers (about 3 s on 2 idle cores).
     ///
-    /// `root` is the bed's folder, `logs` where the logs go, `address` one of the bed's own on the bridge that Pods
-    /// reach, `version` a Kubernetes version whose assets are there.
+    /// `root` is the test environment's folder, `logs` where the logs go, `address` one of the test environment's own on the bridge
+    /// that Pods reach, `version` a Kubernetes version whose assets are there.
     pub async fn start(root: &Path, logs: &Path, address: Ipv4Addr, version: &str) -> Result<Self> {
         let folder = root.join("control-plane");
         let make = |path: &Path| std::fs::create_dir_all(path).doing(|| format!("making {}", path.display()));
         make(&folder)?;
         make(logs)?;
-        // What nobody else asks listens here.
+        // Internal components listen on this address.
         let local = Ipv4Addr::new(127, 0, 0, address.octets()[3]);
         let address = IpAddr::V4(address);
         let certificates = Certificates::make(&folder.join("certificates"), &[address, SERVICE_IP])?;
@@ -74,7 +74,7 @@ impl ControlPlane {
             std::fs::write(&path, text).doing(|| format!("writing {}", path.display()))?;
             Ok(path)
         };
-        // Fixed tokens: nothing outside of the bed reaches its API server.
+        // Fixed tokens: nothing outside of the test environment reaches its API server.
         let users = ["bed-administrator", "kube-controller-manager", "kube-scheduler"];
         let tokens = users.map(|user| format!("token-of-{user},{user},{user},system:masters\n")).concat();
         let tokens = write("tokens.csv", tokens)?;
@@ -193,12 +193,12 @@ impl ControlPlane {
         })
     }
 
-    /// A new client of the administrator. It asks again for minutes where it is told that something is not available now.
+    /// A new administrator client. It retries for minutes if the server is temporarily unavailable.
     pub async fn client(&self) -> Result<kube::Client> {
         self.client_that_asks(true).await
     }
 
-    /// One that takes the first answer.
+    /// A client that does not retry.
     pub async fn client_without_retries(&self) -> Result<kube::Client> {
         self.client_that_asks(false).await
     }
@@ -301,8 +301,7 @@ fn kubeconfig(server: &str, ca: &Path, user: &str) -> String {
     )
 }
 
-/// Every write with what was written, so that a suite can count and read them; of reads only those of the product,
-/// for the roles that they need.
+/// Logs every write with its body, so that suites can inspect them. Logs only the operator's reads, to check its roles.
 const AUDIT_POLICY: &str = "apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]

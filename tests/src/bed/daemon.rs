@@ -11,7 +11,7 @@ use tokio::process::{Child, Command};
 
 use crate::error::{Doing as _, Error, Result};
 
-/// How long a process may take to end after SIGTERM before the bed calls it hung.
+/// How long a process may take to end after SIGTERM before the test environment calls it hung.
 const TERMINATION: Duration = Duration::from_secs(30);
 
 /// A process that can be started again with the same arguments.
@@ -49,12 +49,12 @@ impl Daemon {
         let errors = log.try_clone().doing(|| format!("opening {}", self.log.display()))?;
         let child = Command::new(&self.program)
             .args(&self.args)
-            // A fifth of what an API server computes is looking for garbage, and a bed is shorter of time than of memory.
+            // Garbage collection takes a fifth of an API server's CPU time, and CPU is scarcer than memory here.
             .env("GOGC", "300")
             .stdin(Stdio::null())
             .stdout(log)
             .stderr(errors)
-            // A Ctrl-C is for the program; what it started ends with the bed.
+            // Ctrl-C must reach only the main program. Its children end with the test environment.
             .process_group(0)
             .spawn()
             .doing(|| format!("starting {}", self.program.display()))?;
@@ -62,8 +62,8 @@ impl Daemon {
         Ok(())
     }
 
-    /// Starts it again if it ended by itself, as whatever runs a control plane does: kube-controller-manager
-    /// ends when the API server goes away while it starts.
+    /// Restarts the process if it exited, as a supervisor would. kube-controller-manager exits if the API server goes down during
+    /// its startup.
     pub fn revive(&mut self) {
         if self.wanted && !self.is_running() {
             tracing::info!(name = self.name, "a process of the bed ended by itself; it is started again");

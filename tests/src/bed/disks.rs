@@ -2,8 +2,8 @@
 //!
 //! With `HOLDFAST_DISKS=FOLDER` each is an unlimited directory there instead, to measure a real disk.
 //!
-//! A Node's file system root is a folder of the bed; its `/srv/x` is `<folder>/srv/x`. All paths here are the
-//! Node's own, absolute ones.
+//! A Node's file system root is a folder of the test environment; its `/srv/x` is `<folder>/srv/x`. All paths here are the Node's
+//! own, absolute ones.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -20,17 +20,17 @@ use tempfile::TempDir;
 
 use crate::error::{Doing as _, Error, Result};
 
-/// The file by which the product knows a mounted disk from an empty mount point.
+/// The file by which the operator distinguishes a mounted disk from an empty mount point.
 pub const MARKER: &str = ".garage-volume-id";
 /// The file that `fill` writes.
 const FILLER: &str = ".filler";
 
-/// The disks of all Nodes of a bed.
+/// The disks of all Nodes of a test environment.
 #[derive(Debug)]
 pub struct Disks {
     roots: PathBuf,
     sizes: Mutex<BTreeMap<PathBuf, u64>>,
-    /// Where they are folders of a real disk; gone with the bed.
+    /// Their directory on a real disk, if one is used. It is deleted with the test environment.
     real: Option<TempDir>,
 }
 
@@ -49,7 +49,7 @@ impl Disks {
         self.roots.join(node)
     }
 
-    /// Where a path of a Node is in the bed.
+    /// Where a path of a Node is in the test environment.
     pub fn path(&self, node: &str, path: &str) -> PathBuf {
         self.host_root(node).join(path.trim_start_matches('/'))
     }
@@ -91,7 +91,7 @@ impl Disks {
         umount2(&at, MntFlags::MNT_DETACH).doing(|| format!("unmounting {}", at.display()))
     }
 
-    /// Takes a disk away with all that is on it, until [`Self::plug`] brings it back. Pods that run keep it.
+    /// Detaches a disk, keeping its contents for [`Self::plug`]. Running Pods keep their mounts.
     pub fn unplug(&self, node: &str, path: &str) -> Result<()> {
         let (at, aside) = (self.path(node, path), self.aside(node, path));
         fs::create_dir_all(&aside).doing(|| format!("making {}", aside.display()))?;
@@ -107,7 +107,7 @@ impl Disks {
         self.roots.join("unplugged").join(node).join(path.trim_start_matches('/'))
     }
 
-    /// Takes a disk away and mounts an empty one of the same size in its place, without the marker.
+    /// Replaces a disk with an empty one of the same size, without the marker.
     pub fn replace(&self, node: &str, path: &str) -> Result<()> {
         let at = self.path(node, path);
         let size = self.sizes.lock().unwrap_or_else(PoisonError::into_inner).get(&at).copied();
@@ -132,12 +132,11 @@ impl Disks {
     /// `pid` a process of the container.
     pub fn unmount_in_pod(pid: Pid, path: &str) -> Result<()> {
         let target = pid.to_string();
-        // The PID namespace too: the container's /proc has no "self" for anybody else.
+        // Also enter the PID namespace, because /proc/self does not resolve for processes outside of it.
         run(Command::new("nsenter").args(["-t", &target, "-m", "-p", "umount", "--lazy", path]))
     }
 
-    /// Takes a volume of a running container away with all that is on it: `path` and `aside` are the container's own.
-    /// With the two exchanged it is mounted again.
+    /// Moves a volume's mount within a running container from `path` to `aside`. Swap the arguments to move it back.
     pub fn move_in_pod(pid: Pid, path: &str, aside: &str) -> Result<()> {
         let target = pid.to_string();
         let inside =
@@ -168,7 +167,7 @@ impl Disks {
             match file.write(chunk) {
                 Ok(0) => break,
                 Ok(written) => left = left.saturating_sub(written as u64),
-                // Full a page early is full.
+                // The disk may fill up one page early.
                 Err(error) if error.kind() == std::io::ErrorKind::StorageFull => break,
                 Err(error) => return Err(error).doing(|| format!("filling {}", at.display())),
             }
@@ -225,7 +224,7 @@ impl Disks {
         fs::remove_file(block).doing(|| format!("removing {}", block.display()))
     }
 
-    /// Turns over the bits of one byte in the middle of a block file.
+    /// Flips the bits of one byte in the middle of a block file.
     pub fn corrupt_block(block: &Path) -> Result<()> {
         let mut file = File::options()
             .read(true)

@@ -8,9 +8,9 @@
 //!     inside  the program again; `enter` returns here
 //! ```
 //!
-//! `init` dies with `outside` (parent death signal), and the kernel then kills everything in the bed's PID
-//! namespace; the tmpfs goes with the last mount namespace. As root no user namespace is needed; an
-//! unprivileged user gets one in which it is root.
+//! `init` dies with `outside` (parent death signal), and the kernel then kills everything in the test environment's PID namespace;
+//! the tmpfs goes with the last mount namespace. As root no user namespace is needed; an unprivileged user gets one in which it is
+//! root.
 
 use std::convert::Infallible;
 use std::fs;
@@ -32,19 +32,19 @@ const STAGE: &str = "HOLDFAST_BED_STAGE";
 const ROOT: &str = "HOLDFAST_BED_ROOT";
 const OUTSIDE: &str = "HOLDFAST_BED_OUTSIDE";
 
-/// Whether [`enter`] would return at once: the program runs inside a bed.
+/// Whether [`enter`] would return at once: the program runs inside a test environment.
 pub fn is_inside() -> bool {
     std::env::var_os(STAGE).is_some()
 }
 
-/// Words that run a command in the bed's namespaces from outside, as the same user: `nsenter` with its arguments.
+/// The `nsenter` command line that enters the test environment from outside, as the same user.
 pub fn nsenter_command() -> Result<Vec<String>> {
     let outside = std::env::var(OUTSIDE).map_err(|_| Error::other("this program is not inside a bed"))?;
-    // That process is in all of them but the one of processes, without which `/proc` is empty for who enters.
+    // That process is in every namespace except the PID namespace, without which `/proc` would be empty.
     let processes = format!("--pid=/proc/{outside}/ns/pid_for_children");
     let mut words = vec!["nsenter".to_owned(), "-t".to_owned(), outside, "--mount".to_owned()];
     words.extend(["--net".to_owned(), processes]);
-    // The first line of the map names the whole range where the bed has no user namespace of its own.
+    // The first line of the map names the whole range where the test environment has no user namespace of its own.
     let map = fs::read_to_string("/proc/self/uid_map").doing(|| "reading the user map")?;
     if map.split_whitespace().nth(2) == Some("1") {
         words.extend(["--user".to_owned(), "--preserve-credentials".to_owned()]);
@@ -52,10 +52,10 @@ pub fn nsenter_command() -> Result<Vec<String>> {
     Ok(words)
 }
 
-/// Runs the rest of the program inside a bed of its own and returns the bed's folder, a tmpfs.
+/// Runs the rest of the program inside a test environment of its own and returns the test environment's folder, a tmpfs.
 ///
-/// Call it first in `main`, before any thread exists. Outside of the bed it does not return: the process
-/// ends with the exit code of the program inside, or with 1 and a message when no bed can be made.
+/// Call it first in `main`, before any thread exists. Outside of the test environment it does not return: the process ends with the
+/// exit code of the program inside, or with 1 and a message when no test environment can be made.
 pub fn enter() -> PathBuf {
     let stage = std::env::var(STAGE).unwrap_or_default();
     let never: Result<Infallible> = match stage.as_str() {
@@ -83,7 +83,7 @@ fn outside() -> Result<Infallible> {
     let without_user_namespace = if uid.is_root() { unshare(bed) } else { Err(Errno::EPERM) };
     match without_user_namespace {
         Ok(()) => {}
-        // Root without the right to (in a container), or any other user.
+        // Root without the capability (in a container), or any other user.
         Err(Errno::EPERM) => {
             unshare(bed | CloneFlags::CLONE_NEWUSER).doing(|| {
                 "making namespaces (allow unprivileged user namespaces, or run as root: \
@@ -94,7 +94,7 @@ fn outside() -> Result<Infallible> {
         }
         Err(errno) => return Err(errno).doing(|| "making namespaces"),
     }
-    // This process shares the bed's namespaces but its PID one: it is the bed's name to the outside.
+    // This process shares every namespace except the PID namespace, so its PID identifies the test environment from outside.
     let status = reexec("init", &root)?
         .env(OUTSIDE, std::process::id().to_string())
         .status()
@@ -123,7 +123,7 @@ fn init() -> Result<Infallible> {
         .doing(|| "making all mounts private")?;
     let strict = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
     mount(Some("proc"), "/proc", Some("proc"), strict, none).doing(|| "mounting the bed's own /proc")?;
-    // Room for the logs, etcd and every sized disk; only what is written takes memory.
+    // Enough space for the logs, etcd and every sized disk. Only written data uses memory.
     mount(Some("bed"), &root, Some("tmpfs"), MsFlags::MS_NOSUID, Some("mode=0755,size=75%"))
         .doing(|| format!("mounting a tmpfs at {}", root.display()))?;
     let temporary = root.join("tmp");

@@ -1,6 +1,7 @@
-//! Nodes with a real kubelet, containerd and kube-proxy, and CoreDNS, on the bed's control plane.
+//! Nodes with a real kubelet, containerd and kube-proxy, and CoreDNS, on the test environment's control plane.
 //!
-//! The scripts in `tests/cluster` do the work that needs a shell. Everything runs in the bed's namespaces and ends with them.
+//! The scripts in `tests/cluster` do the work that needs a shell. Everything runs in the test environment's namespaces and ends
+//! with them.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -78,7 +79,7 @@ pub struct Kubelets {
 
 impl Kubelets {
     /// Boots Nodes with an empty ext4 disk at each mount point, and waits until they are Ready. They have the images of the
-    /// operator, of Garage and of a shell. From then on, the bed reaches Services through the first Node.
+    /// operator, of Garage and of a shell. From then on, the test environment reaches Services through the first Node.
     pub async fn start(
         bed: Arc<Bed>,
         nodes: &[String],
@@ -197,7 +198,7 @@ impl Kubelets {
         );
         fs::write(&corefile, text).doing(|| "writing the configuration of CoreDNS")?;
         let args = vec!["-conf".to_owned(), corefile.display().to_string()];
-        // It runs until the bed ends.
+        // It runs until the test environment ends.
         Daemon::new("coredns", assets::control_plane("coredns", plane.version())?, args, &self.bed.logs)
             .start()
     }

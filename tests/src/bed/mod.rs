@@ -31,20 +31,20 @@ use crate::network::Network;
 use crate::proxy::AdminProxy;
 use crate::site::{self, Member};
 
-/// The product's image in the bed.
+/// The operator's image in the test environment.
 pub const OPERATOR_IMAGE: &str = "garage-holdfast:bed";
 
 /// The variable that shortens the operator's waits.
 pub const SHORT_TIMES: &str = "HOLDFAST_UNSAFE_SHORT_WAITS";
 
-/// What kind of bed is wanted.
+/// The options of a test environment.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// Kubernetes' version; its assets must be there.
     pub kubernetes: String,
-    /// The product's own waiting times instead of short ones.
+    /// Use the production waits instead of short ones.
     pub real_times: bool,
-    /// Garage as its users run it, which takes longer to build: its assets must be there.
+    /// Use a fully optimized Garage, which takes longer to build. Its asset must exist.
     pub optimized_garage: bool,
     /// Whether a test may take an hour.
     pub long_tests: bool,
@@ -59,9 +59,9 @@ impl Default for Options {
     }
 }
 
-/// A running bed.
+/// A running test environment.
 pub struct Bed {
-    /// The bed's folder, a tmpfs that goes with it.
+    /// The test environment's folder, a tmpfs that goes with it.
     pub root: PathBuf,
     /// Where all logs are.
     pub logs: PathBuf,
@@ -78,17 +78,17 @@ pub struct Bed {
 }
 
 impl Bed {
-    /// Starts a bed in the folder that [`enter`] returned.
+    /// Starts a test environment in the folder that [`enter`] returned.
     pub async fn start(root: &Path, options: &Options) -> Result<Self> {
-        // One crypto provider for everything in this process; a second call is no error worth telling.
+        // The process has one crypto provider, so the error from a second call is harmless.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let network = Network::new(&root.join("net"))?;
         let address = network.host_ip();
         Self::with(root, root.join("logs"), Arc::new(network), address, options).await
     }
 
-    /// Starts one more cluster on the same network: its control plane, Nodes and disks are its own, and its Pods
-    /// reach those of this one. The names of its Nodes must be others.
+    /// Starts another cluster on the same network, with its own control plane, Nodes and disks. Its Pods can reach those of this
+    /// one. Its Nodes must have different names.
     pub async fn another(&self, name: &str, options: &Options) -> Result<Self> {
         let root = self.root.join("clusters").join(name);
         let address = self.network.add_host()?;
@@ -149,7 +149,7 @@ impl Bed {
         self.agent(&member.node)?.signal(namespace, &member.pod, signal)
     }
 
-    /// Puts a proxy before a member's Admin API; it is gone when the answer is dropped.
+    /// Puts a proxy in front of a member's Admin API, until the returned value is dropped.
     pub fn admin_proxy(&self, member: &Member) -> Result<AdminProxy> {
         let net = self.network.pod(&member.uid);
         let net = net.ok_or_else(|| Error::other(format!("{} has no network", member.pod)))?;
@@ -167,8 +167,8 @@ impl Bed {
         self.agents.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What is in the bed right now, for a person who must find out why a test failed: GarageClusters with
-    /// their conditions, GarageNodes, Pods, warnings, and the ends of the logs.
+    /// The current state, for diagnosing a failed test: GarageClusters with their conditions, GarageNodes, Pods, warnings, and the
+    /// ends of the logs.
     pub async fn state(&self) -> String {
         let mut text = String::new();
         for kind in ["GarageCluster", "GarageNode"] {
@@ -220,7 +220,7 @@ impl Bed {
 /// `tests.image` of the chart's values.
 const KUBECTL_IMAGE: &str = "docker.io/alpine/kubectl:1.34.2";
 
-/// What can run in the bed: each Garage that is built, and the product as it was built last.
+/// The available images: each built Garage, and the latest build of the operator.
 fn images(options: &Options) -> Result<ImageTable> {
     let mut images = ImageTable::default();
     for version in [assets::GARAGE, assets::OLDEST_GARAGE] {
@@ -239,7 +239,7 @@ fn images(options: &Options) -> Result<ImageTable> {
     if !options.real_times {
         image.env.push((SHORT_TIMES.to_owned(), "true".to_owned()));
     }
-    // What the chart's own test runs in: a shell, which every container of a bed has, and kubectl.
+    // What the chart's own test runs in: a shell, which every container of a test environment has, and kubectl.
     let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
     let kubectl = Image::program(resolved(&kubectl)?, "/usr/local/bin/kubectl");
     Ok(images.with(OPERATOR_IMAGE, image).with(KUBECTL_IMAGE, kubectl))
@@ -326,7 +326,7 @@ pub fn beside_the_program(name: &str) -> PathBuf {
     folder.join(name)
 }
 
-/// The product that is tested. `make bench` has a release build measured: `HOLDFAST_PROGRAM`.
+/// The operator binary under test. `make bench` selects a release build with `HOLDFAST_PROGRAM`.
 pub fn operator_program() -> PathBuf {
     let asked = std::env::var_os("HOLDFAST_PROGRAM").map(PathBuf::from);
     asked.unwrap_or_else(|| tested_program("garage-holdfast"))
@@ -343,7 +343,7 @@ fn other_checkout() -> Option<PathBuf> {
     std::env::var_os("HOLDFAST_CHECKOUT").map(PathBuf::from)
 }
 
-/// Copies all logs of a bed to a folder outside of it.
+/// Copies all logs of a test environment to a folder outside of it.
 pub fn keep_logs(logs: &Path, to: &Path) -> Result<()> {
     let _ = std::fs::remove_dir_all(to);
     for (name, path) in logs_below(logs) {

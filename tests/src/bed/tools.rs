@@ -11,7 +11,7 @@ use crate::bed::{Bed, assets, enter, other_checkout, tested_program};
 use crate::error::{Doing as _, Error, Result};
 use crate::times::waiting;
 
-/// How a command ended and what it said.
+/// The exit code and output of a command.
 #[derive(Debug)]
 pub struct CommandOutput {
     /// Its exit code; absent: a signal ended it.
@@ -38,7 +38,7 @@ impl Bed {
         Ok(self.kubectl_with_warnings(args, input).await?.0)
     }
 
-    /// Runs kubectl and returns what it printed and what it warned of.
+    /// Runs kubectl and returns its output and its warnings.
     pub async fn kubectl_with_warnings(
         &self,
         args: &[&str],
@@ -58,14 +58,14 @@ impl Bed {
         Ok(run(shell, "sh", &["-c", line], None).await?.0)
     }
 
-    /// Runs the product's own binary outside of any Pod, and returns what it printed.
+    /// Runs the operator's binary outside of any Pod, and returns its output.
     pub async fn run_operator(&self, args: &[&str]) -> Result<String> {
         let operator = tested_program("garage-holdfast");
         Ok(run(self.tool(&operator), "garage-holdfast", args, None).await?.0)
     }
 
-    /// Runs the product's own binary outside of any Pod with a kubeconfig (absent: the administrator's) for a
-    /// while, or until it ends. Returns its exit code, if it ended by itself, and all that it printed.
+    /// Runs the operator's binary outside of any Pod for a limited time, with a kubeconfig that defaults to the administrator's.
+    /// Returns its exit code, if it exited in that time, and its output.
     pub async fn run_operator_for(
         &self,
         args: &[&str],
@@ -98,8 +98,8 @@ impl Bed {
         Ok((code, text))
     }
 
-    /// Runs `kubectl holdfast …`: kubectl finds the plugin on the PATH, beside the product. Its standard input is
-    /// empty and nothing is a terminal. Never fails by its exit code, which is what it says.
+    /// Runs `kubectl holdfast …` with the plugin that was built with the operator, empty input and no terminal. A nonzero exit code
+    /// is returned as part of the result.
     pub async fn plugin(&self, args: &[&str]) -> Result<CommandOutput> {
         let output = self.plugin_command()?.args(args).stdin(Stdio::null()).kill_on_drop(true).output();
         let output = waiting(output).await.doing(|| "running kubectl holdfast")?;
@@ -131,7 +131,7 @@ impl Bed {
             .doing(|| "starting script")?;
         if let Some(mut pipe) = child.stdin.take() {
             pipe.write_all(answer.as_bytes()).await.doing(|| "answering the plugin")?;
-            // Open until it ends: for a terminal the end of input would be one key more.
+            // Keep the input open until it exits, because a terminal would treat EOF as a key press.
             let status = waiting(child.wait()).await.doing(|| "running kubectl holdfast on a terminal")?;
             drop(pipe);
             let text = std::fs::read(&seen).doing(|| format!("reading {}", seen.display()))?;
@@ -160,9 +160,9 @@ impl Bed {
         Ok(waiting(run(self.tool(&helm), "helm", args, None)).await?.0)
     }
 
-    /// Installs (or upgrades) the product by its chart as release `garage-holdfast` in the namespace of the
-    /// same name, and waits until its Deployment is available: from then on the API server reaches and trusts its
-    /// webhooks. `set` are further `--set` values.
+    /// Installs (or upgrades) the operator by its chart as release `garage-holdfast` in the namespace of the same name, and waits
+    /// until its Deployment is available: from then on the API server reaches and trusts its webhooks. `set` are further `--set`
+    /// values.
     pub async fn install(&self, set: &[&str]) -> Result<String> {
         self.install_with(&[], set).await
     }
@@ -185,7 +185,7 @@ impl Bed {
         let home = self.root.join("home");
         command
             .env("KUBECONFIG", &self.control_plane.kubeconfig)
-            // Caches and plugins of the person who runs the bed are none of its business.
+            // Ignore the user's own caches and plugins.
             .env("HOME", &home)
             .env_remove("XDG_CACHE_HOME")
             .env_remove("XDG_CONFIG_HOME")
@@ -194,11 +194,11 @@ impl Bed {
     }
 }
 
-/// A shell script that runs kubectl (or with `--shell` a shell) against the bed from outside of it.
+/// A shell script that runs kubectl (or with `--shell` a shell) against the test environment from outside of it.
 pub fn wrapper(bed: &Bed) -> Result<String> {
     let nsenter_command = enter::nsenter_command()?.join(" ");
     let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
-    // kubectl finds the plugin there, and a shell the bed's own program.
+    // kubectl finds the plugin there, and a shell the test environment's own program.
     let plugin = tested_program("kubectl-holdfast");
     let programs = plugin.parent().unwrap_or(Path::new("."));
     Ok(format!(
@@ -214,7 +214,7 @@ pub fn wrapper(bed: &Bed) -> Result<String> {
     ))
 }
 
-/// The product's chart.
+/// The operator's chart.
 pub fn chart() -> PathBuf {
     other_checkout().unwrap_or_else(workspace).join("charts/garage-holdfast")
 }
@@ -240,7 +240,7 @@ pub(super) async fn run(
         .spawn()
         .doing(|| format!("starting {name}"))?;
     if let (Some(mut pipe), Some(input)) = (child.stdin.take(), input) {
-        // A command that ends before it read everything says why by itself.
+        // If the command exits before it has read its input, its own error is reported.
         let _ = pipe.write_all(input.as_bytes()).await;
     }
     let output = child.wait_with_output().await.doing(|| format!("running {name}"))?;

@@ -40,11 +40,10 @@ impl<K> Seen<K> {
     }
 }
 
-/// Watches `api` until `judge` answers `Ok`, at most for `within`.
+/// Watches `api` until `check` returns `Ok`, for at most `within`.
 ///
-/// `judge` sees all objects of the API (a namespaced one, or everything) after each change, and says in
-/// `Err` what is still missing; the last such sentence is in the error when the time is over. The API server
-/// may go away and come back in between.
+/// After each change, `check` receives all objects of the API, and describes in `Err` what is still missing. A timeout includes the
+/// last such message. The watch survives outages of the API server.
 pub async fn until<K, T>(
     api: Api<K>,
     waited_for: &str,

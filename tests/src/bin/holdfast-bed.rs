@@ -121,7 +121,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// What must be there before a bed makes sense: its binaries and the product's.
+/// Checks that the binaries of the test environment and of the operator exist.
 fn ready(arguments: &Arguments) -> Result<()> {
     assets::control_plane("kube-apiserver", assets::KUBERNETES)?;
     if matches!(arguments.command, What::Up { bare: true, .. }) {

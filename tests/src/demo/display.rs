@@ -15,7 +15,7 @@ pub struct Display {
 }
 
 impl Display {
-    /// A display of a story of so many steps.
+    /// A display for a scenario with the given number of steps.
     pub fn new(steps: u32) -> Self {
         let now = Instant::now();
         Self {
@@ -50,7 +50,7 @@ impl Display {
         }
     }
 
-    /// Shows where things are; on a terminal the line is rewritten, in a log only news are printed.
+    /// Shows progress. A terminal rewrites the line, and a log gets only the changes.
     pub fn progress(&mut self, line: &str) {
         if line == self.progress {
             return;
@@ -58,7 +58,7 @@ impl Display {
         line.clone_into(&mut self.progress);
         let seconds = self.step_begun.elapsed().as_secs();
         if self.terminal {
-            // Cut to one row, or a rewritten line leaves rests behind.
+            // Truncate to one row, because a wrapped line cannot be overwritten.
             let line: String = line.chars().take(100).collect();
             print!("\r\x1b[2K    … {seconds:>3} s  {line}");
             let _ = std::io::stdout().flush();
@@ -67,13 +67,13 @@ impl Display {
         }
     }
 
-    /// Says that the step happened.
+    /// Reports that the step is complete.
     pub fn done(&mut self, result: &str) {
         self.end_progress();
         println!("    {} {result} ({:.1} s)", self.green("✔"), self.step_begun.elapsed().as_secs_f32());
     }
 
-    /// The end of the story.
+    /// Reports the end of the scenario.
     pub fn end(&mut self, result: &str) {
         self.end_progress();
         println!("\n{} ({:.0} s in all)", self.bold(result), self.begun.elapsed().as_secs_f32());

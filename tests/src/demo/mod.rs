@@ -16,12 +16,12 @@ use crate::load::{Load, Store};
 use crate::site::{Site, condition};
 use display::Display;
 
-/// How the demo is played.
+/// The options of the demo.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Leave the bed running at the end.
+    /// Leave the test environment running at the end.
     pub keep: bool,
-    /// The product's own waiting times instead of short ones.
+    /// Use the production waits instead of short ones.
     pub real_times: bool,
     /// Garage's version.
     pub garage: String,
@@ -30,7 +30,7 @@ pub struct Options {
 const OBJECTS: u64 = 200;
 const OBJECT_SIZE: usize = 64 << 10;
 
-/// Tells the whole story in the bed's folder `root`. When it fails, the bed's state is part of the error.
+/// Runs the scenario in the folder `root`. An error includes the state of the test environment.
 pub async fn run(root: &Path, options: &Options) -> Result<()> {
     let mut show = Display::new(13);
     if !options.real_times {
@@ -131,7 +131,7 @@ async fn scenario(bed: &Bed, options: &Options, show: &mut Display) -> Result<()
     service::read_back(show, &load).await
 }
 
-/// How long a proof may take: minutes with short waiting times, hours with the product's own.
+/// The timeout of a proof: minutes with short waits, and hours with the production waits.
 fn proof_limit(options: &Options) -> Duration {
     Duration::from_secs(if options.real_times { 4 * 3600 } else { 900 })
 }
@@ -155,7 +155,7 @@ fn sentence(condition: &Value) -> String {
     format!("{}={}/{}: {}", text("type"), text("status"), text("reason"), text("message"))
 }
 
-/// Prints how to reach the bed from outside, and waits for Ctrl-C.
+/// Prints how to reach the test environment from outside, and waits for Ctrl-C.
 pub async fn keep(bed: &Bed) -> Result<()> {
     let script = bed::beside_the_program("bed-kubectl");
     let text = tools::wrapper(bed)?;

@@ -118,7 +118,7 @@ impl Recorder {
     }
 }
 
-/// Judges a site that reports itself as healthy and proven.
+/// Checks a site that reports itself as healthy and proven.
 pub(super) async fn at_the_end(world: &mut World) -> Result<()> {
     check_members(world).await?;
     check_copies(world).await?;

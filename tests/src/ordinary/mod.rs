@@ -1,7 +1,7 @@
 //! A seeded, random test of what administrators, Git tools and Kubernetes ordinarily do to a site.
 //!
-//! A [`Plan`] names a kind of site and a few actions. Each plan is played on a new site under client load. Afterwards the mistakes
-//! are undone and the printed next steps are followed. The test judges only what it sees from outside: S3 requests, Garage's Admin
+//! A [`Plan`] names a kind of site and a few actions. Each plan runs on a new site under client load. Afterwards the mistakes are
+//! undone and the printed next steps are followed. The test evaluates only what it sees from outside: S3 requests, Garage's Admin
 //! API, the disks, and what `kubectl` prints.
 
 mod actions;
@@ -57,7 +57,7 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// Plays plans side by side in one bed, each on Nodes of its own.
+/// Plays plans side by side in one test environment, each on Nodes of its own.
 pub struct Player {
     bed: Arc<Bed>,
     lanes: Vec<Lane>,

@@ -81,7 +81,7 @@ impl Provisioner {
 
     pub(super) async fn serve(self: Arc<Self>) {
         loop {
-            // A conflict or a deleted object ends a pass, and the next one sees the new state.
+            // A conflict or a deleted object ends a reconcile, and the next one sees the new state.
             if let Err(error) = self.reconcile().await {
                 self.recorder.note(&format!("# the provisioner retries: {error}"));
             }

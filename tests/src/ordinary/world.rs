@@ -80,7 +80,7 @@ pub(super) struct World {
     pub(super) tokens: Vec<String>,
     /// Commands that undo what is not in Git.
     pub(super) undo: Vec<String>,
-    /// Held while a step has taken the operator away.
+    /// Held while a step keeps the operator down.
     outage: Option<OwnedRwLockWriteGuard<()>>,
     /// By this time, the manual promises that the operator has noticed every step so far.
     noticed_at: Instant,
@@ -475,7 +475,7 @@ impl World {
         self.outage.is_some()
     }
 
-    /// Installs or starts the operator again, if a step has taken it away.
+    /// Reinstalls or restarts the operator, if a step has removed or stopped it.
     pub(super) async fn restore_operator(&mut self) -> Result<()> {
         if self.is_operator_down() { self.install_operator(&[]).await } else { Ok(()) }
     }

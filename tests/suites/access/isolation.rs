@@ -87,7 +87,7 @@ pub async fn a_value_that_was_shown_as_an_id_is_removed_and_its_key_keeps_workin
         ])
         .await?;
     let bucket = text(&world.get(BUCKET, "leak/leaky").await?, "bucketId").to_owned();
-    // What an earlier release left. The label keeps the operator away until the status is complete.
+    // An object from an earlier release. The label makes the operator ignore it until the status is complete.
     let mut key = object(KEY, "leak/old", with(writer_of("leaky"), &entries("service", "token", "url")));
     key["metadata"]["labels"] = json!({COSI: "true"});
     key["metadata"]["finalizers"] = json!(["garagekey.garage.rajsingh.info/finalizer"]);

@@ -1,4 +1,4 @@
-//! The admission cases, and what must hold before the first of them is asked.
+//! The admission cases and their preconditions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -43,15 +43,15 @@ pub async fn the_installed_webhooks_answer_at_once_without_a_leader(bed: Arc<Bed
 pub async fn every_case_gets_its_verdict_from_the_real_api_server(bed: Arc<Bed>) -> TestResult {
     let cases: Vec<Case> = load()?.into_iter().filter(|case| !case.is_offline_only()).collect();
     assert!(cases.len() >= 60, "{} cases", cases.len());
-    // What cannot be shown in the other version keeps the API server from listing that version at all, and it tries again and
-    // again while requests wait. So these come last, and go.
+    // An object that cannot be converted prevents the API server from listing the other version, and requests wait while it
+    // retries. So these cases run last, and their objects are deleted.
     let (unlisted, listed): (Vec<Case>, Vec<Case>) =
         cases.iter().cloned().partition(|case| case.name.starts_with("v12-oversize-old"));
     assert_eq!(unlisted.len(), 2);
 
     support::without_admission(&bed, prepare_all(&bed, &listed)).await?;
     wait_for_the_caches(&bed, &listed).await?;
-    // A verdict that is put off is an answer too.
+    // A deferred verdict also counts as a response.
     let client = bed.control_plane.client_without_retries().await?;
     let mut differences = Vec::new();
     let mut coverage = Coverage::default();
@@ -67,7 +67,7 @@ pub async fn every_case_gets_its_verdict_from_the_real_api_server(bed: Arc<Bed>)
     Ok(())
 }
 
-/// Asks the API server, case by case, and notes what is not as expected.
+/// Sends each case to the API server, and records unexpected outcomes.
 async fn ask_all(client: &Client, cases: &[Case], differences: &mut Vec<String>, coverage: &mut Coverage) {
     for case in cases {
         let found = match perform(client, case).await {
@@ -95,8 +95,7 @@ async fn prepare_all(bed: &Bed, cases: &[Case]) -> Result<()> {
         .await
 }
 
-/// A hold on a pair whose GarageNode was made after all others: when it is accepted, the replica that answers has
-/// read them all.
+/// Tries a hold on the member whose GarageNode was created last. Once it is accepted, the responding replica has cached them all.
 async fn wait_for_the_caches(bed: &Bed, cases: &[Case]) -> Result<()> {
     let mut canary = cases.iter().find(|case| case.name == "v1-hold-well-formed").unwrap().clone();
     "canary".clone_into(&mut canary.name);
@@ -115,7 +114,7 @@ async fn wait_for_the_caches(bed: &Bed, cases: &[Case]) -> Result<()> {
     }
 }
 
-/// What is not as the case expects, or not as the rules alone say.
+/// How the outcome differs from the case's expectation, or from offline validation.
 fn differs(case: &Case, outcome: &Outcome) -> Vec<String> {
     let mut found = Vec::new();
     // The API server warns about the deprecated version, and another webhook about unsupported fields (V40).
@@ -157,7 +156,7 @@ fn differs(case: &Case, outcome: &Outcome) -> Vec<String> {
     found
 }
 
-/// What was really asked and answered as expected.
+/// The cases that ran and had the expected outcome.
 #[derive(Default)]
 struct Coverage {
     asked: usize,

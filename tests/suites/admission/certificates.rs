@@ -28,7 +28,7 @@ use crate::support::{
 const MINUTE: Duration = Duration::from_secs(60);
 const DEPLOYMENT: &str = "deployment/garage-holdfast";
 const CA_SECRET: &str = "garage-holdfast-ca";
-/// The shortest that the product takes: renewed when 20 s are left.
+/// The shortest lifetime that the operator accepts. A leaf is renewed when 20 s are left.
 const LEAF_SECONDS: &str = "60";
 
 pub async fn an_idle_leader_does_not_read_the_bundles(bed: Arc<Bed>) -> TestResult {
@@ -63,7 +63,7 @@ pub async fn a_stale_bundle_in_one_of_the_two_places_is_repaired(bed: Arc<Bed>) 
     allow_leader_election(&bed).await?;
     let right = bundle(&bed, Place::Crd).await?;
     assert_eq!(bundle(&bed, Place::Configuration).await?, right);
-    // Of an authority that nobody knows.
+    // From an unknown CA.
     let stale = rcgen::generate_simple_self_signed(vec!["stale".to_owned()])?.cert.pem();
     let stale = base64::engine::general_purpose::STANDARD.encode(stale);
     for place in [Place::Crd, Place::Configuration] {
@@ -111,7 +111,7 @@ pub async fn certificates_rotate_under_load_without_a_failed_request(bed: Arc<Be
         data(secret, "next.crt").map(drop).ok_or_else(|| "no next CA".to_owned())
     })
     .await?;
-    // A replica goes and another comes in the middle of it.
+    // A replica is replaced during the rotation.
     let (leaving, _) = replicas(&bed).await?.into_iter().next().unwrap();
     bed.kubectl(&["-n", NAMESPACE, "delete", "pod", &leaving, "--wait=false"]).await?;
     wait::until(secrets, "the first CA retired", 4 * MINUTE, |seen| {
@@ -153,8 +153,8 @@ pub async fn a_killed_replica_is_replaced_and_no_certificate_is_refused(bed: Arc
     sleep(Duration::from_secs(10)).await;
     let report = load.stop().await?;
     println!("replaced after {:?}; {}", replaced - killed, report.summary());
-    // Requests that were under way to a process that is gone cannot be answered, nor those that go to its address
-    // before Kubernetes knows; nobody is ever shown a certificate that he does not trust.
+    // Requests to a terminated process fail, both those in flight and those sent before Kubernetes notices. No client may ever get
+    // an untrusted certificate.
     let (during, other): (Vec<_>, Vec<_>) = report
         .failures
         .iter()
@@ -264,7 +264,7 @@ impl Load {
     }
 }
 
-/// Every `every`, at most `at_once` under way: a machine that cannot do more is not asked for more.
+/// Starts a request at each interval `every`, with at most `at_once` in flight, so that a slow machine is not overloaded.
 async fn paced<F: Future<Output = ()> + Send + 'static>(
     every: Duration,
     at_once: u32,
@@ -314,7 +314,7 @@ async fn by_api_server(bed: Arc<Bed>, tally: Arc<Tally>, stop: CancellationToken
 }
 
 async fn by_clients(bed: Arc<Bed>, tally: Arc<Tally>, stop: CancellationToken) {
-    // As an API server: the bundle and the endpoints come by watches of its own, a moment late.
+    // Like an API server, it watches the bundle and the endpoints, and so sees changes slightly late.
     let known: Arc<Mutex<(Option<WebhookClient>, Vec<std::net::SocketAddr>)>> = Arc::default();
     let refresh = {
         let (bed, known, tally, stop) = (bed.clone(), known.clone(), tally.clone(), stop.clone());

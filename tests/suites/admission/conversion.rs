@@ -30,7 +30,7 @@ fn pool(name: &str) -> Value {
     })
 }
 
-/// Two pools, a gateway tier with what v1beta1 cannot say, and annotations of others.
+/// Two pools, a gateway tier that v1beta1 cannot express, and third-party annotations.
 fn rich(name: &str) -> Value {
     json!({
         "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
@@ -49,7 +49,7 @@ fn rich(name: &str) -> Value {
     })
 }
 
-/// What a client wrote: without what the API server keeps about it.
+/// The fields that a client wrote, without those that the API server maintains.
 fn written(object: &Value) -> Value {
     let mut object = object.clone();
     for field in ["managedFields", "resourceVersion", "generation"] {
@@ -195,8 +195,8 @@ async fn make_many(bed: &Bed) -> Result<()> {
 
 pub async fn a_list_of_500_objects_is_whole_in_both_versions_with_one_damaged(bed: Arc<Bed>) -> TestResult {
     bed.kubectl(&["create", "namespace", "many"]).await?;
-    // What the cases left behind that no v1beta1 list can show: the API server reads every object of the
-    // kind before it answers its first list of a version.
+    // Earlier cases left objects that cannot be converted to v1beta1. The API server reads every object of the kind before it
+    // serves the first list of a version.
     for case in ["adm-v12-oversize-old-grows", "adm-v12-oversize-old-shrinks"] {
         let gone =
             ["-n", case, "delete", "garageclusters.v1beta2.garage.rajsingh.info", "--all", "--wait=false"];
@@ -208,7 +208,7 @@ pub async fn a_list_of_500_objects_is_whole_in_both_versions_with_one_damaged(be
     for version in ["v1beta2", "v1beta1"] {
         let begun = Instant::now();
         let list = get(&bed, &clusters(version, "many")).await?;
-        // With the API server's own reading of every object, so it says little of the webhook: `make bench` times that.
+        // This includes the API server's time to read every object. `make bench` measures only the webhook.
         println!("LIST of {MANY} through {version}: {:?}", begun.elapsed());
         let items = list["items"].as_array().unwrap().clone();
         let names: Vec<&str> = items.iter().filter_map(|item| item["metadata"]["name"].as_str()).collect();
@@ -230,7 +230,7 @@ pub async fn a_list_of_500_objects_is_whole_in_both_versions_with_one_damaged(be
             differences[0]
         );
     }
-    // Whoever leads later looks after each that is left, and a busy API server tells of a replica's end only after it.
+    // A later leader would reconcile each remaining object, and a busy API server reports a replica's termination too late.
     let others = format!("{}?fieldSelector=metadata.name!=c-000", clusters("v1beta2", "many"));
     request(&bed.client, Method::DELETE, &others, "application/json", None).await?;
     Ok(())

@@ -40,7 +40,7 @@ fn main() -> ExitCode {
         "admission",
         &bed::Options::default(),
         vec![
-            // Without a leader up to the certificates: nothing but the webhooks touches the objects.
+            // There is no leader until the certificate tests, so only the webhooks touch the objects.
             test!(the_installed_webhooks_answer_at_once_without_a_leader),
             test!(an_object_stored_as_v1alpha1_survives_an_upgrade_and_no_conversion_fails),
             test!(lint_names_exactly_the_nulls_that_a_server_side_apply_refuses),

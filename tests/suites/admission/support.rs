@@ -21,7 +21,7 @@ pub const CRD: &str = "garageclusters.garage.rajsingh.info";
 /// The name by which the API server calls the webhooks.
 pub const SERVICE: &str = "garage-holdfast.garage-holdfast.svc";
 
-/// Who holds the Lease and never comes.
+/// A Lease holder that does not exist.
 const NOBODY: &str = "nobody-of-the-admission-suite";
 
 /// Makes a Lease that nobody will renew and no replica takes over: the webhooks must do without a leader.
@@ -87,7 +87,7 @@ pub async fn bundle(bed: &Bed, place: Place) -> Result<Vec<u8>> {
         .map_err(|e| Error::other(format!("the bundle of the {}: {e}", place.kind())))
 }
 
-/// Where a bundle stands.
+/// The location of a CA bundle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
     /// The ValidatingWebhookConfiguration.

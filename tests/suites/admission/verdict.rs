@@ -38,8 +38,8 @@ fn site(case: &Case) -> Option<StoredSite> {
     Some(StoredSite { cluster: serde_json::from_value(cluster).ok()?, nodes })
 }
 
-/// The verdict of the rules alone. `seen_as` converts the objects first, as the API server does for a webhook whose
-/// rule names another version; `namespace` is where they are.
+/// The verdict of offline validation. `seen_as` converts the objects first, as the API server does for a webhook whose rule names
+/// another version. `namespace` is their namespace.
 pub fn verdict(case: &Case, seen_as: Option<Version>, namespace: Option<&str>) -> Verdict {
     let view = |mut object: serde_json::Value| {
         if let Some(namespace) = namespace {

@@ -126,7 +126,7 @@ pub async fn inherited_objects_change_nothing_until_their_differences_are_accept
     world.admin_post(&format!("UpdateBucket?id={bucket}"), json!({"quotas": {"maxObjects": 5}})).await?;
     let ready = json!([{"type": "Ready", "status": "True", "reason": "Ready", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
     let leave = async |kind: &str, name: &str, spec: Value, mut status: Value| -> Result<Value> {
-        // The label keeps the operator away until the object is complete.
+        // The label makes the operator ignore the object until it is complete.
         let mut left = object(kind, name, spec);
         left["metadata"]["labels"] = json!({IGNORED: "true"});
         world.apply(&[left]).await?;

@@ -1,4 +1,4 @@
-//! The site that the tests share, and ways to look at it without the operator.
+//! The site that the tests share, and ways to inspect it without the operator.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -234,7 +234,7 @@ impl World {
         Ok(self.site.admin_post(&self.members[0], call, body).await?)
     }
 
-    /// The permissions that Garage has for a pair, such as `rw`.
+    /// A key's permissions on a bucket in Garage, such as `rw`.
     pub async fn permissions(&self, alias: &str, key: &str) -> Result<String> {
         let info = self.admin_get(&format!("GetBucketInfo?globalAlias={alias}")).await?;
         let entry = info["keys"].as_array().unwrap().iter().find(|entry| entry["accessKeyId"] == key);

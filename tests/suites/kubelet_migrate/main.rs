@@ -32,7 +32,7 @@ const SECOND: &str = "second";
 /// The objects that are written before the migration. They are larger than those of the load, and each is one block file.
 const FIRST_OBJECTS: usize = 40;
 
-/// What the tests hand on to each other. A test that fails does not put it back.
+/// The state that each test passes to the next. A failed test does not put it back.
 static SCENARIO: Mutex<Option<Scenario>> = Mutex::const_new(None);
 
 struct Scenario {

@@ -51,7 +51,7 @@ fn main() -> ExitCode {
             test!(a_service_monitor_follows_the_spec_once_its_crd_exists),
             test!(every_permission_is_used_and_nothing_else_is_needed),
             test!(beside_another_operator_a_site_is_proven_and_a_member_is_held_and_returns),
-            // Last: its roles are taken away while it still runs.
+            // Runs last, because the operator's roles are removed while it still runs.
             test!(after_an_uninstall_garage_runs_on_and_a_new_installation_takes_up_the_site),
             test!(who_leaves_for_good_by_the_documentation_leaves_only_the_disks),
         ],
@@ -74,13 +74,13 @@ async fn the_chart_installs_with_its_defaults_and_its_own_test_passes(bed: Arc<B
     bed.install(&[]).await?;
     assert_eq!(bed.replicas().await?.len(), 2);
     let output = bed.helm(&["test", NAMESPACE, "--namespace", NAMESPACE, "--timeout", "3m"]).await?;
-    // Its Pod ends well only when the API server got a verdict from the webhooks.
+    // The test Pod succeeds only if the API server gets a verdict from the webhooks.
     assert_contains(&output, &["garage-holdfast-test", "Succeeded"]);
     assert!(!output.contains("Failed"), "{output}");
     Ok(())
 }
 
-/// Runs the plugin, which must end with a code, and returns what it said.
+/// Runs the plugin, checks its exit code, and returns its output.
 async fn plugin(bed: &Bed, args: &str, code: i32) -> Result<String, Error> {
     let words: Vec<&str> = args.split(' ').collect();
     let output = bed.plugin(&words).await?;
@@ -119,7 +119,7 @@ async fn the_plugin_shows_and_proves_a_site(bed: Arc<Bed>) -> TestResult {
     assert_contains(&plugin(&bed, "status -n objects --kubeconfig /nowhere", 1).await?, &["/nowhere"]);
     assert_contains(&plugin(&bed, "hold site-a", 2).await?, &["<MEMBER>"]);
 
-    // Nobody asked for anything yet.
+    // Nothing was requested yet.
     for goal in ["redundancy", "hold", "replacement"] {
         plugin(&bed, &format!("wait -n objects --for {goal}"), 5).await?;
     }
@@ -165,7 +165,7 @@ async fn lint_validates_against_the_cluster_what_it_cannot_offline(bed: Arc<Bed>
     Ok(())
 }
 
-/// What somebody wrote stays theirs: a GitOps tool would find a conflict over it (kubernetes issue 136919).
+/// Users keep ownership of their annotations, or a GitOps tool would get a conflict (kubernetes issue 136919).
 async fn the_operator_does_not_own_the_users_annotations(bed: &Bed, site: &Site) -> TestResult {
     let managed = site.get(&bed.client).await?.metadata.managed_fields.unwrap_or_default();
     let ours: Vec<_> = managed.iter().filter(|f| f.manager.as_deref() == Some("garage-holdfast")).collect();
@@ -327,7 +327,7 @@ async fn the_dashboard_and_the_documentation_find_what_they_look_for_on_the_site
         let (mut asked, mut empty) = (0, Vec::new());
         for Query { place, expression, finds } in of_dashboard().into_iter().chain(of_documentation()) {
             let found = prometheus.query(&expression).await.map_err(|error| format!("{place}: {error}"))?;
-            // What counts something that never happened here has no series yet.
+            // A counter for an event that has not occurred has no series yet.
             if finds && prometheus.selected(&expression).await?.is_subset(&there) {
                 asked += 1;
                 if found.is_empty() {
@@ -335,7 +335,7 @@ async fn the_dashboard_and_the_documentation_find_what_they_look_for_on_the_site
                 }
             }
         }
-        // Whose metrics they are leads, and has looked at the site.
+        // The replica with these metrics is the leader and has reconciled the site.
         if asked > 10 && empty.is_empty() {
             return Ok(());
         }
@@ -347,7 +347,7 @@ async fn the_dashboard_and_the_documentation_find_what_they_look_for_on_the_site
     }
 }
 
-/// What must be as it was after something was done to the product alone.
+/// The state of the site that a change to the operator must not affect.
 #[derive(Debug, PartialEq, Eq)]
 struct SiteSnapshot {
     launches: (usize, usize),
@@ -403,14 +403,14 @@ async fn an_upgrade_and_a_rollback_start_no_repair_and_void_nothing(bed: Arc<Bed
     Ok(())
 }
 
-/// With `pools.manage=false` the members are another's; here they are those that are there already.
+/// With `pools.manage=false`, another operator manages the members. This test uses the existing ones.
 async fn beside_another_operator_a_site_is_proven_and_a_member_is_held_and_returns(
     bed: Arc<Bed>,
 ) -> TestResult {
     bed.install(&["pools.manage=false"]).await?;
     plugin(&bed, "verify -n objects site-a", 0).await?;
     assert_contains(&plugin(&bed, "wait -n objects site-a --timeout 15m", 0).await?, &["Verified"]);
-    // The request of the disk that was swapped before is spent, and goes by itself.
+    // The request from the earlier disk swap is spent, and is removed automatically.
     let spent = "garage.rajsingh.info/node-local-replace-identity";
     assert!(annotations(&bed, &site()).await?.get(spent).is_some());
     assert_contains(&plugin(&bed, "hold -n objects site-a kn-3", 0).await?, &[spent, "removed"]);
@@ -509,9 +509,9 @@ async fn who_leaves_for_good_by_the_documentation_leaves_only_the_disks(bed: Arc
     Ok(())
 }
 
-/// Granted, and no request of the story above: each with the reason why it is needed all the same.
+/// Permissions that the scenario above does not use, each with the reason why it is granted.
 const NOT_SEEN: &[(&str, &str, &str)] = &[
-    // The API server asks for it where the plugin OwnerReferencesPermissionEnforcement is on, which is no request.
+    // The API server checks it if OwnerReferencesPermissionEnforcement is enabled, without a separate request.
     ("garage.rajsingh.info", "garageclusters/finalizers", "update"),
     ("garage.rajsingh.info", "garagenodes/finalizers", "update"),
     // The hold of a member on claims, and the expansion of a claim; the suite `claims` has both.
@@ -522,7 +522,7 @@ const NOT_SEEN: &[(&str, &str, &str)] = &[
     ("", "secrets", "update"),
     // A Pod that was made from an older template, or came while a held member's label was back, and never ran.
     ("", "pods", "delete"),
-    // Why a DaemonSet makes no Pod, asked where one is missing.
+    // Read to explain why a DaemonSet's Pod is missing.
     ("events.k8s.io", "events", "list"),
     // What is left of a machine whose successor has another name; the suite `unverified_hold` has one.
     ("garage.rajsingh.info", "garagenodes", "delete"),
@@ -564,7 +564,7 @@ async fn every_permission_is_used_and_nothing_else_is_needed(bed: Arc<Bed>) -> T
         let change = change.to_string();
         bed.kubectl(&["-n", &site.namespace, "patch", kind, name, "--type=merge", "-p", &change]).await
     };
-    // What the pools write when a spec changes or somebody else changes what is theirs.
+    // The writes that follow a change of the spec, or an external change of a managed object.
     let services = bed.kubectl(&["-n", &site.namespace, "get", "services", "-o", "name"]).await?;
     for service in services.lines().filter_map(|line| line.strip_prefix("service/")) {
         patch("service", service, json!({"spec": {"selector": {"bed/astray": "yes"}}})).await?;

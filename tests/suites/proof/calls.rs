@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use crate::sites::{Fixture, PROOF, STEP_TIMEOUT, verification};
 
 const LAUNCH: &str = "LaunchRepairOperation";
-/// Every call that each pass of a proof reads from.
+/// The calls that each reconcile of a proof reads from.
 const READS: [&str; 6] = [
     "GetClusterHealth",
     "GetClusterStatus",
@@ -42,7 +42,7 @@ pub async fn a_proof_scans_each_node_once_and_shows_its_phases(bed: Arc<Bed>) ->
     let phases = trail.phases();
     assert_eq!(phases.first().map(String::as_str), Some("SyncingMetadata"), "{phases:?}");
     assert!(phases.ends_with(&["ScanningBlocks", "Settling", "Verified"].map(str::to_owned)), "{phases:?}");
-    // A pass that could not see everybody, on a starved machine, costs another tables turn, and never a scan.
+    // On a starved machine, a reconcile that misses a node causes another tables turn, but never another scan.
     let launched = fixture.launches_since(before)?;
     assert!(launched.blocks == 3 && (3..=9).contains(&launched.tables), "{launched:?}");
     for (id, proxy) in &proxies {
@@ -64,8 +64,8 @@ pub async fn a_proof_scans_each_node_once_and_shows_its_phases(bed: Arc<Bed>) ->
     Ok(())
 }
 
-/// What the simulation tries with every call, a selection of it on real Garage: each call that a proof reads from
-/// fails once before and once after Garage processed it, and so do launches of both kinds.
+/// A sample of the simulation's faults on real Garage. Each call that a proof reads from fails once before and once after Garage
+/// processes it, and so do launches of both kinds.
 pub async fn every_kind_of_admin_call_of_a_proof_may_fail_before_or_after_it_was_processed(
     bed: Arc<Bed>,
 ) -> TestResult {
@@ -87,7 +87,7 @@ pub async fn every_kind_of_admin_call_of_a_proof_may_fail_before_or_after_it_was
         }
         Ok::<(), Error>(())
     };
-    // Asked for when all else is proven: before it has come nothing is true.
+    // This is requested after everything else is proven. The condition is not True before the response arrives.
     let lists = async {
         for fault in [Fault::Status(503), Fault::CutAfterProcessed] {
             once_anywhere(&proxies, "ListBlockErrors", &fault, PROOF).await?;
@@ -121,8 +121,8 @@ pub async fn every_kind_of_admin_call_of_a_proof_may_fail_before_or_after_it_was
     fixture.proven("failing-calls").await?;
     assert!(proxies.iter().all(|(_, proxy)| proxy.armed("") == 0), "a fault met no call");
     let launched = fixture.launches_since(before)?;
-    // A launch that was lost is asked for again, and one whose answer was lost may be: Garage gains at most one each.
-    // A call that failed may also have cost a look at everybody, and with it another tables turn.
+    // A lost launch is repeated, and one whose response was lost may be, so each adds at most one repair. A failed call may also
+    // leave an observation incomplete, which causes another tables turn.
     assert!((3..=9).contains(&launched.tables), "two tables launches failed: {launched:?}");
     assert!((3..=6).contains(&launched.blocks), "three blocks launches failed: {launched:?}");
     let mut asked = Vec::new();
@@ -152,13 +152,13 @@ pub async fn a_proof_whose_leader_is_killed_in_every_stage_ends_true(bed: Arc<Be
     fixture.proven("killed-leaders").await?;
     let launched = fixture.launches_since(before)?;
     assert!(launched.tables >= 3 && launched.blocks >= 3, "{launched:?}");
-    // The same for a pass that sees nobody; scans are counted exactly.
+    // The same applies to a reconcile that reaches no node. Scans are counted exactly.
     assert!(launched.tables <= 9 + stages.len() && launched.blocks <= 3 + stages.len(), "{launched:?}");
     fixture.give_back();
     Ok(())
 }
 
-/// A proxy before each member, by identity and in the order of turns.
+/// A proxy in front of each member, by identity and in the order of turns.
 async fn proxies(fixture: &Fixture) -> Result<Vec<(String, AdminProxy)>, Error> {
     let mut proxies = Vec::new();
     for (id, node) in fixture.ids().await? {

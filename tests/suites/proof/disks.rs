@@ -47,7 +47,7 @@ pub async fn full_data_and_metadata_disks_are_named_and_fixed_before_it_is_true(
     drop(trail);
     bed.disks.free(other, &pool.metadata())?;
     if std::env::var("HOLDFAST_GARAGE").is_ok_and(|garage| garage.starts_with("2.0.")) {
-        // What it calls present may be an empty file, until a scrub has read everything.
+        // Until a scrub completes, a block that Garage reports as present may be an empty file.
         fixture.reason_with("PreconditionsNotMet", &[&full_id[..16], "failed block writes", "scrub"]).await?;
         // No later test could prove this site, so it is not given back.
         return Ok(());
@@ -124,8 +124,8 @@ pub async fn a_block_that_is_nowhere_gives_block_errors_until_it_is_back(bed: Ar
     Ok(())
 }
 
-/// A refill after a loss of metadata alone: the blocks on its data disk are kept, as no blocks repair runs before
-/// the items that refer to them are back.
+/// A refill after the loss of only the metadata. The blocks are kept, because no blocks repair runs before their references are
+/// restored.
 pub async fn a_member_that_lost_its_metadata_is_replaced_and_keeps_its_blocks(bed: Arc<Bed>) -> TestResult {
     let fixture = Fixture::take(&bed).await?;
     fixture.prove("before-the-metadata-is-lost").await?;

@@ -33,7 +33,7 @@ use nodes::{
 };
 use real_times::a_proof_with_production_waits_succeeds_on_the_oldest_and_the_newest_garage;
 
-/// Set, only the proof with the product's own waiting times runs, which takes half an hour (`make soak`).
+/// If this is set, only the proof with production waits runs. It takes half an hour (`make soak`).
 const REAL_TIMES: &str = "HOLDFAST_REAL_TIMES";
 
 fn main() -> ExitCode {

@@ -24,7 +24,7 @@ pub async fn a_node_down_in_its_turn_is_deferred_its_peers_are_checked_again_and
     let down = fixture.stage("Tables").await?;
     let member = fixture.member(&down).await?;
     let machine = bed.agent(&member.node)?;
-    // Its peers see a process that ends, and then nothing any more.
+    // Its peers see the process exit, and then get no response.
     bed.signal(&fixture.site.namespace, &member, Signal::SIGKILL)?;
     machine.power_off().await;
 
@@ -35,7 +35,7 @@ pub async fn a_node_down_in_its_turn_is_deferred_its_peers_are_checked_again_and
             let ours =
                 deferred.as_array().and_then(|all| all.iter().find(|one| one["nodeId"] == down.as_str()));
             match ours {
-                // Whichever a pass sees first.
+                // Whichever a reconcile observes first.
                 Some(one) if one["retryAfter"].is_string() && one["reason"] != "RepairFailed" => Ok(()),
                 _ => Err(deferred.to_string()),
             }
@@ -63,7 +63,7 @@ pub async fn a_node_down_in_its_turn_is_deferred_its_peers_are_checked_again_and
     Ok(())
 }
 
-/// The third node reaches both and says that all is well.
+/// The third node reaches both and reports a healthy cluster.
 pub async fn two_nodes_that_do_not_reach_each_other_are_never_true(bed: Arc<Bed>) -> TestResult {
     let fixture = Fixture::take(&bed).await?;
     let members = fixture.site.members(&bed).await?;
@@ -81,7 +81,7 @@ pub async fn two_nodes_that_do_not_reach_each_other_are_never_true(bed: Arc<Bed>
     fixture.write_through(&members[2..]);
     fixture.write(10).await?;
     fixture.reason_with("Partial", &["does not see node"]).await?;
-    // Some passes, and the retry of what is deferred.
+    // Long enough for several reconciles and a retry of the deferred nodes.
     sleep(Duration::from_secs(40)).await;
     let reported = fixture.reason("Partial").await?;
     for cut in &members[..2] {
@@ -107,7 +107,7 @@ pub async fn a_garage_restarted_in_every_stage_is_scanned_again_within_bounds(be
     let trail = fixture.trail();
     for stage in ["Tables", "Blocks", "Pause", "Settling"] {
         let node = fixture.stage(stage).await?;
-        // Nobody's turn is left in Settling.
+        // No turns remain in Settling.
         let node = if node.is_empty() { ids.keys().next().cloned().unwrap_or_default() } else { node };
         trail.never_true()?;
         let member = fixture.member(&node).await?;
@@ -126,8 +126,8 @@ pub async fn a_garage_restarted_in_every_stage_is_scanned_again_within_bounds(be
             .await?;
     }
     fixture.proven("restarts").await?;
-    // Three of each without a restart. One that is asked first knows for some seconds not how much room the others
-    // have, so that a restart may cost every node its turns, and the tables turns once more for who was missed.
+    // Three of each without a restart. For some seconds, a restarted node does not know the others' free space. If it is queried
+    // first, every node may repeat its turns, and the tables turns once more for a node that was missed.
     let launched = fixture.launches_since(before)?;
     assert!(launched.tables >= 3 && launched.tables <= 3 + 6 * RESTARTS, "{launched:?}");
     assert!(launched.blocks >= 3 && launched.blocks <= 3 + 3 * RESTARTS, "{launched:?}");

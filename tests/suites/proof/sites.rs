@@ -1,5 +1,5 @@
-//! The sites of this suite: each test takes one for itself and gives it back whole; a test that fails keeps
-//! its broken one, and the next test gets a new one.
+//! The sites of this suite. Each test borrows one and returns it intact. A failed test does not return its site, and the next test
+//! gets a new one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -22,12 +22,12 @@ use tokio::sync::{OnceCell, RwLock};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-/// Sites that are in use at once. What a proof does most of the time is to wait.
+/// How many sites are in use at once. A proof mostly waits.
 pub const AT_ONCE: usize = 2;
 pub const MINUTE: Duration = Duration::from_secs(60);
-/// Something that a few passes show.
+/// The timeout for a change that takes a few reconciles.
 pub const STEP_TIMEOUT: Duration = Duration::from_secs(480);
-/// A proof with the bed's short waits, on a loaded machine, with something to mend on the way.
+/// The timeout of a proof that has something to repair, with short waits on a busy machine.
 pub const PROOF: Duration = Duration::from_secs(700);
 pub const REPLICATED: &str = "FullyReplicated";
 
@@ -37,10 +37,10 @@ const OBJECT: usize = 40_000;
 static FREE: Mutex<Vec<(Site, Load)>> = Mutex::new(Vec::new());
 static MADE: AtomicU32 = AtomicU32::new(0);
 static INSTALLED: OnceCell<()> = OnceCell::const_new();
-/// Who kills the product is alone.
+/// A test that kills the operator holds this lock exclusively.
 static OPERATOR: RwLock<()> = RwLock::const_new(());
 
-/// A site with some objects, for one test alone.
+/// A site with some objects, reserved for one test.
 pub struct Fixture {
     pub bed: Arc<Bed>,
     pub site: Site,
@@ -49,7 +49,7 @@ pub struct Fixture {
 }
 
 impl Fixture {
-    /// A whole site.
+    /// Borrows an intact site.
     pub async fn take(bed: &Arc<Bed>) -> Result<Self, Error> {
         Self::taken(bed, Box::new(OPERATOR.read().await)).await
     }
@@ -69,12 +69,12 @@ impl Fixture {
         Ok(Self { bed: bed.clone(), site, load, _operator: operator })
     }
 
-    /// For the next test.
+    /// Returns the site for the next test.
     pub fn give_back(self) {
         FREE.lock().unwrap_or_else(PoisonError::into_inner).push((self.site, self.load));
     }
 
-    /// Requests a proof, and waits until the request is taken up: what is seen from then on is its doing.
+    /// Requests a proof and waits until it is acknowledged, so that later observations belong to it.
     pub async fn request(&self, token: &str) -> Result<(), Error> {
         self.site.annotate(&self.bed, VERIFY, Some(token)).await?;
         self.site
@@ -85,7 +85,7 @@ impl Fixture {
             .await
     }
 
-    /// Waits until the proof that a token asked for ended in True, and looks with other eyes whether it is.
+    /// Waits until the proof for a token reports True, and verifies that independently.
     pub async fn proven(&self, token: &str) -> Result<(), Error> {
         self.site.wait(&self.bed, "FullyReplicated=True", PROOF, |object| answered(object, token)).await?;
         self.whole().await?;
@@ -167,7 +167,7 @@ impl Fixture {
         Ok(blocks.iter().map(|path| name_of(path)).collect())
     }
 
-    /// How many of them hold anything: before 2.3.0 Garage takes a write for done that left an empty file.
+    /// How many block files are not empty. Before 2.3.0, Garage treats a write that left an empty file as successful.
     pub fn filled_blocks(&self, node: &str) -> Result<usize, Error> {
         let blocks = self.bed.disks.blocks(node, &self.site.pools[0].data())?;
         let is_filled = |path: &&PathBuf| std::fs::metadata(path).is_ok_and(|file| file.len() > 0);
@@ -242,14 +242,14 @@ struct Seen {
     condition: Value,
 }
 
-/// What was seen of a proof, change by change.
+/// The observed history of a proof.
 pub struct Trail {
     seen: Arc<Mutex<Vec<Seen>>>,
     task: JoinHandle<()>,
 }
 
 impl Trail {
-    /// Nothing of it was True.
+    /// Asserts that the condition was never True.
     pub fn never_true(&self) -> Result<(), Error> {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         match seen.iter().find(|seen| seen.condition["status"] == "True") {
@@ -278,7 +278,7 @@ pub fn verification(object: &Value) -> &Value {
     &object["status"]["redundancy"]["verification"]
 }
 
-/// The product, on machines of its own: what happens to a storage machine must not happen to it as well.
+/// Installs the operator on its own Nodes, so that faults of storage Nodes do not affect it.
 pub async fn install(bed: &Arc<Bed>) -> Result<(), Error> {
     INSTALLED
         .get_or_try_init(|| async {
@@ -315,7 +315,7 @@ pub fn next(garage: &str) -> Site {
 
 /// Brings a site up and writes some objects.
 pub async fn made(bed: &Arc<Bed>, site: Site) -> Result<(Site, Load), Error> {
-    // A member may see the others later than the product does, and for a moment a new one refuses requests.
+    // A member may see the others later than the operator does, and for a moment a new one refuses requests.
     if site.bring_up(bed).await.is_err() {
         site.wait_up_within(bed, MINUTE).await?;
     }
@@ -347,7 +347,7 @@ async fn items_of(site: &Site, member: &Member) -> Result<Vec<u64>, Error> {
     loop {
         let answer = site.admin_get(member, "GetNodeStatistics?node=self").await?;
         let own = answer["success"].as_object().and_then(|nodes| nodes.values().next());
-        // Garage 2.0 has them in the text alone: name, items, Merkle items, Merkle queue, insert queue, …
+        // Garage 2.0 reports them only as text: name, items, Merkle items, Merkle queue, insert queue, …
         let text = own.and_then(|own| own["freeform"].as_str()).unwrap_or_default();
         let rows = text.lines().filter_map(|line| {
             let mut words = line.split_whitespace();

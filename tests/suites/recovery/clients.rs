@@ -8,27 +8,27 @@ use holdfast_tests::load::Store;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval};
 
-/// What they write is the same again and again: one block, which a new disk gets at once.
+/// The clients always write the same content: one block, which a new disk gets immediately.
 pub const BLOCKS: usize = 1;
 const OBJECT: usize = 20_000;
-/// So many that none is written anew while it is read.
+/// Enough keys that none is overwritten while it is read.
 const KEYS: usize = 256;
 
-/// They end with it.
+/// Dropping it stops the clients.
 pub struct Clients {
     took: Arc<Mutex<Vec<Duration>>>,
     _asking: JoinSet<()>,
 }
 
-/// How they fared.
+/// The clients' latencies.
 pub struct Latency {
     pub median: Duration,
-    /// The slowest of a hundred requests.
+    /// The 99th percentile.
     pub p99: Duration,
 }
 
 impl Clients {
-    /// A late answer delays no other request: clients that wait for it would ask less of a slow site, and hide how slow it is.
+    /// A late response delays no other request. Otherwise a slow site would get fewer requests, which would hide its latency.
     pub fn begin(store: &Arc<Store>, requests_a_second: u32) -> Self {
         let took: Arc<Mutex<Vec<Duration>>> = Arc::default();
         let (store, kept) = (store.clone(), took.clone());
@@ -57,7 +57,7 @@ impl Clients {
         self.took.lock().unwrap().clear();
     }
 
-    /// Since they began, or were last forgotten.
+    /// The latencies since the start or the last reset.
     pub fn latency(&self) -> Latency {
         let mut took = self.took.lock().unwrap().clone();
         took.sort_unstable();
@@ -66,7 +66,7 @@ impl Clients {
     }
 }
 
-/// One that fails counts as longer than anybody waits.
+/// A failed request counts as slower than any other.
 async fn timed<T>(request: impl Future<Output = Result<T, Error>>) -> Duration {
     let begun = Instant::now();
     request.await.map_or(crate::STEP_TIMEOUT, |_| begun.elapsed())

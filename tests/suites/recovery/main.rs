@@ -28,12 +28,13 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(600);
 const MIB: usize = 1 << 20;
 const WRITERS: u32 = 8;
 const NODE: &str = "kn-3";
-/// Garage looks for a block two of these after its reference came. As with its own 300 s, a replacement has settled by then.
+/// Garage fetches a block two RPC timeouts after its reference arrives. As with the default of 300 s, a replacement has settled by
+/// then.
 const RPC_TIMEOUT: Duration = Duration::from_secs(30);
 const FIXED_WAIT: Duration = RPC_TIMEOUT.saturating_mul(2);
 /// How long clients are watched before a disk is touched.
 const BEFORE: Duration = Duration::from_secs(30);
-/// How often the new disks are looked at.
+/// How often the new disks are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 fn main() -> ExitCode {
@@ -51,7 +52,7 @@ fn blocks() -> u32 {
     asked("BLOCKS", 4000).next_multiple_of(WRITERS)
 }
 
-/// Of all clients, a second.
+/// Requests per second, for all clients together.
 fn requests() -> u32 {
     asked("REQUESTS", 20)
 }
@@ -121,7 +122,7 @@ struct Refilled {
     whole: Duration,
     /// The last part of that, from the first block on.
     filling: Duration,
-    /// In that part.
+    /// The measurements during that part.
     meanwhile: Meanwhile,
 }
 
@@ -143,7 +144,7 @@ impl fmt::Display for Refilled {
     }
 }
 
-/// How clients and the machine fared.
+/// Measurements of the clients and the machine.
 struct Meanwhile {
     clients: Latency,
     processors: Shares,
@@ -183,13 +184,13 @@ async fn refill(
     };
     // The first blocks may come before the replacement has settled.
     let filled = async {
-        // The first thing that Garage does with an empty disk is to make itself an identity.
+        // On an empty disk, Garage first creates its identity.
         let key = bed.disks.path(NODE, &site.pools[0].metadata()).join("node_key");
         let started = when(bed, "an identity", || Ok(key.exists())).await?;
         let first = when(bed, "a block", || Ok(files(bed, site, NODE)?.len() > clients::BLOCKS)).await?;
         clients.forget();
         let ticks = Ticks::now();
-        // Each is looked for until it is there: to list the disk again and again would take processor time from the refill.
+        // Poll each file until it exists. Listing the disk repeatedly would take CPU time from the refill.
         let folder = bed.disks.path(NODE, &site.pools[0].data());
         let mut missing = wanted.iter().peekable();
         let all_there = || {

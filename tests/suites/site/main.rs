@@ -25,7 +25,7 @@ mod examples;
 mod template;
 
 const MINUTE: Duration = Duration::from_secs(60);
-/// Two passes of an idle cluster, and what a loaded machine adds.
+/// Two reconciles of an idle cluster, with a margin for a busy machine.
 const TWO_RECONCILES: Duration = Duration::from_secs(150);
 
 fn main() -> ExitCode {
@@ -33,13 +33,13 @@ fn main() -> ExitCode {
         "site",
         &bed::Options::default(),
         vec![
-            // First: over those of the chart it would take their conversion webhook away.
+            // Runs first, because applying these CRDs over the chart's would remove the conversion webhook.
             test!(the_crds_are_accepted_without_a_warning),
             test!(the_chart_installs_and_two_replicas_serve),
             test!(the_schema_refuses_bad_values),
             test!(a_site_comes_up_although_the_reconciler_is_killed_all_the_time),
             test!(kubectl_shows_the_site_in_columns),
-            // Before Garage has anything to mend: its retries come up to an hour later, and are no idleness.
+            // Runs before Garage has anything to repair. Its retries come up to an hour later, so the site would not be idle.
             test!(an_idle_site_is_not_written),
             test!(a_site_of_the_oldest_garage_comes_up),
             test!(a_pod_with_another_address_is_reconnected),
@@ -82,7 +82,7 @@ async fn the_crds_are_accepted_without_a_warning(bed: Arc<Bed>) -> TestResult {
     Ok(())
 }
 
-/// Whoever writes it; without the product, which would mend it.
+/// This applies to every writer. It runs without the operator, which would correct the status.
 async fn the_schema_refuses_a_status_that_cannot_be(bed: &Bed) -> TestResult {
     let mut site = site();
     "default".clone_into(&mut site.namespace);
@@ -193,7 +193,7 @@ async fn kubectl_shows_the_site_in_columns(bed: Arc<Bed>) -> TestResult {
         assert!(header.contains(column), "{output}");
     }
     assert!(lines.any(|line| line.contains(&site.name)), "{output}");
-    // Nothing passive ever says that redundancy is proven.
+    // Passive checks never report redundancy as proven.
     let object = site.get(&bed.client).await?.data;
     let replicated = condition(&object, "FullyReplicated");
     assert_eq!((&replicated["status"], &replicated["reason"]), (&json!("Unknown"), &json!("NotVerified")));
@@ -333,7 +333,7 @@ async fn a_wiped_metadata_directory_never_enters_the_layout(bed: Arc<Bed>) -> Te
     let reported = site.wait_condition(&bed, "NodeLocalPoolsReady", "False", TWO_RECONCILES).await?;
     let message = reported["message"].as_str().unwrap_or_default();
     assert!(message.contains("kn-3"), "{message}");
-    // Some passes more: it must not change its mind.
+    // The result must stay the same over several more reconciles.
     sleep(Duration::from_secs(30)).await;
     assert_eq!(site.role_ids(&before[0]).await?, roles);
     let layout = site.admin_get(&before[0], "GetClusterLayout").await?;
@@ -420,15 +420,15 @@ async fn an_idle_site_is_not_written(bed: Arc<Bed>) -> TestResult {
         if empty.count() == 3 { Ok(()) } else { Err(json!(nodes).to_string()) }
     })
     .await?;
-    // One pass more, in which the last value is written that comes with it: there is one a minute.
+    // Wait for one more reconcile, which writes the final value. There is one per minute.
     sleep(MINUTE + MINUTE / 2).await;
-    // `make soak` looks for longer than Garage lets pass between two comparisons of its tables.
+    // `make soak` observes for longer than Garage's table sync interval.
     stays_idle(&bed, &site, TWO_RECONCILES).await?;
     Ok(())
 }
 
-/// The Secret holds another token than the running processes took: they are asked with theirs until each was
-/// restarted, and that they have to be is said.
+/// The Secret's token differs from that of the running processes. The operator uses the old token until each has restarted, and
+/// reports that a restart is needed.
 async fn a_changed_admin_token_is_named_and_nothing_is_lost(bed: Arc<Bed>) -> TestResult {
     let site = site();
     three(&bed, &site).await?;
@@ -481,7 +481,7 @@ async fn missing_marker(bed: &Bed, site: &Site, data: &str) -> TestResult {
     Ok(())
 }
 
-/// The three members, all running; otherwise a test before this one left the site in pieces.
+/// The three members, which all run unless an earlier test broke the site.
 async fn three(bed: &Bed, site: &Site) -> Result<Vec<Member>, holdfast_tests::Error> {
     site.ensure_up(bed).await?;
     site.wait_up_within(bed, 2 * MINUTE).await?;
@@ -537,7 +537,7 @@ async fn healthy_everywhere(bed: &Bed, site: &Site) -> bool {
     true
 }
 
-/// Waits until a member's own view is so; there is nothing to watch in Garage.
+/// Polls until a member reports this health. Garage has no watch API.
 async fn until_health(site: &Site, member: &Member, status: &str, up: u64) -> TestResult {
     let deadline = Instant::now() + 3 * MINUTE;
     loop {

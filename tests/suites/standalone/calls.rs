@@ -15,10 +15,10 @@ use crate::replacing::{fail, is_replaced, variables};
 use crate::stopping::until;
 use crate::{Fixture, OBJECTS, end, expect_output, is_late, program};
 
-/// What is in a request of each kind that comes once in a proof or seldom, in their order.
+/// Substrings of the requests that a proof sends once or rarely, in order.
 const SELDOM: [&str; 4] =
     ["/v2/GetWorkerInfo", "\"repairType\":\"tables\"", "\"repairType\":\"blocks\"", "/v2/ListBlockErrors"];
-/// And of those that every look has.
+/// Substrings of the requests that every poll sends.
 const OFTEN: [&str; 7] = [
     "/v2/GetNodeInfo?node=self",
     "/health",
@@ -33,7 +33,7 @@ const OFTEN: [&str; 7] = [
 #[derive(Debug, Clone, Copy)]
 struct Death {
     call: &'static str,
-    /// So many of its kind pass before.
+    /// How many matching requests to let through first.
     skip: usize,
     /// Garage has seen it.
     after: bool,
@@ -76,7 +76,7 @@ pub async fn a_program_that_is_killed_at_every_call_goes_on_and_ends_proven() ->
     let (mut kills, mut proofs, mut went_on) = (0, 1, 0);
     for call in SELDOM.into_iter().chain(OFTEN) {
         for after in [false, true] {
-            // Not always in the first look.
+            // Not always in the first poll.
             let skip = if OFTEN.contains(&call) { kills % 5 } else { 0 };
             loop {
                 *trap.death.lock().unwrap() = Some(Death { call, skip, after });
@@ -88,7 +88,7 @@ pub async fn a_program_that_is_killed_at_every_call_goes_on_and_ends_proven() ->
                     kills += 1;
                     break;
                 }
-                // It ended before that call came again: the next one begins anew.
+                // The proof ended before that call was repeated, so the next one starts from the beginning.
                 assert_eq!(code, Some(0), "{call}: {output}{log}");
                 proofs += 1;
                 // A process that was asked once is not asked again.
@@ -102,7 +102,7 @@ pub async fn a_program_that_is_killed_at_every_call_goes_on_and_ends_proven() ->
     let (code, output, log) = end(command.spawn()?).await?;
     assert_eq!(code, Some(0), "{output}{log}");
     assert!(went_on > kills / 2, "{went_on} of {kills} went on");
-    // Each launch whose answer nobody heard may be asked for once more.
+    // Each launch whose response was lost may be repeated once.
     let repairs = fixture.repairs().await?;
     assert!(
         repairs.iter().all(|n| *n >= 1) && repairs.iter().sum::<usize>() <= 3 * proofs + 2,
@@ -189,13 +189,13 @@ async fn killed_replacement(version: &str) -> Result<(), Error> {
     is_replaced(&fixture, 2, old, &role).await
 }
 
-/// Passes connections on, of which each has one request.
+/// Forwards connections, each of which carries one request.
 async fn listen(to: SocketAddr, trap: Arc<Trap>) -> Result<SocketAddr, Error> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;
     tokio::spawn(async move {
         while let Ok((client, _)) = listener.accept().await {
-            // Whoever hangs up is killed, or has its answer.
+            // A client that disconnects was killed, or already has its response.
             let trap = trap.clone();
             tokio::spawn(async move { forward(client, to, &trap).await });
         }

@@ -17,15 +17,15 @@ use crate::{Fixture, end, program};
 /// Blocks in the queue, and how many of them are in error.
 const QUEUES: [(u64, u64); 6] =
     [(0, 0), (100_000, 0), (1_000_000, 0), (3_000_000, 0), (3_000_000, 1000), (3_000_000, 1_000_000)];
-/// Beside this one a proof is made: of those without a block in error it is the longest.
+/// The queue with which a proof runs: the longest one without block errors.
 const PROVEN: (u64, u64) = QUEUES[3];
 /// The node that has them.
 const BIG: usize = 2;
-/// Each figure is the mean of so many.
+/// The number of runs that each result averages.
 const TIMES: u32 = 5;
-/// Until a node that was started again answers everybody.
+/// The timeout for a restarted node to respond to all peers.
 const WITHIN: Duration = Duration::from_secs(60);
-/// Clients work this long beside lists that follow one another.
+/// How long clients run while block errors are listed continuously.
 const BESIDE: Duration = Duration::from_secs(10);
 
 pub async fn a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it() -> Result<(), Error> {
@@ -84,7 +84,7 @@ pub async fn a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it
     Ok(())
 }
 
-/// Lets the node list its blocks in error, and only looks at how long that is: to read them costs this program time too.
+/// Lists the node's block errors and checks only the response's length, because parsing it would add to the time.
 async fn list(node: &Garage) -> Result<(), Error> {
     let url = format!("http://{}/v2/ListBlockErrors?node=self", node.admin);
     let mut answer = reqwest::Client::new().get(url).bearer_auth(TOKEN).send().await?.error_for_status()?;
@@ -92,7 +92,7 @@ async fn list(node: &Garage) -> Result<(), Error> {
     Ok(())
 }
 
-/// What a person reads of the blocks that the node lacks.
+/// Checks what `status` prints about the node's missing blocks.
 async fn check_status_output(fixture: &Fixture, in_error: u64) -> Result<(), Error> {
     let state = fixture.state("state.json");
     let (_, output, log) = end(program("status", &fixture.garages.addresses(), &state).spawn()?).await?;
@@ -102,7 +102,7 @@ async fn check_status_output(fixture: &Fixture, in_error: u64) -> Result<(), Err
     Ok(())
 }
 
-/// Each node answered, and the big one with what it lacks.
+/// Asserts that each node responded, and that the big one reported its missing blocks.
 fn assert_all_responded(view: &GarageView, garages: &Garages, in_error: u64) {
     assert!(view.core.is_ok(), "{:?}", view.core);
     for node in &garages.nodes {
@@ -112,7 +112,7 @@ fn assert_all_responded(view: &GarageView, garages: &Garages, in_error: u64) {
     }
 }
 
-/// A pass as the product makes it.
+/// One observation, as the operator makes it.
 async fn observe_once(garages: &Garages, ask: Ask) -> Result<GarageView, Error> {
     let http = Http::new(Deadlines::default())?;
     let endpoint = |node: &Garage| Endpoint {
@@ -125,8 +125,8 @@ async fn observe_once(garages: &Garages, ask: Ask) -> Result<GarageView, Error> 
     Ok(observe_garage(&http, &endpoints, None, ask, &Limits::default()).await)
 }
 
-/// Gives the big node a queue of so many blocks that are looked at tomorrow, the first of them in error and needed. Garage's own
-/// command makes an SQLite database of its own and takes it back.
+/// Gives the big node a queue of blocks that are due tomorrow. The first ones have errors and are referenced. Garage's own command
+/// converts its database to SQLite and back.
 async fn queue(fixture: &mut Fixture, blocks: u64, in_error: u64) -> Result<(), Error> {
     fixture.garages.nodes[BIG].kill()?;
     let meta = fixture.folder.path().join(format!("node-{}", BIG + 1)).join("meta");
@@ -149,7 +149,7 @@ async fn queue(fixture: &mut Fixture, blocks: u64, in_error: u64) -> Result<(), 
     fixture.garages.begin(BIG).await?;
     fixture.garages.connect().await?;
     fixture.garages.wait_healthy().await?;
-    // The others call it up again before their calls reach it.
+    // The others report it as up before their calls reach it.
     let begun = Instant::now();
     for n in 0..fixture.garages.nodes.len() {
         while !fixture.garages.client(n).list_workers(Nodes::All).await?.0.values().all(Result::is_ok) {
@@ -179,7 +179,7 @@ fn run(command: &mut Command) -> Result<(), Error> {
 struct Cost {
     time: Duration,
     processor: Duration,
-    /// Bytes that they had more of at most, files apart.
+    /// The peak increase in memory, in bytes, excluding mapped files.
     memory: u64,
 }
 
@@ -216,7 +216,7 @@ fn processor(garages: &Garages) -> Result<Duration, Error> {
     Ok(Duration::from_millis(ticks * 10))
 }
 
-/// Memory that is no file.
+/// Anonymous memory.
 fn memory(garages: &Garages) -> Result<u64, Error> {
     let mut kib = 0;
     for pid in garages.nodes.iter().filter_map(Garage::pid) {

@@ -35,9 +35,9 @@ use tempfile::TempDir;
 
 use garages::{Error, Garages, RPC_TIMEOUT, TOKEN};
 
-/// A proof with short waits on a loaded machine, with something to mend on the way.
+/// The timeout of a proof that has something to repair, with short waits on a busy machine.
 const PROOF: Duration = Duration::from_secs(600);
-/// Above what Garage keeps in its tables: each object has a block.
+/// Too large for Garage to store inline, so each object has one block.
 const OBJECT: usize = 40_000;
 const OBJECTS: u64 = 30;
 
@@ -67,7 +67,7 @@ fn main() -> ExitCode {
         println!("standalone: not run, HOLDFAST_NO_BED is set");
         return ExitCode::SUCCESS;
     }
-    // Each has a cluster of its own and mostly waits; the beds beside it need the processors too.
+    // Each test has its own cluster and mostly waits, but concurrent suites need CPU time too.
     arguments.test_threads = Some(arguments.test_threads.unwrap_or(2));
     macro_rules! trials {
         ($($test:path),* $(,)?) => {
@@ -201,8 +201,8 @@ fn program(name: &str, nodes: &str, state: &Path) -> Command {
     command
 }
 
-/// Runs a command, and checks its exit code and that its output has these words. On an overloaded machine Garage answers late and
-/// the command fails closed; only then is it repeated.
+/// Runs a command, and checks its exit code and that its output has these words. On an overbusy machine Garage answers late and the
+/// command fails closed; only then is it repeated.
 pub async fn expect_output(mut command: Command, code: i32, words: &[&str]) -> Result<String, Error> {
     let mut tries = 5;
     loop {
@@ -231,7 +231,7 @@ pub fn evidence(path: &Path) -> Value {
     std::fs::read(path).ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default()
 }
 
-/// Its end: exit code, standard output, standard error.
+/// Waits for the exit, and returns the exit code, standard output and standard error.
 pub async fn end(child: Child) -> Result<(Option<i32>, String, String), Error> {
     let pid = child.id();
     let mut waiting = tokio::task::spawn_blocking(move || child.wait_with_output());
@@ -325,7 +325,7 @@ async fn a_run_that_was_interrupted_weeks_ago_scans_again() -> Result<(), Error>
     Ok(())
 }
 
-/// What was written while a node was away is missing there without a word.
+/// A node lacks the writes from its downtime, and nothing reports that.
 async fn restart_invalidates_the_proof(mut fixture: Fixture) -> Result<(), Error> {
     fixture.garages.nodes[1].kill()?;
     fixture.garages.begin(1).await?;
@@ -379,8 +379,8 @@ async fn restart_two_nodes_and_freeze_the_third(fixture: &mut Fixture) -> Result
     Ok(kill(frozen, Signal::SIGCONT)?)
 }
 
-/// Two with one file: the second says whose it is. Two with files of their own, as on two machines: each waits while the other's
-/// repair runs.
+/// If two programs share a state file, the second reports its owner. With separate files, as on two machines, each waits while the
+/// other's repair runs.
 async fn three_programs_at_once_do_not_interfere() -> Result<(), Error> {
     let fixture = Fixture::new(assets::GARAGE, 3).await?;
     let first = fixture.verify("one.json").spawn()?;
@@ -393,7 +393,7 @@ async fn three_programs_at_once_do_not_interfere() -> Result<(), Error> {
         let (code, output, log) = end(program).await?;
         assert_eq!(code, Some(0), "{output}{log}");
     }
-    // One scan of each by each, and none that was cut short by the other's.
+    // Each program scans each node once, and no scan interrupts another.
     assert!(
         fixture.repairs().await?.iter().all(|repairs| (2..=4).contains(repairs)),
         "{:?}",
@@ -429,7 +429,7 @@ async fn with_an_address_too_few_nothing_is_proven_and_the_node_is_named() -> Re
     Ok(())
 }
 
-/// Why nobody is told to purge what can be written again: a block is named after its content.
+/// Blocks are named after their content. That is why users are not advised to purge a block that can be written again.
 async fn purging_a_block_also_deletes_an_object_that_was_written_again() -> Result<(), Error> {
     let fixture = Fixture::new(assets::GARAGE, 3).await?;
     let (store, nodes) = (fixture.load.store(), &fixture.garages.nodes);

@@ -25,7 +25,7 @@ pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<
     let (nodes, state) = (fixture.garages.addresses(), fixture.state("state.json"));
     let verify = |nodes: &str| program("verify", nodes, &state);
 
-    // A port that nobody has any more.
+    // A port on which nothing listens.
     let closed = TcpListener::bind("127.0.0.1:0").await?.local_addr()?.to_string();
     refused(verify(&closed), 1, &["no node answers", &closed, "could not connect"]).await?;
     refused(
@@ -46,7 +46,7 @@ pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<
     let one = Garages::start(&assets::garage(assets::GARAGE)?, single.path(), 1).await?;
     refused(verify(&one.addresses()), 5, &["one storage node", "no redundancy to verify"]).await?;
 
-    // Another cluster's evidence, a file that is none, and a disk without room for it.
+    // Another cluster's state file, an invalid file, and a full disk.
     let other = fixture.state("other.json");
     std::fs::write(&other, format!("{{\"format\": 1, \"asked\": {{\"{}\": \"a:1\"}}}}", one.nodes[0].id))?;
     refused(program("verify", &nodes, &other), 3, &["other.json", "another cluster", "--state"]).await?;
@@ -72,7 +72,7 @@ pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<
         &["a role change of node", &node.id.short(), "staged", "no repair was started"],
     )
     .await?;
-    // Back as it was but for the tags of an operator.
+    // Restore the original state, but with an operator's tags.
     client.update_layout(&[role("here", &["cluster:site-a/objects", "cluster-uid:1"])], None).await?;
     client.apply_layout(LayoutVersion(2)).await?;
     fixture.garages.wait_healthy().await?;
@@ -100,7 +100,7 @@ async fn old_garage() -> Result<String, Error> {
                 body.len()
             );
             if client.read(&mut request).await.is_ok() {
-                // Whoever does not wait for it needs none.
+                // The client may already have disconnected.
                 let _ = client.write_all(answer.as_bytes()).await;
             }
         }

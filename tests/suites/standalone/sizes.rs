@@ -29,7 +29,7 @@ pub async fn sites_of_three_sizes_are_proven_with_one_scan_of_each_node() -> Res
         grounds.push(fixture);
     }
     println!("\nseconds of a proof on Garage {}\nnodes {}", assets::GARAGE, Spent::HEADING);
-    // Beside each other, since they mostly wait.
+    // They run concurrently, because they mostly wait.
     try_join_all(grounds.into_iter().map(prove)).await.map(drop)
 }
 

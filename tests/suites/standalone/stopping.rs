@@ -43,7 +43,7 @@ async fn cluster(count: usize) -> Result<Fixture, Error> {
     Ok(Fixture { garages, load: Load::new(store.into()), folder })
 }
 
-/// Runs a command, and checks its exit code and that its output has these words. On an overloaded machine Garage answers late and the
+/// Runs a command, and checks its exit code and that its output has these words. On an overbusy machine Garage answers late and the
 /// command fails closed; only then is it repeated.
 async fn expect_output(fixture: &Fixture, args: &[&str], code: i32, words: &[&str]) -> Result<String, Error> {
     let mut tries = 5;

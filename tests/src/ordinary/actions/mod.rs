@@ -1,7 +1,7 @@
 //! The table of actions. To add one, write a function and give it a row in the `ALL` of its topic.
 //!
-//! An action tries what a person or a tool would try, and accepts a refusal. It tells the [`World`] what it has asked for, so that the
-//! invariants can tell the consequences of a request from a fault.
+//! An action tries what an administrator or a tool would try, and accepts a refusal. It records its requests in the [`World`], so
+//! that the invariants can distinguish their consequences from a fault.
 
 use futures::future::BoxFuture;
 
