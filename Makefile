@@ -43,7 +43,7 @@ test: ## Run everything that CI runs (PART=lint, unit or cluster runs one part)
 # Builds the binaries too, because a suite runs the operator that was built last.
 .PHONY: suite
 suite: ## Run one cluster suite, or its tests that match TEST: make suite NAME=service TEST=a_disk_is
-	@: $(or $(NAME),$(error NAME is missing: one of $(sort $(patsubst tests/tests/%.rs,%,$(wildcard tests/tests/*.rs)) access buckets proof)))
+	@: $(or $(NAME),$(error NAME is missing: one of $(sort $(basename $(notdir $(wildcard tests/suites/*))))))
 ifneq ($(filter kubelet%,$(NAME)),)
 	@tests/needs.sh kubelet
 	@if tests/cluster/run --check-host >/dev/null; then tests/cluster/programs && tests/assets.sh garage; fi
@@ -79,7 +79,7 @@ fuzz: ## Fuzz conversion, annotations, reviews and manifests for SECONDS each (d
 	@cd tests/fuzz && for target in conversion annotations reviews manifests; do \
 	  cargo +nightly fuzz run $$target -- -max_total_time=$(or $(SECONDS),600) || exit 1; done
 
-# Both packages each time: for one alone every dependency is built again, with other features.
+# Always select both packages. Selecting one would rebuild every dependency with different features.
 COMMA := ,
 BENCH := RUSTFLAGS="$${RUSTFLAGS:-} --cfg holdfast_release" cargo bench --locked --package holdfast-crds --package holdfast-reconciler --features holdfast-reconciler/simulation
 
@@ -91,9 +91,9 @@ bench: ## Measure admission, conversion, proofs, reconciles, refills and buckets
 	    $(if $(AGAINST),--against $(AGAINST),--peer "$$out/peer") \
 	    $(if $(CONVERT_PATH),--convert-path $(CONVERT_PATH)) $(if $(ADMIT_PATH),--admit-path $(ADMIT_PATH))
 	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench; export HOLDFAST_PROGRAM=$$out/garage-holdfast; \
-	  said=$$(cargo test --locked --workspace --test startup -- --nocapture | grep medians) && echo "$$said" && \
+	  medians=$$(cargo test --locked --workspace --test startup -- --nocapture | grep medians) && echo "$$medians" && \
 	  sed -E 's/.* ([0-9]+) starts: ready after (.*), (.*) MB idle/{"starts": \1, "readyAfter": "\2", "idleMegabytes": \3}/' \
-	    <<<"$$said" >"$$out/startup.json"
+	    <<<"$$medians" >"$$out/startup.json"
 	@$(BENCH) --bench conversion --bench proof --bench passes --no-run
 	@$(BENCH) --bench conversion --bench proof -- --quiet
 	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench && \
@@ -147,10 +147,10 @@ soak-memory:
 
 # The next five parts include every suite on the simulated kubelet of which tests/run.sh runs only some tests.
 soak-rollouts:
-	$(SUITES) --test rolls
+	$(SUITES) --test rollouts
 
 soak-disks:
-	$(SUITES) --test night --test broken
+	$(SUITES) --test unverified_hold --test disk_failures
 
 soak-removals:
 	$(SUITES) --test removal --test federation
@@ -162,11 +162,11 @@ soak-clients:
 	$(SUITES) --test traffic --test clients --test claims --test snapshots
 
 soak-standalone:
-	$(SUITES) --test alone -- --include-ignored --skip a_queue_of_millions --skip three_sizes
-	$(SUITES) --test alone -- --ignored a_queue_of_millions
+	$(SUITES) --test standalone -- --include-ignored --skip a_queue_of_millions --skip three_sizes
+	$(SUITES) --test standalone -- --ignored a_queue_of_millions
 
 soak-sizes:
-	$(SUITES) --test alone -- --ignored three_sizes
+	$(SUITES) --test standalone -- --ignored three_sizes
 
 soak-proofs:
 	$(SUITES) --test proof
@@ -189,4 +189,4 @@ soak-compatibility:
 	@tests/assets.sh cert-manager
 	$(SUITES) --test cert_manager
 	tests/oldest-rust.sh
-	$(SUITES) --test outside -- --ignored
+	$(SUITES) --test install -- --ignored

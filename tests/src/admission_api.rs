@@ -1,4 +1,4 @@
-//! The admission cases on a real API server: [`prepare`] stores what a case begins with, [`perform`] sends its request.
+//! Runs the admission cases on a real API server. [`prepare`] stores a case's initial objects, and [`perform`] sends its request.
 //!
 //! Prepare all cases before the ValidatingWebhookConfiguration exists: some begin with objects that the rules refuse.
 //! The conversion webhook must serve by then. Each case has a namespace of its own.
@@ -110,7 +110,7 @@ async fn store(client: &Client, namespace: &str, object: &Value) -> Result<()> {
     Ok(())
 }
 
-/// Stores what a case begins with.
+/// Stores the initial objects of a case.
 ///
 /// # Errors
 /// The API server refused a part of it.
@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rule_is_read_from_the_message_that_a_person_sees() {
+    fn the_rule_is_read_from_the_message_that_the_user_sees() {
         let body = json!({"message": "admission webhook \"a.b\" denied the request: V10 (a pin moves): GarageNode x"});
         let refused = outcome(&Answer { status: 403, body, warnings: Vec::new() });
         assert_eq!((refused.allowed, refused.rule.as_deref()), (false, Some("V10")));

@@ -8,16 +8,15 @@ use crate::bed::Bed;
 use crate::error::{Error, Result};
 use crate::site::Site;
 
-/// Waits for so long and fails if the product wrote anything of the site meanwhile. Garage compares its tables every ten
-/// minutes, and a pass that falls into that has something to write; and on a machine full of suites Garage may not answer in
-/// time, which has to be written too. Then once more, at most three times.
+/// Waits, and fails if the operator wrote to the site meanwhile. Two causes of writes are legitimate: Garage's table sync every ten
+/// minutes, and a late response from Garage on a busy machine. The check is then repeated, at most three times.
 pub async fn stays_idle(bed: &Bed, site: &Site, window: Duration) -> Result<()> {
     for _ in 0..3 {
         let before = site.get(&bed.client).await?.data;
         let mark = bed.audit_mark()?;
         crate::times::sleep(window).await;
         let writes: Vec<_> = bed
-            .product_writes_since(mark)?
+            .operator_writes_since(mark)?
             .into_iter()
             .filter(|(write, _)| {
                 write.ends_with(&format!(" {}", site.name)) || write.contains(&format!(" {}-", site.name))
@@ -26,7 +25,7 @@ pub async fn stays_idle(bed: &Bed, site: &Site, window: Duration) -> Result<()> 
         if writes.is_empty() {
             return Ok(());
         }
-        if writes.iter().any(|(_, body)| says_that_garage_was_silent(&body["status"])) {
+        if writes.iter().any(|(_, body)| reports_unresponsive_garage(&body["status"])) {
             site.wait_condition(bed, "NodeLocalPoolsReady", "True", window).await?;
             continue;
         }
@@ -39,7 +38,7 @@ pub async fn stays_idle(bed: &Bed, site: &Site, window: Duration) -> Result<()> 
     Err(Error::other(format!("no {} s without a write of {}", window.as_secs(), site.name)))
 }
 
-fn says_that_garage_was_silent(written: &Value) -> bool {
+fn reports_unresponsive_garage(written: &Value) -> bool {
     written["conditions"]
         .as_array()
         .into_iter()
@@ -47,8 +46,7 @@ fn says_that_garage_was_silent(written: &Value) -> bool {
         .any(|condition| condition["reason"] == "NotObserved")
 }
 
-/// Whether a status write has nothing else than how many table partitions a node has yet to compare, and how far the site has
-/// caught up since it was started.
+/// Whether a status write changes only the number of table partitions left to sync, and the site's catch-up progress.
 fn only_table_syncs(before: &Value, written: &Value) -> bool {
     let settled = |redundancy: &Value, field: &str| {
         let mut value = redundancy[field].clone();
@@ -84,11 +82,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_silent_garage_is_told_by_the_reason_of_a_condition() {
+    fn an_unresponsive_garage_is_recognized_by_a_condition_reason() {
         let written = |reason: &str| json!({"conditions": [{"type": "Ready"}, {"reason": reason}]});
-        assert!(says_that_garage_was_silent(&written("NotObserved")));
-        assert!(!says_that_garage_was_silent(&written("AllCaughtUp")));
-        assert!(!says_that_garage_was_silent(&json!({"phase": "Running"})));
+        assert!(reports_unresponsive_garage(&written("NotObserved")));
+        assert!(!reports_unresponsive_garage(&written("AllCaughtUp")));
+        assert!(!reports_unresponsive_garage(&json!({"phase": "Running"})));
     }
 
     #[test]

@@ -4,7 +4,7 @@ use crate::bed::Bed;
 use crate::error::{Doing as _, Result};
 use crate::site::Site;
 
-/// What Garage 2.x says when a repair begins, and when it drops a block.
+/// What Garage 2.x logs when a repair starts, and when it deletes a block.
 const TABLES: &str = "Launching a full sync of tables";
 const BLOCKS: &str = "Repairing the stored blocks";
 const DELETION: &str = "Deleting unneeded block";
@@ -22,22 +22,22 @@ impl Site {
     /// The repairs that were begun on this site until now.
     pub fn launches(&self, bed: &Bed) -> Result<Launches> {
         let mut launches = Launches::default();
-        for (_, said) in self.garage_logs(bed)? {
-            launches.tables += said.matches(TABLES).count();
-            launches.blocks += said.matches(BLOCKS).count();
+        for (_, log) in self.garage_logs(bed)? {
+            launches.tables += log.matches(TABLES).count();
+            launches.blocks += log.matches(BLOCKS).count();
         }
         Ok(launches)
     }
 
-    /// The first line that tells of a block that was deleted because nothing refers to it.
+    /// The first log line about the deletion of an unreferenced block.
     pub fn deleted_block(&self, bed: &Bed) -> Result<Option<String>> {
         Ok(self.deleted_blocks(bed)?.into_iter().next())
     }
 
-    /// The lines that tell of such blocks; each has the first 16 digits of its name.
+    /// All such log lines. Each has the first 16 digits of the block's hash.
     pub fn deleted_blocks(&self, bed: &Bed) -> Result<Vec<String>> {
         let logs = self.garage_logs(bed)?;
-        let lines = logs.iter().flat_map(|(name, said)| said.lines().map(move |line| (name, line)));
+        let lines = logs.iter().flat_map(|(name, log)| log.lines().map(move |line| (name, line)));
         let deletions = lines.filter(|(_, line)| line.contains(DELETION));
         Ok(deletions.map(|(name, line)| format!("{name}: {line}")).collect())
     }

@@ -10,21 +10,21 @@ use kube::{Api, ResourceExt as _};
 
 use crate::bed::Bed;
 use crate::error::{Doing as _, Error, Result};
-use crate::product::NAMESPACE;
+use crate::operator::NAMESPACE;
 use crate::site::Site;
 
 /// Shorter values are found everywhere by chance.
 const SHORTEST: usize = 12;
-/// What `kubectl` shows of the bed, Secrets left out.
+/// What `kubectl` shows of the test environment, Secrets left out.
 const KINDS: &str = "garageclusters.garage.rajsingh.info,garagenodes,events,configmaps,pods,daemonsets,statefulsets,deployments,nodes,\
                      leases,services,poddisruptionbudgets,validatingwebhookconfigurations,customresourcedefinitions";
 
-/// Secret values by what they are.
+/// Secret values by description.
 pub type Secrets = BTreeMap<String, String>;
 /// Texts by where they were seen.
 pub type Shown = BTreeMap<String, String>;
 
-/// Every place in which a secret is seen, in words without the secret: as it is, or in base64.
+/// Describes each place where a secret appears as plain text or in base64, without quoting the secret.
 pub fn leaks(secrets: &Secrets, shown: &Shown) -> Vec<String> {
     use base64::Engine as _;
     let mut found = Vec::new();
@@ -41,8 +41,8 @@ pub fn leaks(secrets: &Secrets, shown: &Shown) -> Vec<String> {
     found
 }
 
-/// The part of a value by which it is found: of a private key the longest line, since logs break lines.
-fn telling(value: &str) -> Option<&str> {
+/// The part of a value to search for. For a private key it is the longest line, because logs split lines.
+fn search_pattern(value: &str) -> Option<&str> {
     if value.contains("-----BEGIN CERTIFICATE") {
         return None;
     }
@@ -50,7 +50,7 @@ fn telling(value: &str) -> Option<&str> {
 }
 
 impl Bed {
-    /// Every secret of the bed: the values of all Secrets, the tokens of all service accounts that a Pod got, and the
+    /// Every secret of the test environment: the values of all Secrets, the tokens of all service accounts that a Pod got, and the
     /// secret keys of the S3 keys of a site.
     ///
     /// # Errors
@@ -65,26 +65,26 @@ impl Bed {
             }
             let name = format!("Secret {}/{}", secret.namespace().unwrap_or_default(), secret.name_any());
             for (key, value) in secret.data.unwrap_or_default() {
-                // Times and the words of a request beside a CA's key.
+                // The timestamps and the request that are stored with a CA's key are not secret.
                 let open = key.ends_with("-at") || key == "handled-rotation";
                 let value = String::from_utf8_lossy(&value.0).into_owned();
-                if let (false, Some(telling)) = (open, telling(&value)) {
-                    secrets.insert(format!("{name} {key}"), telling.to_owned());
+                if let (false, Some(search_pattern)) = (open, search_pattern(&value)) {
+                    secrets.insert(format!("{name} {key}"), search_pattern.to_owned());
                 }
             }
         }
         for (at, file) in files(&self.root).into_iter().filter(|file| file.ends_with("token")).enumerate() {
             let text = std::fs::read_to_string(&file).unwrap_or_default();
-            // Its signature is what lets somebody in.
+            // The signature is the secret part.
             if let Some(signature) = text.trim().rsplit('.').next().filter(|s| s.len() >= SHORTEST) {
                 secrets.insert(format!("service account token {at}"), signature.to_owned());
             }
         }
         let members = site.members(self).await?;
         let first = members.first().ok_or_else(|| Error::other("the site has no Pods"))?;
-        for key in site.ask(first, "ListKeys").await?.as_array().into_iter().flatten() {
+        for key in site.admin_get(first, "ListKeys").await?.as_array().into_iter().flatten() {
             let id = key["id"].as_str().unwrap_or_default();
-            let info = site.ask(first, &format!("GetKeyInfo?id={id}&showSecretKey=true")).await?;
+            let info = site.admin_get(first, &format!("GetKeyInfo?id={id}&showSecretKey=true")).await?;
             if let Some(secret) = info["secretAccessKey"].as_str() {
                 secrets.insert(format!("S3 key {id}"), secret.to_owned());
             }
@@ -92,8 +92,8 @@ impl Bed {
         Ok(secrets)
     }
 
-    /// Everything that the bed produced and somebody may read: all logs (of Pods, of the control plane and of the audit,
-    /// which has every status that was written), all objects but Secrets, Events included, and the product's metrics.
+    /// Everything that the test environment produced and somebody may read: all logs (of Pods, of the control plane and of the
+    /// audit, which has every status that was written), all objects but Secrets, Events included, and the operator's metrics.
     ///
     /// # Errors
     /// Something cannot be read.
@@ -109,8 +109,8 @@ impl Bed {
             shown.insert(format!("the {kind}"), text);
         }
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), NAMESPACE);
-        for pod in pods.list(&ListParams::default()).await.doing(|| "listing the product's Pods")? {
-            let Some(page) = crate::product::metrics_url(&pod, "metrics") else { continue };
+        for pod in pods.list(&ListParams::default()).await.doing(|| "listing the operator's Pods")? {
+            let Some(page) = crate::operator::metrics_url(&pod, "metrics") else { continue };
             let asked = reqwest::Client::new().get(&page).timeout(Duration::from_secs(10)).send().await;
             let failed = |error: reqwest::Error| Error::other(format!("{page}: {error}"));
             shown.insert(
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_is_found_as_it_is_and_in_base64_whatever_stands_around_it() {
+    fn a_secret_is_found_as_plain_text_and_in_base64_in_any_context() {
         use base64::Engine as _;
         let secrets = Secrets::from([("the token".to_owned(), "token-of-the-bed".to_owned())]);
         let encoded = base64::engine::general_purpose::STANDARD.encode("token-of-the-bed\n");
@@ -158,10 +158,10 @@ mod tests {
 
     #[test]
     fn certificates_are_no_secret_and_of_a_key_a_whole_line_is() {
-        assert_eq!(telling("-----BEGIN CERTIFICATE-----\nMIIB\n"), None);
-        assert_eq!(telling("short"), None);
+        assert_eq!(search_pattern("-----BEGIN CERTIFICATE-----\nMIIB\n"), None);
+        assert_eq!(search_pattern("short"), None);
         let line = "a".repeat(64);
         let key = format!("-----BEGIN PRIVATE KEY-----\n{line}\nabc\n-----END PRIVATE KEY-----\n");
-        assert_eq!(telling(&key), Some(line.as_str()));
+        assert_eq!(search_pattern(&key), Some(line.as_str()));
     }
 }

@@ -40,28 +40,27 @@ impl<K> Seen<K> {
     }
 }
 
-/// Watches `api` until `judge` answers `Ok`, at most for `within`.
+/// Watches `api` until `check` returns `Ok`, for at most `within`.
 ///
-/// `judge` sees all objects of the API (a namespaced one, or everything) after each change, and says in
-/// `Err` what is still missing; the last such sentence is in the error when the time is over. The API server
-/// may go away and come back in between.
+/// After each change, `check` receives all objects of the API, and describes in `Err` what is still missing. A timeout includes the
+/// last such message. The watch survives outages of the API server.
 pub async fn until<K, T>(
     api: Api<K>,
     waited_for: &str,
     within: Duration,
-    judge: impl FnMut(&Seen<K>) -> Result<T, String>,
+    check: impl FnMut(&Seen<K>) -> Result<T, String>,
 ) -> Result<T>
 where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
 {
-    waiting(watched(api, waited_for, within, judge)).await
+    waiting(watched(api, waited_for, within, check)).await
 }
 
 async fn watched<K, T>(
     api: Api<K>,
     waited_for: &str,
     within: Duration,
-    mut judge: impl FnMut(&Seen<K>) -> Result<T, String>,
+    mut check: impl FnMut(&Seen<K>) -> Result<T, String>,
 ) -> Result<T>
 where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
@@ -104,7 +103,7 @@ where
                 seen.0.remove(&key(&object));
             }
         }
-        match judge(&seen) {
+        match check(&seen) {
             Ok(value) => return Ok(value),
             Err(sentence) => missing = sentence,
         }

@@ -121,17 +121,17 @@ fn main() -> ExitCode {
     }
 }
 
-/// What must be there before a bed makes sense: its binaries and the product's.
+/// Checks that the binaries of the test environment and of the operator exist.
 fn ready(arguments: &Arguments) -> Result<()> {
     assets::control_plane("kube-apiserver", assets::KUBERNETES)?;
     if matches!(arguments.command, What::Up { bare: true, .. }) {
         return Ok(());
     }
-    let product = bed::beside_the_program("garage-holdfast");
-    if product.exists() {
+    let operator = bed::beside_the_program("garage-holdfast");
+    if operator.exists() {
         return Ok(());
     }
-    Err(Error::other(format!("{} is missing: cargo build --workspace --bins", product.display())))
+    Err(Error::other(format!("{} is missing: cargo build --workspace --bins", operator.display())))
 }
 
 fn play(arguments: &Arguments, root: &Path) -> Result<()> {

@@ -16,12 +16,12 @@ use crate::load::{Load, Store};
 use crate::site::{Site, condition};
 use display::Display;
 
-/// How the demo is played.
+/// The options of the demo.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Leave the bed running at the end.
+    /// Leave the test environment running at the end.
     pub keep: bool,
-    /// The product's own waiting times instead of short ones.
+    /// Use the production waits instead of short ones.
     pub real_times: bool,
     /// Garage's version.
     pub garage: String,
@@ -30,7 +30,7 @@ pub struct Options {
 const OBJECTS: u64 = 200;
 const OBJECT_SIZE: usize = 64 << 10;
 
-/// Tells the whole story in the bed's folder `root`. When it fails, the bed's state is part of the error.
+/// Runs the scenario in the folder `root`. An error includes the state of the test environment.
 pub async fn run(root: &Path, options: &Options) -> Result<()> {
     let mut show = Display::new(13);
     if !options.real_times {
@@ -40,7 +40,7 @@ pub async fn run(root: &Path, options: &Options) -> Result<()> {
     let bed_options = bed::Options { real_times: options.real_times, ..bed::Options::default() };
     let bed = Arc::new(Bed::start(root, &bed_options).await?);
     show.done(&format!("Kubernetes {} is ready", bed.control_plane.version()));
-    match story(&bed, options, &mut show).await {
+    match scenario(&bed, options, &mut show).await {
         Ok(()) => {}
         Err(error) => {
             let logs = bed::beside_the_program("bed-logs").join("demo");
@@ -58,7 +58,7 @@ pub async fn run(root: &Path, options: &Options) -> Result<()> {
     if options.keep { keep(&bed).await } else { Ok(()) }
 }
 
-async fn story(bed: &Bed, options: &Options, show: &mut Display) -> Result<()> {
+async fn scenario(bed: &Bed, options: &Options, show: &mut Display) -> Result<()> {
     let mut site = Site::new(&options.garage);
     if !options.real_times {
         // Garage checks a new block reference twice this time after it arrived; its default is 300 s.
@@ -131,7 +131,7 @@ async fn story(bed: &Bed, options: &Options, show: &mut Display) -> Result<()> {
     service::read_back(show, &load).await
 }
 
-/// How long a proof may take: minutes with short waiting times, hours with the product's own.
+/// The timeout of a proof: minutes with short waits, and hours with the production waits.
 fn proof_limit(options: &Options) -> Duration {
     Duration::from_secs(if options.real_times { 4 * 3600 } else { 900 })
 }
@@ -155,7 +155,7 @@ fn sentence(condition: &Value) -> String {
     format!("{}={}/{}: {}", text("type"), text("status"), text("reason"), text("message"))
 }
 
-/// Prints how to reach the bed from outside, and waits for Ctrl-C.
+/// Prints how to reach the test environment from outside, and waits for Ctrl-C.
 pub async fn keep(bed: &Bed) -> Result<()> {
     let script = bed::beside_the_program("bed-kubectl");
     let text = tools::wrapper(bed)?;

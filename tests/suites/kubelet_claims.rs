@@ -1,0 +1,300 @@
+//! `examples/claims.yaml` and the runbook for members on claims, on real kubelets with local volumes and under client load.
+//!
+//! Each test continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`. The member
+//! on `kn-2` moves to `kn-4`. Then `kn-3` dies, and its member moves to new disks in `kn-2`; `make test` skips this step. At the
+//! end, two Nodes are drained one after the other.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+
+#[path = "claims/steps.rs"]
+mod steps;
+
+use std::net::SocketAddr;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_tests::bed::kubelets::{self, Kubelets};
+use holdfast_tests::bed::{self, Bed, assets, tools};
+use holdfast_tests::claims::{self, FIRST};
+use holdfast_tests::load::{Load, Pace};
+use holdfast_tests::operator::NAMESPACE;
+use holdfast_tests::site::Site;
+use holdfast_tests::suite::TestResult;
+use holdfast_tests::test;
+use serde_json::{Value, json};
+use steps::{Admin, Result, WITHIN, eventually};
+use tokio::sync::Mutex;
+
+const PACE: Pace = Pace { object_size: 16 << 10, pause: Duration::from_millis(500), writers: 1 };
+/// The set of volumes that `kn-2` gets when its first ones are kept.
+const SECOND: &str = "second";
+/// The objects that are written first. They are larger than those of the load, and each is one block file.
+const FIRST_OBJECTS: usize = 40;
+const DRAIN: &str = "drain --ignore-daemonsets --delete-emptydir-data --timeout=15m";
+
+/// The state that each test passes to the next. A failed test does not put it back.
+static SCENARIO: Mutex<Option<Scenario>> = Mutex::const_new(None);
+
+struct Scenario {
+    admin: Admin,
+    nodes: Kubelets,
+    load: Load,
+    /// The GarageNode of the member that moves from `kn-2` to `kn-4`.
+    moved: String,
+}
+
+fn main() -> ExitCode {
+    kubelets::run_scenario(
+        "kubelet_claims",
+        vec![
+            test!(the_example_comes_up_and_serves_clients_through_its_service),
+            test!(a_hold_after_a_proof_stops_the_member_and_blocks_evictions),
+            test!(the_held_member_gets_new_claims_and_a_new_identity_on_another_node),
+            test!(the_new_volumes_are_refilled_and_no_request_has_failed),
+            test!(the_member_of_a_dead_node_gets_new_claims_and_nothing_is_lost),
+            test!(a_second_drain_waits_until_the_member_that_was_drained_first_has_caught_up),
+            test!(a_member_whose_node_was_drained_is_held_without_a_reboot),
+        ],
+    )
+}
+
+async fn scenario() -> Result<Scenario> {
+    Ok(SCENARIO.lock().await.take().ok_or("not run: an earlier test failed")?)
+}
+
+impl Scenario {
+    async fn blocks_of_first_objects(&self, node: &str, set: &str) -> Result<usize> {
+        let find = format!("find {} -type f -size +60k 2>/dev/null; true", claims::path(set, "data"));
+        Ok(self.nodes.shell(node, &find).await?.lines().count())
+    }
+}
+
+async fn the_example_comes_up_and_serves_clients_through_its_service(bed: Arc<Bed>) -> TestResult {
+    let site = Site::on_claims(assets::GARAGE);
+    let names = ["kn-1", "kn-2", "kn-3", "kn-4"].map(str::to_owned);
+    let disks = [claims::disks(FIRST), claims::disks(SECOND)].concat();
+    let nodes = Kubelets::start(bed.clone(), &names, &disks, assets::GARAGE).await?;
+
+    let values = json!({
+        "replicas": 1,
+        "nodeSelector": {"kubernetes.io/hostname": "kn-1"},
+        "extraEnv": [{"name": bed::SHORT_TIMES, "value": "true"}],
+    });
+    let (chart, file) = (tools::chart().display().to_string(), bed.root.join("values.json"));
+    std::fs::write(&file, values.to_string())?;
+    let mut install =
+        vec!["install", "garage-holdfast", &chart, "--namespace", NAMESPACE, "--create-namespace"];
+    install.extend(["--values", file.to_str().unwrap(), "--wait", "--timeout", "10m"]);
+    bed.helm(&install).await?;
+
+    for node in &site.claim_nodes {
+        bed.apply(&claims::manifest(node, FIRST)?).await?;
+    }
+    let admin = Admin { bed: bed.clone(), site: site.clone() };
+    admin.kubectl("create namespace objects").await?;
+    admin.kubectl("label namespace objects pod-security.kubernetes.io/enforce=baseline").await?;
+    admin
+        .kubectl(&format!("create secret generic site-a-admin --from-literal=admin-token={}", site.token))
+        .await?;
+    let example = tools::workspace().join("examples/claims.yaml");
+    let apply = ["apply", "-f", example.to_str().unwrap()];
+    let (_, warnings) =
+        eventually("the site is admitted", async || Ok(bed.kubectl_with_warnings(&apply, None).await?))
+            .await?;
+    assert_eq!(warnings, "");
+    site.wait_up_within(&bed, WITHIN).await?;
+
+    let store = site.store(&site.members(&bed).await?, "photos").await?;
+    let address = admin.kubectl("get service site-a -o jsonpath={.spec.clusterIP}").await?.parse()?;
+    let load = Load::new(Arc::new(store.through_service(SocketAddr::new(address, 3900))?));
+
+    // A proof waits for two RPC timeouts, which are 300 s by default. All members get a shorter one at once.
+    let generations = "get statefulsets -o jsonpath={.items[*].status.observedGeneration}";
+    let before = admin.kubectl(generations).await?;
+    admin.edit(json!({"network": {"rpcTimeout": "10s"}, "updateStrategy": {"type": "OnDelete"}})).await?;
+    eventually("every StatefulSet has the new configuration", async || {
+        let now = admin.kubectl(generations).await?;
+        if now.split(' ').zip(before.split(' ')).all(|(now, before)| now != before) {
+            Ok(())
+        } else {
+            Err(now.into())
+        }
+    })
+    .await?;
+    admin.restart_all().await?;
+    site.wait_up_within(&bed, WITHIN).await?;
+
+    eventually("the Service has an endpoint", async || Ok(load.write(1, PACE.object_size).await?)).await?;
+    load.write(FIRST_OBJECTS as u64, 64 << 10).await?;
+    eventually("a new site takes snapshots", async || {
+        let states = admin.kubectl("get garagenodes -o jsonpath={.items[*].status.snapshots.state}").await?;
+        if states == "Scheduled Scheduled Scheduled" { Ok(()) } else { Err(states.into()) }
+    })
+    .await?;
+    let moved = admin.member_on("kn-2").await?;
+    *SCENARIO.lock().await = Some(Scenario { admin, nodes, load, moved });
+    Ok(())
+}
+
+async fn a_hold_after_a_proof_stops_the_member_and_blocks_evictions(_: Arc<Bed>) -> TestResult {
+    let mut scenario = scenario().await?;
+    scenario.load.run(PACE);
+    let admin = &scenario.admin;
+    let other = admin.member_on("kn-3").await?;
+    let held = admin.site.member(&admin.bed, "kn-2").await?;
+    admin.site.admin_post(&held, "CreateMetadataSnapshot?node=self", Value::Null).await?;
+    admin.prove().await?;
+    admin.await_eviction_allowed(&other).await?;
+    assert!(admin.run("restore-snapshot kn-2 --yes", 3).await?.contains("is not out of service"));
+    admin.run("hold kn-2", 0).await?;
+    admin.wait_for("hold").await?;
+    assert!(admin.run("restore-snapshot kn-2 --yes", 0).await?.contains("Z is restored"));
+    let processes = scenario.nodes.shell("kn-2", "cat /proc/[0-9]*/comm 2>/dev/null; true").await?;
+    assert!(!processes.lines().any(|name| name == "garage"), "{processes}");
+    assert!(admin.eviction_is_refused(&other).await?);
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+async fn the_held_member_gets_new_claims_and_a_new_identity_on_another_node(bed: Arc<Bed>) -> TestResult {
+    let scenario = scenario().await?;
+    let (admin, member) = (&scenario.admin, &scenario.moved);
+    let other = admin.member_on("kn-3").await?;
+    bed.apply(&claims::manifest("kn-4", FIRST)?).await?;
+    assert_eq!(admin.volume_of(&format!("data-{member}-0")).await?, "kn-2-first-data");
+    let policy = r#"{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}"#;
+    admin.kubectl(&format!("patch persistentvolume kn-2-first-data --patch {policy}")).await?;
+    // The administrator first replaces only the data claim, and then decides to move the member.
+    let records = format!("ls {} | grep -c '^data_layout$'; true", claims::path(FIRST, "metadata"));
+    assert_eq!(scenario.nodes.shell("kn-2", &records).await?.trim(), "1");
+    admin.run(&format!("replace-claims {member} --new data --yes"), 0).await?;
+    assert_eq!(scenario.nodes.shell("kn-2", &records).await?.trim(), "0");
+    admin.run(&format!("replace-claims {member} --new all --yes"), 0).await?;
+    let policy = "get persistentvolume kn-2-first-data -o jsonpath={.spec.persistentVolumeReclaimPolicy}";
+    assert_eq!(admin.kubectl(policy).await?, "Retain");
+    admin.run("release", 0).await?;
+    admin.hold_reason("DifferentIdentity").await?;
+    assert!(admin.eviction_is_refused(&other).await?, "the member has no role yet");
+    admin.replace(member).await?;
+    assert_eq!(admin.site.claim_member(&bed, member).await?.node, "kn-4");
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+async fn the_new_volumes_are_refilled_and_no_request_has_failed(_: Arc<Bed>) -> TestResult {
+    let mut scenario = scenario().await?;
+    let admin = &scenario.admin;
+    let kept = ["kn-2-first-data", "kn-2-first-metadata"];
+    admin.kept(&kept, "Needed").await?;
+    admin.prove().await?;
+    admin.kept(&kept, "MayBeDeleted").await?;
+    admin.run("status", 0).await?;
+    for node in ["kn-2", "kn-4"] {
+        assert_eq!(scenario.blocks_of_first_objects(node, FIRST).await?, FIRST_OBJECTS, "on {node}");
+    }
+    admin.kubectl(&format!("delete persistentvolumes {}", kept.join(" "))).await?;
+
+    let report = scenario.load.stop().await;
+    assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
+    scenario.admin.read_back(&scenario.load).await?;
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+async fn the_member_of_a_dead_node_gets_new_claims_and_nothing_is_lost(bed: Arc<Bed>) -> TestResult {
+    let mut scenario = scenario().await?;
+    scenario.load.run(PACE);
+    let admin = &scenario.admin;
+    let member = admin.member_on("kn-3").await?;
+    scenario.nodes.power_off("kn-3").await?;
+    scenario.nodes.wait_ready("kn-3", false, WITHIN).await?;
+
+    admin.run(&format!("hold {member} --unverified --yes"), 0).await?;
+    admin.hold_reason("TerminationUnconfirmed").await?;
+    let replace_claims = format!("replace-claims {member} --new all --yes");
+    assert!(admin.run(&replace_claims, 3).await?.contains("may still be running"));
+    admin.kubectl("taint nodes kn-3 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute").await?;
+    admin.hold_reason("Stopped").await?;
+
+    bed.apply(&claims::manifest("kn-2", SECOND)?).await?;
+    admin.run(&replace_claims, 0).await?;
+    admin.release_and_replace(&member).await?;
+    admin.prove().await?;
+    admin.kept(&["kn-3-first-data", "kn-3-first-metadata"], "MayBeDeleted").await?;
+    assert_eq!(scenario.blocks_of_first_objects("kn-2", SECOND).await?, FIRST_OBJECTS);
+
+    let report = scenario.load.stop().await;
+    assert!(report.written > 0 && report.wrong == 0, "{report:?}");
+    scenario.admin.read_back(&scenario.load).await?;
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+/// Waits until the API server has refused to evict a member since a mark in its audit log.
+async fn eviction_was_refused(bed: &Bed, mark: u64, member: &str) -> Result<()> {
+    let is_refusal = |event: &Value| {
+        let object = &event["objectRef"];
+        object["subresource"] == "eviction"
+            && object["name"] == format!("{member}-0")
+            && event["responseStatus"]["code"] == 429
+    };
+    eventually(&format!("an eviction of {member} is refused"), async || {
+        if bed.audited_since(mark)?.iter().any(is_refusal) { Ok(()) } else { Err("none was".into()) }
+    })
+    .await
+}
+
+/// It leaves `kn-4` drained.
+async fn a_second_drain_waits_until_the_member_that_was_drained_first_has_caught_up(
+    bed: Arc<Bed>,
+) -> TestResult {
+    let mut scenario = scenario().await?;
+    scenario.load.run(PACE);
+    let admin = &scenario.admin;
+    // Its Node depends on whether the test before this one ran.
+    let members = admin.site.members(&bed).await?;
+    let first = members.iter().find(|member| !["kn-1", "kn-4"].contains(&member.node.as_str())).unwrap();
+    admin.kubectl(&format!("{DRAIN} {}", first.node)).await?;
+
+    let (mark, drain) = (bed.audit_mark()?, format!("{DRAIN} kn-4"));
+    let mut second = Box::pin(admin.kubectl(&drain));
+    tokio::select! {
+        ended = &mut second => panic!("the second drain ended while a member was down: {ended:?}"),
+        refused = eviction_was_refused(&bed, mark, &scenario.moved) => refused?,
+    }
+    admin.kubectl(&format!("uncordon {}", first.node)).await?;
+    second.await?;
+    let returned = admin.site.member(&bed, &first.node).await?;
+    assert_ne!(returned.uid, first.uid);
+    let caught_up = admin.kubectl("get pods --selector=garage.rajsingh.info/caught-up -o name").await?;
+    assert!(caught_up.contains(&returned.pod), "the drain did not wait for {}: {caught_up}", returned.pod);
+
+    // Every read now needs the member that was drained first.
+    let report = scenario.load.stop().await;
+    assert_eq!(report.wrong, 0, "{report:?}");
+    scenario.admin.read_back(&scenario.load).await?;
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+/// No process of the member is left that could hang on its disk, so its machine needs no reboot.
+async fn a_member_whose_node_was_drained_is_held_without_a_reboot(bed: Arc<Bed>) -> TestResult {
+    let scenario = scenario().await?;
+    let (admin, member) = (&scenario.admin, &scenario.moved);
+    let identity = admin.site.identity(&bed, member).await?;
+    eventually("the member's new Pod waits for the drained Node", async || {
+        let phase = admin.kubectl(&format!("get pod {member}-0 -o jsonpath={{.status.phase}}")).await?;
+        if phase == "Pending" { Ok(()) } else { Err(phase.into()) }
+    })
+    .await?;
+
+    admin.run(&format!("hold {member} --unverified --yes"), 0).await?;
+    admin.hold_reason("Stopped").await?;
+
+    admin.kubectl("uncordon kn-4").await?;
+    admin.run("release", 0).await?;
+    admin.wait_for("release").await?;
+    admin.site.wait_up_within(&bed, WITHIN).await?;
+    assert_eq!(admin.site.identity(&bed, member).await?, identity);
+    admin.read_back(&scenario.load).await
+}
