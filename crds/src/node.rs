@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::claims::BoundVolumes;
 #[allow(deprecated)]
 pub use crate::compat::says_suspended;
-use crate::ids::{KubernetesNodeName, NodeId, Pair, PoolName};
+use crate::ids::{NodeId, Pair};
 use crate::names::annotation;
 use crate::requests::RemovalRequestKind;
 use crate::schema;
@@ -339,10 +339,7 @@ impl GarageNode {
         if self.spec.backing != Some(Backing::NodeLocalPool) {
             return None;
         }
-        Some(Pair {
-            pool: self.spec.node_local_pool_name.as_ref()?.parse::<PoolName>().ok()?,
-            node: self.spec.kubernetes_node_name.as_ref()?.parse::<KubernetesNodeName>().ok()?,
-        })
+        Pair::in_pool(self.spec.node_local_pool_name.as_ref()?, self.spec.kubernetes_node_name.as_ref()?)
     }
 
     /// The name of the storage member that it describes, in a pool or on claims; `None` for a gateway or an external node.
@@ -353,6 +350,14 @@ impl GarageNode {
         }
         let is_storage = spec.gateway != Some(true) && spec.external.is_none();
         Pair::on_claims(self.metadata.name.as_deref().filter(|_| is_storage)?)
+    }
+
+    /// The Kubernetes Node on which its storage member runs or last ran.
+    pub fn last_node(&self) -> Option<&str> {
+        match self.member()?.fixed_node() {
+            Some(_) => self.spec.kubernetes_node_name.as_deref(),
+            None => self.status.as_ref()?.kubernetes_node.as_deref(),
+        }
     }
 
     /// Whether it belongs to the GarageCluster of this name in its own namespace.

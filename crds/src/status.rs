@@ -161,7 +161,7 @@ impl NodeLocalService {
 
     /// The member that takes the role over, where it is another than the one that is serviced.
     pub fn successor(&self) -> Option<Pair> {
-        Some(Pair { pool: self.pool.parse().ok()?, node: self.successor_node.as_ref()?.parse().ok()? })
+        Pair::in_pool(&self.pool, self.successor_node.as_ref()?)
     }
 
     /// A hold, and no replacement.

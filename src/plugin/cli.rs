@@ -173,7 +173,7 @@ pub enum Command {
         member: String,
         /// Which claims: all, metadata, data, or data-K for one of several data paths
         #[arg(long, value_name = "CLAIMS")]
-        new: crate::claims::Selection,
+        new: crate::backend::claims::Selection,
         /// Image of the Pod that edits the metadata if only data claims are replaced. It must provide the tools of busybox
         #[arg(long, default_value = "busybox:1.37")]
         image: String,
@@ -200,7 +200,7 @@ pub enum Command {
         member: String,
         /// What was replaced
         #[arg(long, value_enum)]
-        new: crate::disk::New,
+        new: crate::backend::disk::New,
         /// Allow this directory of the pool to be on the system disk (repeatable)
         #[arg(long, value_name = "DIRECTORY")]
         allow_system_disk: Vec<String>,

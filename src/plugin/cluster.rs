@@ -19,9 +19,9 @@ use kube::{Api, Client, Config};
 
 pub use self::claims::Namespaced;
 pub use self::inventory::Resource;
-use crate::claims::kept::Inventory;
+use crate::backend::claims::kept::Inventory;
 use crate::cli::Target;
-use crate::machines::{Machines, last_node, node_of};
+use crate::machines::{Machines, node_of};
 use crate::notice::Notice;
 use crate::operator::LeaseName;
 use crate::request::{self, Plan, patch};
@@ -202,7 +202,7 @@ impl Cluster {
         let own = ListParams::default().labels(&format!("{}={name}", label::CLUSTER));
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), site.namespace());
         let pods = self.call("pods", "", pods.list(&own)).await?.items;
-        let of_members = site.members().filter_map(last_node).map(str::to_owned);
+        let of_members = site.members().filter_map(GarageNode::last_node).map(str::to_owned);
         let names: BTreeSet<String> =
             pods.iter().filter_map(node_of).map(str::to_owned).chain(of_members).collect();
         let api: &Api<Node> = &Api::all(self.client.clone());

@@ -13,6 +13,7 @@ use holdfast_reconciler::site::identity::incarnation;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt as _;
 
+use crate::backend::is_pod_of;
 use crate::cluster::Site;
 use crate::notice::{Notice, Reason};
 
@@ -102,7 +103,7 @@ impl Machines {
 
     /// The Node of a member. One on claims is wherever its Pod is.
     fn node<'a>(&'a self, pair: &Pair, member: &'a GarageNode) -> Option<&'a str> {
-        self.pods.iter().filter(|pod| is_pod_of(pod, pair)).find_map(node_of).or_else(|| last_node(member))
+        self.pods.iter().filter(|pod| is_pod_of(pod, pair)).find_map(node_of).or_else(|| member.last_node())
     }
 
     fn pods_of(&self, pair: &Pair) -> impl Iterator<Item = &Pod> {
@@ -121,22 +122,6 @@ impl Machines {
 /// The Node that a Pod is bound to.
 pub fn node_of(pod: &Pod) -> Option<&str> {
     pod.spec.as_ref()?.node_name.as_deref()
-}
-
-fn is_pod_of(pod: &Pod, pair: &Pair) -> bool {
-    let has = |key: &str, value: &str| pod.labels().get(key).is_some_and(|it| it == value);
-    match pair.garage_node() {
-        Some(name) => has(label::NODE, name),
-        None => has(label::NODE_LOCAL_POOL, pair.pool.as_str()) && node_of(pod) == Some(pair.node.as_str()),
-    }
-}
-
-/// The Node of a member of a pool, or the one on which a member on claims runs or last ran.
-pub fn last_node(member: &GarageNode) -> Option<&str> {
-    match member.member()?.garage_node() {
-        Some(_) => member.status.as_ref()?.kubernetes_node.as_deref(),
-        None => member.spec.kubernetes_node_name.as_deref(),
-    }
 }
 
 /// The members that have a role.

@@ -3,10 +3,9 @@
 
 #[cfg(test)]
 mod advice_tests;
-mod claims;
+mod backend;
 mod cli;
 mod cluster;
-mod disk;
 mod explain;
 mod freshness;
 mod generate;
@@ -161,15 +160,11 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
         }
         Command::Disk { cluster, member, new, allow_system_disk, job, image } => {
             let (site, image) = (api.site(&cluster).await?, job.then_some(image.as_str()));
-            let pair = request::pair(&site, &member)?;
-            if pair.garage_node().is_some() {
-                return print(&Box::pin(claims::disk_job(&api, &site, &pair, new, image)).await?);
-            }
-            print(&disk::text(&site, &member, new, &allow_system_disk, image)?)
+            print(&backend::disk_steps(&api, &site, &member, new, &allow_system_disk, image).await?)
         }
         Command::ReplaceClaims { cluster, member, new, image, yes, dry_run } => {
-            let options = claims::Options { new, image, yes, dry_run };
-            Box::pin(claims::replace(&api, &cluster, &member, &options)).await
+            let options = backend::claims::Options { new, image, yes, dry_run };
+            Box::pin(backend::claims::replace(&api, &cluster, &member, &options)).await
         }
         Command::RestoreSnapshot(arguments) => Box::pin(restore::run(&api, &arguments)).await,
         Command::Migrate { back, verify, operator } => {

@@ -35,13 +35,7 @@ pub fn step(
     let members: Vec<Pair> = own.filter_map(GarageNode::member).collect();
     let subject = on_record(condition, cluster).or_else(|| named(&condition.message, &members));
     let meant = subject.as_ref().map_or(&members[..], std::slice::from_ref);
-    let on_claims = meant.iter().filter(|member| member.garage_node().is_some()).count();
-    let text = match entry.next_on_claims() {
-        Some(next) if on_claims > 0 && on_claims == meant.len() => next.to_owned(),
-        Some(_) if on_claims > 0 || meant.is_empty() => entry.next_for_both(),
-        _ => entry.next.to_owned(),
-    };
-    addressed(&text, cluster, subject.as_ref())
+    addressed(&crate::backend::next_step(entry, meant), cluster, subject.as_ref())
 }
 
 /// The member of the hold, the replacement or the removal that a condition reports on.

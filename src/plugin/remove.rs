@@ -69,7 +69,7 @@ fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Failure> {
     let is_meant = |node: &&&GarageNode| {
         name(node) == word
             || node.name_any() == word
-            || node.pair().is_some_and(|pair| pair.node.as_str() == word)
+            || node.member().is_some_and(|member| member.fixed_node() == Some(word))
     };
     if let [node] = members.iter().filter(is_meant).collect::<Vec<_>>()[..] {
         return Ok(node);

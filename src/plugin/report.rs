@@ -11,7 +11,7 @@ use holdfast_crds::status::{NodeLocalService, Phase, Redundancy, Scope, StorageN
 use holdfast_crds::v1beta2::GarageCluster;
 use serde::Serialize;
 
-use crate::claims::kept::{self, KeptVolume};
+use crate::backend::claims::kept::{self, KeptVolume};
 use crate::cluster::Site;
 use crate::machines::PERMISSIONS;
 use crate::next;

@@ -14,7 +14,6 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::cluster::Site;
-use crate::machines::last_node;
 use crate::pending::is_spent;
 use crate::{Failure, code, writers};
 
@@ -301,7 +300,7 @@ fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Failure> {
     let is_its_pod =
         |m: &GarageNode| word.strip_suffix("-0").is_some_and(|name| m.pair().is_none() && pair_of(m) == name);
     let found: Vec<&&GarageNode> =
-        members.iter().filter(|m| last_node(m) == Some(word) || is_its_pod(m)).collect();
+        members.iter().filter(|m| m.last_node() == Some(word) || is_its_pod(m)).collect();
     match found.as_slice() {
         [one] => Ok(one),
         [] => {

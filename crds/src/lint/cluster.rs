@@ -243,8 +243,8 @@ fn as_if_known(view: &ClusterView<'_>) -> Findings {
     let acknowledged =
         view.annotations.acknowledge.as_deref().and_then(|v| v.parse::<Acknowledgement>().ok());
     let member = |pair: &crate::ids::Pair, id: Option<String>| Member {
-        pool: pair.pool.to_string(),
-        kubernetes_node: pair.node.to_string(),
+        pool: pair.key().0.to_owned(),
+        kubernetes_node: pair.key().1.to_owned(),
         node_id: id,
         ..Member::default()
     };

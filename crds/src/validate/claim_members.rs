@@ -6,8 +6,13 @@ use super::view::ClusterView;
 use super::{Fact, Lookup, Member, Rule};
 use crate::ids::{Pair, Quoted};
 
+/// The members on claims among these.
+pub(super) fn on_claims(members: &[Member]) -> impl Iterator<Item = &Member> {
+    members.iter().filter(|member| member.pool.is_empty())
+}
+
 fn find<'m>(members: &'m [Member], name: &str) -> Option<&'m Member> {
-    members.iter().find(|member| member.pool.is_empty() && member.kubernetes_node == name)
+    on_claims(members).find(|member| member.kubernetes_node == name)
 }
 
 /// V1. On a site without members on claims, a single name is a member of a pool whose other half is missing.
@@ -39,7 +44,7 @@ pub(super) fn known<'l>(edit: Edit<'_>, name: &str, lookup: &'l Lookup) -> Resul
         Fact::Unknown(why) => return Err(edit.about().undecided(Rule::V4, why)),
     };
     find(members, name).ok_or_else(|| {
-        let on_claims = members.iter().filter(|m| m.pool.is_empty()).map(|m| &*m.kubernetes_node);
+        let names = on_claims(members).map(|m| &*m.kubernetes_node);
         edit.about().refuse(
             Rule::V4,
             format_args!(
@@ -47,7 +52,7 @@ pub(super) fn known<'l>(edit: Edit<'_>, name: &str, lookup: &'l Lookup) -> Resul
                 edit.key,
                 Quoted(name),
                 declared(
-                    on_claims,
+                names,
                     "use one of these:",
                     "the site has none yet, so wait for them, or write pool/kubernetes-node for a member of a pool"
                 ),

@@ -9,7 +9,7 @@ use super::{
     transport, volumes,
 };
 use crate::convert::Version;
-use crate::ids::{Pair, Quoted, Whole};
+use crate::ids::{MemberRef, Pair, Quoted, Whole};
 use crate::names::HAND_FIELD_MANAGER;
 use crate::requests::{
     Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestKind, RequestSpec,
@@ -310,7 +310,7 @@ fn one_hold(
             ),
         ));
     }
-    let other = |s: &&Service| s.pool != pair.pool.as_str() || s.kubernetes_node != pair.node.as_str();
+    let other = |s: &&Service| pair.key() != (&*s.pool, &*s.kubernetes_node);
     let Some(busy) = service.filter(|s| !s.is_finished()).filter(other) else { return Ok(()) };
     let (what, end) = if busy.operation == "ReplaceIdentity" {
         ("the replacement", "Completed")
@@ -381,17 +381,18 @@ pub(super) fn known_pair<'l>(
     pair: &Pair,
     lookup: &'l Lookup,
 ) -> Result<&'l Member, Refused> {
-    if let Some(name) = pair.garage_node() {
-        return claim_members::known(edit, name, lookup);
-    }
+    let (pool, node) = match pair.typed() {
+        MemberRef::Pool { pool, node } => (pool.as_str(), node.as_str()),
+        MemberRef::Claims { garage_node } => return claim_members::known(edit, garage_node, lookup),
+    };
     let shown = Quoted(edit.new.unwrap_or_default());
-    if !new.pools.iter().any(|p| p == pair.pool.as_str()) {
+    if !new.pools.iter().any(|p| p == pool) {
         return Err(edit.about().refuse(
             Rule::V4,
             format_args!(
                 "{}: {shown} names pool {}, which spec.storage.nodeLocalPools does not declare; {}",
                 edit.key,
-                Quoted(pair.pool.as_str()),
+                Quoted(pool),
                 declared(
                     new.pools.iter().map(|p| &**p),
                     "use one of the declared pools:",
@@ -404,15 +405,15 @@ pub(super) fn known_pair<'l>(
         Fact::Known(members) => members,
         Fact::Unknown(why) => return Err(edit.about().undecided(Rule::V4, why)),
     };
-    let in_pool = || members.iter().filter(|m| m.pool == pair.pool.as_str());
-    in_pool().find(|m| m.kubernetes_node == pair.node.as_str()).ok_or_else(|| {
+    let in_pool = || members.iter().filter(|m| m.pool == pool);
+    in_pool().find(|m| m.kubernetes_node == node).ok_or_else(|| {
         edit.about().refuse(
             Rule::V4,
             format_args!(
                 "{}: {shown} names Kubernetes Node {}, which has no GarageNode in pool {}; {}",
                 edit.key,
-                Quoted(pair.node.as_str()),
-                Quoted(pair.pool.as_str()),
+                Quoted(node),
+                Quoted(pool),
                 declared(
                     in_pool().map(|m| &*m.kubernetes_node),
                     "use one of its Nodes:",
@@ -427,14 +428,14 @@ pub(super) fn known_pair<'l>(
 /// layout knows it as the pair's is the reconciler's to judge. One that a member has is a mistyped Node.
 fn may_be_deleted_member(new: &ClusterView<'_>, request: &ReplaceRequest, lookup: &Lookup) -> bool {
     let Fact::Known(members) = &lookup.members else { return false };
-    let Pair { pool, node } = &request.pair;
+    let (pool, node) = request.pair.key();
     let old = request.old_node_id.to_string();
     let has_it =
         |m: &Member| [&m.node_id, &m.pin].into_iter().flatten().any(|id| id.eq_ignore_ascii_case(&old));
-    let mut in_pool = members.iter().filter(|m| m.pool == pool.as_str()).peekable();
-    new.pools.iter().any(|declared| declared == pool.as_str())
+    let mut in_pool = members.iter().filter(|m| m.pool == pool).peekable();
+    new.pools.iter().any(|declared| declared == pool)
         && in_pool.peek().is_some()
-        && in_pool.all(|m| m.kubernetes_node != node.as_str())
+        && in_pool.all(|m| m.kubernetes_node != node)
         && !members.iter().any(has_it)
 }
 

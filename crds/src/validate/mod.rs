@@ -429,7 +429,8 @@ pub struct Member {
 impl Member {
     /// The member that a GarageNode describes; `None` for a gateway or an external node.
     pub fn of(node: &GarageNode) -> Option<Self> {
-        let Pair { pool, node: name } = node.member()?;
+        let member: Pair = node.member()?;
+        let (pool, name) = member.key();
         Some(Self {
             pool: pool.to_string(),
             kubernetes_node: name.to_string(),

@@ -190,8 +190,7 @@ fn authorized(
     let Ok(request) = value.parse::<ReplaceRequest>() else {
         return refuse(format_args!("its GarageCluster's replace request {} is malformed", Quoted(value)));
     };
-    let same_pair =
-        request.pair.pool.as_str() == old.pool && request.pair.node.as_str() == old.kubernetes_node;
+    let same_pair = request.pair.key() == (&*old.pool, &*old.kubernetes_node);
     if !same_pair {
         return refuse(format_args!(
             "the current replace request is for {}",

@@ -53,7 +53,7 @@ fn members(about: About, rule: Rule, lookup: &Lookup) -> Result<&[Member], Refus
 
 /// The members of the default group that have an identity, and so may have data, with their ordinals.
 fn group_members<'m>(cluster: &ClusterView<'_>, members: &'m [Member]) -> Vec<(i64, &'m Member)> {
-    let with_data = members.iter().filter(|member| member.pool.is_empty() && member.node_id.is_some());
+    let with_data = super::claim_members::on_claims(members).filter(|member| member.node_id.is_some());
     let numbered = with_data.filter_map(|member| {
         let ordinal = member.kubernetes_node.rsplit_once('-')?.1.parse().ok()?;
         (member.kubernetes_node == slot_name(&cluster.name, ordinal))

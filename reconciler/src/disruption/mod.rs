@@ -199,10 +199,9 @@ pub fn no_spare(cluster: &GarageCluster) -> Option<String> {
 /// The machine of each storage node of this site, by its GarageNode and by the process that answered.
 pub fn machines(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId, Machine> {
     let members = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
-    let recorded = members.filter(|node| node.spec.external.is_none()).filter_map(|node| {
-        let fixed = node.member()?.fixed_node().map(str::to_owned);
-        Some((node.node_id()?, fixed.or_else(|| node.status.as_ref()?.kubernetes_node.clone())?))
-    });
+    let recorded = members
+        .filter(|node| node.spec.external.is_none())
+        .filter_map(|node| Some((node.node_id()?, node.last_node()?.to_owned())));
     let answered = view.pods.iter().filter_map(|pod| {
         let id = memory.identities.get(&identity::incarnation(pod)?)?;
         Some((*id, pod.spec.as_ref()?.node_name.clone()?))

@@ -13,7 +13,8 @@ use serde_json::Value;
 
 use super::{Cluster, Site};
 use crate::Failure;
-use crate::claims::kept::{Inventory, Record};
+use crate::backend;
+use crate::backend::claims::kept::{Inventory, Record};
 
 const VOLUMES: &str = "persistentvolumes";
 
@@ -108,10 +109,7 @@ impl Cluster {
 
     /// Adds the kept volumes, or why they cannot be listed, to the sites that have members on claims.
     pub async fn add_kept_volumes(&self, sites: &mut [Site]) {
-        let on_claims = |site: &&mut Site| {
-            site.members().any(|node| node.member().is_some_and(|it| it.garage_node().is_some()))
-        };
-        let sites: Vec<&mut Site> = sites.iter_mut().filter(on_claims).collect();
+        let sites: Vec<&mut Site> = sites.iter_mut().filter(|site| backend::may_keep_volumes(site)).collect();
         if sites.is_empty() {
             return;
         }

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 pub use self::plan::Disk;
 use crate::cluster::{Cluster, Site};
-use crate::{Failure, claims, code, disk, helper_pod, print, request};
+use crate::{Failure, backend, code, helper_pod, print, request};
 
 /// The command line.
 #[derive(Debug, clap::Args)]
@@ -63,11 +63,7 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
 async fn read(api: &Cluster, arguments: &Arguments) -> Result<(Site, Pair, Value), Failure> {
     let site = api.site(&arguments.cluster).await?;
     let pair = request::pair(&site, &arguments.member)?;
-    let (spec, disks) = if pair.garage_node().is_some() {
-        Box::pin(claims::access(api, &site, &pair, &arguments.image)).await?
-    } else {
-        disk::access(&site, &pair, &arguments.image)?
-    };
+    let (spec, disks) = backend::access(api, &site, &pair, &arguments.image).await?;
     let pod = plan::pod(&site, &pair, spec, &disks, &arguments.choice, Timestamp::now())?;
     Ok((site, pair, pod))
 }

@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use crate::cluster::Site;
-use crate::{Failure, code};
+use crate::{Failure, backend, code};
 
 const SCRIPT: &str = include_str!("restore.sh");
 const RESULT: &str = "/dev/termination-log";
@@ -141,9 +141,7 @@ fn pod_name(site: &Site, pair: &Pair) -> String {
 
 /// Where the member writes its snapshots. Garage runs in the root directory.
 fn directory(site: &Site, pair: &Pair) -> String {
-    let node =
-        site.members().find(|node| pair.garage_node().is_some() && node.member().as_ref() == Some(pair));
-    let own = node.and_then(|node| node.spec.storage.as_ref()?["metadataSnapshotsDir"].as_str());
+    let own = backend::own_storage(site, pair).and_then(|storage| storage["metadataSnapshotsDir"].as_str());
     let shared = site.cluster.spec.storage.as_ref().and_then(|it| it.metadata_snapshots_dir.as_deref());
     let given = [own, shared].into_iter().flatten().find(|directory| !directory.is_empty());
     given.map_or_else(

@@ -213,7 +213,7 @@ fn in_a_pool(phase: &str, directory: Option<&str>) -> Result<Value, Failure> {
     storage.metadata_snapshots_dir = directory.map(str::to_owned);
     let site = Site::new(cluster, vec![member(1), member(2)]);
     let pair = request::pair(&site, "kn-2")?;
-    let (spec, disks) = disk::access(&site, &pair, "busybox")?;
+    let (spec, disks) = crate::backend::disk::access(&site, &pair, "busybox")?;
     pod(&site, &pair, spec, &disks, &Choice::default(), Timestamp::now())
 }
 

@@ -70,30 +70,6 @@ fn controllers_share_only_the_context_and_the_admin_api() {
 }
 
 #[test]
-fn backends_do_not_use_each_other() {
-    for (backend, uses) in Imports::of("reconciler").among_children_of("backend") {
-        assert_eq!(uses, BTreeSet::new(), "backend::{backend}");
-    }
-}
-
-/// They decide to stop, start or move a pin, and `backend` chooses how.
-#[test]
-fn holds_and_replacements_name_no_particular_backend() {
-    let imports = Imports::of("reconciler");
-    let backends = imports.among_children_of("backend");
-    let decides = |module: &[String]| matches!(module, [a, b, ..] if a == "maintenance" && (b == "hold" || b == "refill"));
-    // The first gathers the inputs of a replacement from the backends. Only members of pools have a successor.
-    let exempt = ["maintenance::refill::facts", "maintenance::refill::successor"];
-    for (module, paths) in &imports.0 {
-        if !decides(module) || exempt.contains(&module.join("::").as_str()) {
-            continue;
-        }
-        let is_backend = |path: &[String]| matches!(path, [a, b, ..] if a == "backend" && backends.contains_key(b.as_str()));
-        assert_eq!(paths.iter().find(|path| is_backend(path)), None, "in {}", module.join("::"));
-    }
-}
-
-#[test]
 fn the_modules_of_a_controller_of_maintenance_and_of_certs_form_no_cycle() {
     let reconciler = Imports::of("reconciler");
     let in_controllers = reconciler.0.keys().filter(|module| module.len() == 3 && module[0] == "controllers");

@@ -2,6 +2,7 @@
 //! middle never import each other, and `crds` does no I/O. `layers` checks the modules within the crates.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
+mod backends;
 mod imports;
 mod layers;
 mod targets;

@@ -5,7 +5,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use crate::disk::{self, New};
+use crate::backend::disk::{self, New};
 use crate::helper_pod::{DEADLINE_SECONDS, name};
 
 const MOUNT_PATH: &str = "/metadata";
