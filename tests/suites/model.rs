@@ -252,9 +252,9 @@ impl Pair {
             Event::Cut(a, b) | Event::Heal(a, b) => {
                 let on = matches!(event, Event::Cut(..));
                 if on {
-                    model.cut(a, b)
+                    model.cut(a, b);
                 } else {
-                    model.heal()
+                    model.heal();
                 }
                 let (a, b) = (self.member(a).await?, self.member(b).await?);
                 self.bed.network.isolate(&a.uid, &b.uid, on)
