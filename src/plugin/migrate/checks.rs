@@ -195,7 +195,7 @@ fn unfinished(cluster: &Value, typed: &GarageCluster) -> Vec<String> {
 fn member(node: &Value, open: &mut Vec<String>, found: &mut Findings) {
     let title = title(node);
     match GarageNode::deserialize(node) {
-        Ok(typed) => open.extend(typed.externally_managed().map(|what| format!("the {what} of {title}"))),
+        Ok(typed) => open.extend(typed.in_other_hands().map(|what| format!("the {what} of {title}"))),
         Err(error) => found.blockers.push(format!("{title}: this release cannot read it: {error}")),
     }
     let status = &node["status"];

@@ -227,7 +227,7 @@ fn printed_commands_reach_the_checked_cluster_and_quote_what_it_says() {
     }
     let (_, text) =
         report(&inventory, &Tools::new(&Target { context: Some("prod".to_owned()), ..Target::default() }));
-    assert!(text.contains(r"helm --kube-context prod uninstall 'a'\''; b' "), "{text}");
+    assert!(text.contains(r#"helm --kube-context prod uninstall "a'; b" "#), "{text}");
     assert!(text.contains("kubectl --context prod delete"), "{text}");
 }
 
