@@ -243,8 +243,9 @@ impl Volumes {
         Ok(())
     }
 
-    /// What of the change to `next` would put a member with data on another disk, or is impossible for its claims. Each entry
-    /// names the value, the reason and the next step. While the member `is_held`, it may be given another `existingClaim`.
+    /// The changes in `next` that would move a member with data to another disk, or that are impossible for its claims. Each
+    /// entry names the value, the reason and the next step. While the member `is_held`, it may be given another
+    /// `existingClaim`.
     pub fn forbidden_changes(&self, next: &Self, is_held: bool) -> Vec<String> {
         let change = |before: &Volume| {
             let name = &before.name;

@@ -280,8 +280,8 @@ pub struct BlockError {
 }
 
 impl GarageClusterStatus {
-    /// What in here shows that the layout is in another operator's hands, by name. A drain or a rollout is active
-    /// while it is present; a factor migration unless its phase says that it ended. A shape that is not known is active.
+    /// Names the status field that shows another operator's operation on the layout. A drain or a rollout is active while it is
+    /// present, and a factor migration until its phase is final. An unknown shape counts as active.
     pub fn external_operation(&self) -> Option<&'static str> {
         let ended = |migration: &Value| {
             matches!(migration.get("phase").and_then(Value::as_str), Some("Completed" | "Failed"))

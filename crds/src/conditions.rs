@@ -50,14 +50,14 @@ impl std::fmt::Display for ConditionStatus {
     }
 }
 
-/// What a condition says, but for its type and its times, which its writer sets by the API convention.
+/// A condition without its type and timestamps, which the writer sets according to the API conventions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Condition<R = &'static str> {
     /// Its status.
     pub status: ConditionStatus,
     /// Its reason.
     pub reason: R,
-    /// What a person reads.
+    /// The human-readable message.
     pub message: String,
 }
 
@@ -120,7 +120,7 @@ macro_rules! reasons {
     };
 }
 
-/// Conditions of a GarageCluster that the full operator alone keeps up to date. What it left of them says nothing any more.
+/// The conditions of a GarageCluster that only garage-operator updates. Any that it left behind are stale.
 pub const OF_THE_FULL_OPERATOR: [&str; 19] = [
     "AwaitingLayoutWriter",
     "DiscoveryCompatible",
@@ -154,9 +154,9 @@ reasons! {
         NodeLocalIdentityReplaced,
         /// Every selected member is active, connected and in the layout.
         NodeLocalPoolsReady,
-        /// Another controller writes what is ours.
+        /// Another controller writes this operator's status fields.
         AnotherController,
-        /// A field of ours does not survive a status write.
+        /// One of this operator's fields is pruned from status writes.
         StatusPruned,
         /// The spec asks for something that the operator does not run (True = bad).
         UnsupportedFields,
@@ -182,7 +182,7 @@ reasons! {
         InUse,
         /// Whether the operator can manage buckets and keys through a GarageCluster that has only `spec.connectTo`.
         ManagementHandleReady,
-        /// One more storage node may go away without clients losing reads or writes.
+        /// One more storage node may go down without clients losing reads or writes.
         DisruptionAllowed,
         /// Every member runs what the spec asks for.
         StorageRolloutReady,
@@ -318,7 +318,7 @@ reasons! {
         SiteRoleUnset,
         /// Unknown: another site's repair was seen a short while ago.
         WaitingForOtherSite,
-        /// Unknown: something must be mended or finished first, or there is no local node.
+        /// Unknown: something must be fixed or finished first, or there is no local node.
         PreconditionsNotMet,
         /// False: a node's metadata may be lost, so no blocks repair is launched.
         MetadataMayBeLost,
@@ -334,7 +334,7 @@ reasons! {
         Verified,
         /// True: this site's nodes are verified.
         VerifiedLocal,
-        /// Unknown: no proof stands.
+        /// Unknown: there is no valid proof.
         NotVerified,
     }
 }
@@ -344,7 +344,7 @@ reasons! {
     OutOfServiceReason {
         /// True: the disk may be touched.
         SafeToService,
-        /// False: the proof does not stand.
+        /// False: there is no valid proof.
         WaitingForProof,
         /// False: it is out of service, and its own disks may hold what is nowhere else.
         NotProven,
@@ -358,7 +358,7 @@ reasons! {
         WaitingForLayout,
         /// False: another member is not active or not up.
         WaitingForMembers,
-        /// False: another member has no room.
+        /// False: another member lacks free space.
         WaitingForRoom,
         /// False: the request is not allowed here.
         Refused,
@@ -368,7 +368,7 @@ reasons! {
         Terminating,
         /// False: the Pod vanished without being seen to end.
         TerminationUnconfirmed,
-        /// False: somebody puts the activation back.
+        /// False: another writer restores the activation label.
         ActivationContested,
         /// False: the remaining members have lost quorum, or another went down, during the hold.
         QuorumLost,
@@ -380,7 +380,7 @@ reasons! {
         DifferentIdentity,
         /// False: the annotation came with the manifest that created the cluster, so it does nothing.
         Spent,
-        /// Unknown: the Admin API or the API server did not answer, so that nothing can be said.
+        /// Unknown: the Admin API or the API server did not respond.
         NotObserved,
     }
 }
@@ -406,7 +406,7 @@ reasons! {
         BothIdentitiesInLayout,
         /// False: the staging area holds changes of others.
         ForeignStagedChanges,
-        /// False: a drain, migration or another hand is on the layout.
+        /// False: a drain, a migration or another writer is changing the layout.
         WaitingForOtherOperation,
         /// False: the member's Node is gone, and it is not clear who takes its place.
         NoSuccessor,
@@ -416,7 +416,7 @@ reasons! {
         WaitingForPeers,
         /// False: the new identity belongs to another GarageNode.
         IdentityInUse,
-        /// False: the file systems of the new process are not the declared ones, or lack room.
+        /// False: the file systems of the new process are not the declared ones, or lack free space.
         WaitingForRoom,
         /// False: another webhook would refuse a pin write of the replacement.
         PinWriteRefused,
@@ -428,7 +428,7 @@ reasons! {
         SettlingBlocked,
         /// False: pins move.
         RepairingPins,
-        /// False: another hand put the old identity back.
+        /// False: another writer restored the old identity.
         IdentityReappeared,
         /// False: the annotation came with the manifest that created the cluster, so it does nothing.
         Spent,
@@ -492,7 +492,7 @@ reasons! {
 reasons! {
     /// Reasons of [`ConditionType::AnotherController`].
     AnotherControllerReason {
-        /// True: the proof or the service in status changed by a write that is not ours.
+        /// True: another writer changed the proof or the maintenance record in the status.
         StatusContested,
     }
 }
@@ -524,7 +524,7 @@ reasons! {
 reasons! {
     /// Reasons of [`ConditionType::StatusPruned`].
     StatusPrunedReason {
-        /// True: an older CRD cuts a field of ours.
+        /// True: an older CRD prunes one of this operator's fields.
         FieldNotStored,
     }
 }
@@ -574,13 +574,13 @@ reasons! {
         AllCaughtUp,
         /// False: without any one node the site does not serve all reads and writes.
         NoSpareNode,
-        /// False: a hold, a replacement, another hand, a layout that changes, or a node without room.
+        /// False: a hold, a replacement, an external operation, a layout change, or a node without free space.
         PreconditionsNotMet,
         /// False: a storage node is down, was just started, or does not reach the others.
         NodeAway,
         /// False: a storage node lists blocks that it lacks.
         BlocksMissing,
-        /// False: a storage node that was away has yet to get what it missed.
+        /// False: a storage node that was down has not caught up yet.
         CatchingUp,
         /// Unknown: the Admin API or the API server did not answer.
         NotObserved,
@@ -598,9 +598,9 @@ reasons! {
         RollingOut,
         /// False: the next member waits.
         Waiting,
-        /// False: a person deletes the Pods.
+        /// False: an administrator deletes the Pods.
         OnDelete,
-        /// False: the spec asks for what cannot be rolled; what runs stays.
+        /// False: the spec change cannot be rolled out. The running Pods are kept.
         Refused,
     }
 }

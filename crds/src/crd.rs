@@ -39,10 +39,9 @@ pub struct ConversionService {
 /// Path of the conversion webhook.
 pub const CONVERT_PATH: &str = "/convert";
 
-/// All definitions. Without a conversion service the GarageCluster has no conversion stanza: server-side apply then leaves
-/// alone what is in the cluster, the bundle that was injected there too (strategy `None` beside a bundle is refused by the
-/// API server). In a cluster without one the API server takes `None`: it shows a stored v1beta2 object under the name
-/// v1beta1 unchanged.
+/// All definitions. Without a conversion service, the GarageCluster has no conversion stanza. Server-side apply then preserves
+/// the one in the cluster, including an injected CA bundle (the API server rejects strategy `None` with a bundle). If the
+/// cluster has none, the API server defaults to `None` and serves a stored v1beta2 object unchanged as v1beta1.
 pub fn all(conversion: Option<&ConversionService>) -> Result<Vec<CustomResourceDefinition>, CrdError> {
     Ok(vec![
         garage_cluster(conversion)?,
@@ -308,7 +307,7 @@ fn never(mut schema: Value) -> Value {
     schema
 }
 
-/// Status fields of a GarageCluster that no code of this product writes or reads.
+/// Status fields of a GarageCluster that this operator neither writes nor reads.
 fn cluster_status_extras() -> Value {
     json!({
         "nodes": never(json!({ "type": "array", "items": any() })),
@@ -322,7 +321,7 @@ fn cluster_status_extras() -> Value {
     })
 }
 
-/// Status fields of a GarageNode that no code of this product writes or reads.
+/// Status fields of a GarageNode that this operator neither writes nor reads.
 fn node_status_extras() -> Value {
     json!({
         "blockErrors": never(json!({ "type": "integer", "format": "int32" })),

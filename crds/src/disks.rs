@@ -55,8 +55,8 @@ impl std::fmt::Display for DiskMove {
 const OTHER_DISK: &str = "keep the current path. To change the disk, hold one member at a time and mount the new disk, with a copy of the data, at \
  that path";
 
-/// V14: what of `new` would start members on other disks than `old`; empty where it may be applied. Directories may be
-/// added, and one that Garage only reads may go.
+/// V14: the changes from `old` to `new` that would start members on other disks. Empty if `new` may be applied. Directories may
+/// be added, and a read-only one may be removed.
 pub fn moves(old: &DiskLayout, new: &DiskLayout) -> Vec<DiskMove> {
     let mut moves = Vec::new();
     if is_same(&old.metadata_host_path, &new.metadata_host_path) {

@@ -69,8 +69,8 @@ pub enum DisruptionPhase {
     CaughtUp,
 }
 
-/// A record of a shape that this release does not know counts as none: everything is then waited for anew, and one word of
-/// another release does not hide the whole object.
+/// A record with an unknown shape is treated as absent, so that a value from another release does not make the whole object
+/// unreadable. All waits then restart.
 pub(crate) fn read<'de, D: serde::Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Disruption>, D::Error> {

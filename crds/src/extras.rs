@@ -15,7 +15,7 @@ const CONTAINERS: [&str; 3] = ["garage", "postpone-lifecycle", "purge-cluster-la
 /// Volumes of the operators, beside `data-0`, `verify-metadata` and their like.
 const VOLUMES: [&str; 6] = ["admin-token", "config", "data", "metadata", "metrics-token", "rpc-secret"];
 
-/// The first thing that keeps them from running beside Garage, and where it stands in the template.
+/// Returns the first problem that keeps them from running beside Garage, with its location in the template.
 pub fn check(pod: &PodFields) -> Result<(), String> {
     let mut volumes = BTreeSet::new();
     for (index, written) in pod.extra_volumes.iter().enumerate() {

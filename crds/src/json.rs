@@ -15,7 +15,7 @@ use crate::convert::scan::{Key, ScanError, Scanner};
 /// Why a text was not read, and where.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Error {
-    /// Byte offset; `None` until whoever knows it has said it.
+    /// The byte offset, or `None` until a caller that knows it fills it in.
     at: Option<usize>,
     /// Broken JSON, not only another shape.
     syntax: bool,
@@ -30,7 +30,7 @@ impl Error {
         Self { at: self.at.or(Some(at)), ..self }
     }
 
-    /// Whether the text is no JSON, and not only JSON of another shape.
+    /// Whether the text is invalid JSON, as opposed to JSON of an unexpected shape.
     pub const fn is_syntax(&self) -> bool {
         self.syntax
     }
@@ -78,7 +78,7 @@ impl std::ops::Deref for Text<'_> {
     }
 }
 
-/// A value as it stands in the text.
+/// A value as written in the text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Raw<'a>(pub &'a str);
 
@@ -101,7 +101,8 @@ impl<'de: 'a, 'a> Deserialize<'de> for Raw<'a> {
     }
 }
 
-/// A value as it stands in the text, and read as a `T` by the same scan. That it is none is an error only for who wants the `T`.
+/// A value as written in the text, which the same scan also parses as a `T`. A failure is reported only when the `T` is
+/// requested.
 #[derive(Debug)]
 pub(crate) struct Ahead<'a, T> {
     pub text: &'a str,
@@ -112,7 +113,7 @@ pub(crate) struct Ahead<'a, T> {
 const AHEAD: &str = "holdfast::Ahead";
 
 impl<'a, T: Deserialize<'a>> Ahead<'a, T> {
-    /// Of a text that was not scanned yet.
+    /// Wraps a text that has not been scanned yet.
     pub const fn unread(text: &'a str) -> Self {
         Self { text, read: None }
     }
@@ -161,10 +162,10 @@ pub fn write_string(text: &str, out: &mut Vec<u8>) {
     crate::convert::write_string(out, text.as_bytes());
 }
 
-/// How deep what is wanted may be nested, as in `serde_json`: each level is a call. What is skipped costs no stack.
+/// The maximum nesting of parsed values, as in `serde_json`, because each level is a call. Skipped values use no stack.
 const MAX_DEPTH: usize = 127;
 
-/// Stands at a value.
+/// A reader that is positioned at a value.
 struct Reader<'a> {
     scanner: Scanner<'a>,
     text: &'a str,
@@ -221,7 +222,7 @@ fn unescaped(raw: &str, start: usize) -> Result<Unescaped<'_>, Error> {
     if !raw.as_bytes().contains(&b'\\') {
         return Ok(Unescaped(Cow::Borrowed(raw)));
     }
-    // A lone surrogate is no string.
+    // A lone surrogate is not a valid string.
     crate::convert::unescape(raw.as_bytes()).map(Unescaped).ok_or(Error { at: Some(start), syntax: true })
 }
 
@@ -324,7 +325,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 }
 
-/// What an [`Ahead`] is made of: the value, or none where it is not what is wanted, and then its text.
+/// The parts of an [`Ahead`]: the parsed value, or none if it has another type, and then its text.
 struct Both<'r, 'a> {
     reader: &'r mut Reader<'a>,
     start: usize,
@@ -339,7 +340,7 @@ impl<'de> SeqAccess<'de> for Both<'_, 'de> {
             let text = self.reader.between(self.start, self.reader.scanner.pos);
             return seed.deserialize(BorrowedStrDeserializer::new(text)).map(Some);
         }
-        // Who wants the value gets this error from its text.
+        // A caller that requests the value gets this error by parsing the text again.
         let read = seed.deserialize(&mut *self.reader).ok();
         if read.is_none() {
             self.reader.scanner.pos = self.start;
@@ -349,7 +350,7 @@ impl<'de> SeqAccess<'de> for Both<'_, 'de> {
     }
 }
 
-/// Stands within an object or array, after its bracket or after a value.
+/// A reader inside an object or array, after its opening bracket or after a value.
 struct Within<'r, 'a> {
     reader: &'r mut Reader<'a>,
     begun: bool,
@@ -426,7 +427,7 @@ mod tests {
             Err(error) => {
                 let ours = ours.expect_err(text);
                 let shape = error.classify() == serde_json::error::Category::Data;
-                // What is broken further on may be found before or after a shape.
+                // A later syntax error may be found before or after a shape error.
                 assert!(!ours.is_syntax() || !shape || from_str::<IgnoredAny>(text).is_err(), "{text}");
             }
         }

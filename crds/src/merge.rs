@@ -8,7 +8,7 @@ use crate::names::GROUP;
 /// Why definitions could not be merged.
 #[derive(Debug, thiserror::Error)]
 pub enum MergeError {
-    /// Not a definition of ours.
+    /// Not a CRD of this operator.
     #[error(
         "{0} is not a CustomResourceDefinition of {GROUP}: pass the output of `kubectl get crd garageclusters.{GROUP} -o yaml`"
     )]
@@ -39,13 +39,13 @@ pub enum MergeError {
 /// Whose a field is.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Owner {
-    /// Ours alone: what is there is an older release's, and would prune what this one writes.
+    /// Only this operator uses the field. An existing schema is from an older release, and would prune what this one writes.
     Us,
-    /// Of whoever knows it: another operator may have it too, and then only what it lacks is added.
+    /// Another operator may define the field too. Then only the missing parts are added.
     Both,
 }
 
-/// Where our fields stand: the properties of an object, and the name in it.
+/// The locations of this operator's fields: the properties of an object, and the name in them.
 const FIELDS: &[(&str, &str, Owner)] = &[
     ("/properties/status", "redundancy", Owner::Us),
     ("/properties/status", "nodeLocalService", Owner::Us),
@@ -58,9 +58,9 @@ const FIELDS: &[(&str, &str, Owner)] = &[
     ("/properties/spec/properties/layoutManagement", "redundancyVerification", Owner::Both),
 ];
 
-/// Merges into one definition, or into each of a `List`. A GarageNode's has everything already and passes through.
-/// What the API server keeps for itself goes, except the resource version: `kubectl replace` then refuses to
-/// overwrite what somebody changed meanwhile.
+/// Merges into one definition, or into each of a `List`. The GarageNode definition is complete and passes through.
+/// Server-managed fields are removed, except the resource version, so that `kubectl replace` refuses to overwrite a concurrent
+/// change.
 ///
 /// # Errors
 /// An object that is no definition of the group, or one that has no place for our fields.

@@ -371,7 +371,7 @@ impl GarageNode {
         self.metadata.annotations.as_ref()?.get(key).map(String::as_str)
     }
 
-    /// The recovery pin as it stands; `Err` holds a value that is no identity.
+    /// The recovery pin. Returns an error if the value is not a valid identity.
     pub fn recovery_pin(&self) -> Result<Option<NodeId>, crate::ids::InvalidId> {
         self.annotation(annotation::node::RECOVERY_PIN).filter(|v| !v.is_empty()).map(str::parse).transpose()
     }
@@ -401,9 +401,9 @@ impl GarageNode {
     }
 }
 
-/// Whether `spec.maintenance.suspended` or the annotation `operator-suspended` suspends a member: the one reading
-/// of the two, for whoever holds a GarageNode in another form. The annotation is another operator's, and its value may
-/// be the name of an operation: only `false` is understood as no, and for anything else nothing is launched.
+/// Whether `spec.maintenance.suspended` or the annotation `operator-suspended` suspends a member. Code with an untyped
+/// GarageNode uses it too. The annotation is another operator's, and its value may be the name of an operation, so every value
+/// except `false` suspends.
 pub fn is_suspended_by(maintenance: Option<bool>, annotation: Option<&str>) -> bool {
     maintenance.unwrap_or(false) || annotation.is_some_and(|value| value != "false")
 }

@@ -180,7 +180,7 @@ pub fn page() -> Result<String, CrdError> {
         let _ = writeln!(out, "\n## Fields: {title}\n\n| field | type | meaning |\n| --- | --- | --- |");
         let pointer = format!("/spec/versions/{version}/schema/openAPIV3Schema/properties/{path}");
         if let Some(schema) = definition.pointer(&pointer) {
-            // The whole of status is ours; of a spec the first levels are enough to find one's way.
+            // List the whole status. For the cluster's spec, the first levels are enough.
             fields(&mut out, path, schema, if path == "spec" && version == 2 { 2 } else { 5 });
         }
     }

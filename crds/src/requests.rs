@@ -13,8 +13,8 @@ use crate::ids::{InvalidId, KubernetesNodeName, NodeId, Pair, PoolName, Quoted, 
 /// Longest `verify-redundancy` token, in characters.
 pub const REQUEST_TOKEN_MAX: usize = 253;
 
-/// Why an annotation's value is refused. The text names the rule and the value, and says how to write it; who shows it puts
-/// the annotation's name before it.
+/// Why an annotation's value is refused. The message names the rule and the value, and gives the correct form. The caller
+/// prefixes it with the annotation's name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidRequest {
     /// Present, but empty.
@@ -26,7 +26,7 @@ pub enum InvalidRequest {
     /// White space around the value, most often the newline of a YAML block scalar.
     #[error("{} has {what} {place}: write it on one line, without `|` or `>`: {}", Quoted(.value), Whole(.value.trim()))]
     SurroundingWhiteSpace {
-        /// As it stands.
+        /// The value as written.
         value: String,
         /// `a newline` or `white space`.
         what: &'static str,
@@ -36,7 +36,7 @@ pub enum InvalidRequest {
     /// Not the right number of segments, or an empty one.
     #[error("{} has {found} segments{}, not {expected}: write {form}", Quoted(.value), if *.empty { " (one is empty)" } else { "" })]
     Segments {
-        /// As it stands.
+        /// The value as written.
         value: String,
         /// How many it has.
         found: usize,
@@ -47,10 +47,10 @@ pub enum InvalidRequest {
         /// How a value is written.
         form: &'static str,
     },
-    /// A segment that is no pool, no Node or no identity.
+    /// A segment that is not a valid pool name, Node name or identity.
     #[error("{} cannot be read: {reason}", Quoted(.value))]
     Segment {
-        /// As it stands.
+        /// The value as written.
         value: String,
         /// What is wrong with the segment.
         reason: InvalidId,

@@ -212,7 +212,7 @@ pub struct SpentRequests {
 }
 
 impl SpentRequests {
-    /// Whether this value of `node-local-out-of-service` holds nobody.
+    /// Whether this value of `node-local-out-of-service` has no effect.
     pub fn is_spent_hold(&self, value: &str) -> bool {
         self.out_of_service.as_deref() == Some(value)
     }

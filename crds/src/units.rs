@@ -27,7 +27,7 @@ impl Quantity {
         &self.0
     }
 
-    /// Of so many bytes.
+    /// A quantity of this many bytes.
     pub fn from_bytes(bytes: u64) -> Self {
         Self(bytes.to_string())
     }
@@ -113,9 +113,9 @@ pub fn coarse_size(bytes: u128) -> String {
     if bytes >= 10 << 30 { format!("{} GiB", bytes >> 30) } else { format!("{} MiB", bytes >> 20) }
 }
 
-/// What a quantity amounts to, in billionths; `None` where it is none. Two texts with the same amount are the same to the
-/// API server, which writes each in a notation of its own (`1000m` as `1`, `1024Pi` as `1Ei`), counts no smaller part and
-/// stores no more than the largest 64-bit number.
+/// The value of a quantity in billionths, or `None` if it is invalid. The API server treats two texts with the same value as
+/// equal: it normalizes the notation (`1000m` to `1`, `1024Pi` to `1Ei`), has no finer precision, and caps values at the
+/// largest 64-bit number.
 pub fn amount(text: &str) -> Option<i128> {
     const MOST: i128 = i64::MAX as i128 * 1_000_000_000;
     let negative = text.starts_with('-');

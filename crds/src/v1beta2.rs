@@ -244,7 +244,7 @@ pub struct HostPathSpec {
 }
 
 impl HostPathSpec {
-    /// What must be there. Defaults to `Directory`.
+    /// The required type of the host path. Defaults to `Directory`.
     pub fn effective_type(&self) -> HostPathType {
         self.host_path_type.unwrap_or_default()
     }
@@ -275,7 +275,7 @@ pub struct PoolDataPath {
 }
 
 impl PoolDataPath {
-    /// What must be there. Defaults to `Directory`.
+    /// The required type of the host path. Defaults to `Directory`.
     pub fn effective_type(&self) -> HostPathType {
         self.host_path_type.unwrap_or_default()
     }
@@ -390,7 +390,7 @@ impl GarageClusterSpec {
             .unwrap_or(false)
     }
 
-    /// Who renews the pools' Pods after a change. Defaults to `RollingUpdate`.
+    /// How the members' Pods are replaced after a change. Defaults to `RollingUpdate`.
     pub fn update_strategy(&self) -> UpdateStrategyType {
         self.update_strategy.as_ref().and_then(|strategy| strategy.kind).unwrap_or_default()
     }
@@ -435,8 +435,8 @@ impl GarageCluster {
         self.metadata.annotations.as_ref()?.get(key).map(String::as_str)
     }
 
-    /// What shows that the layout is in somebody else's hands, by name: a drain, a rollout or a factor migration that
-    /// is written in status, or the annotation that asks for a migration. A shape that is not known counts.
+    /// Names the evidence of another operator's operation on the layout: a drain, a rollout or a factor migration in the
+    /// status, or the annotation that requests a migration. An unknown shape counts as active.
     pub fn external_layout_operation(&self) -> Option<&'static str> {
         self.status.as_ref().and_then(GarageClusterStatus::external_operation).or_else(|| {
             self.annotation(annotation::cluster::PURGE_CLUSTER_LAYOUT)

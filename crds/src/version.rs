@@ -7,7 +7,7 @@ use std::fmt;
 pub struct Version(Vec<u32>);
 
 impl Version {
-    /// Of `cargo:2.5.0`, `v2.5.0` or `2.5.0-12-g0123abc`; `None` where it names none.
+    /// Parses `cargo:2.5.0`, `v2.5.0` or `2.5.0-12-g0123abc`. Returns `None` if the text has no version.
     pub fn parse(text: &str) -> Option<Self> {
         let written = text.rsplit(':').next().unwrap_or(text).trim_start_matches('v');
         let parts = written.split(['.', '-', '+']).take(3);
@@ -15,7 +15,7 @@ impl Version {
         (numbers.len() > 1).then_some(Self(numbers))
     }
 
-    /// Of an image's tag; `None` where that says nothing of a version, as `latest` or a digest alone.
+    /// Parses an image's tag. Returns `None` if it has no version, as with `latest` or only a digest.
     pub fn of_image(image: &str) -> Option<Self> {
         Self::parse(tag(image)?)
     }

@@ -19,7 +19,7 @@ fn is_validated(key: &str) -> bool {
     !seen.insert(key, "two".into())
 }
 
-/// What the webhook is not sent is not judged when it is applied.
+/// A change that is not sent to the webhook is not validated when it is applied.
 #[test]
 fn the_chart_sends_every_annotation_that_a_rule_reads() {
     let chart = Path::new(ROOT).join("charts/garage-holdfast/templates/webhooks.yaml");
@@ -42,7 +42,7 @@ fn the_chart_sends_every_annotation_that_a_rule_reads() {
     }
 }
 
-/// Sources of the product, without those that only tests use.
+/// The operator's source files, except those that only tests use.
 fn sources(directory: &Path, out: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
@@ -61,7 +61,7 @@ fn sources(directory: &Path, out: &mut Vec<PathBuf>) {
     }
 }
 
-/// The text before the tests that stand at a file's end.
+/// The text of a file before its trailing test module.
 fn without_tests(text: &str) -> &str {
     let tests = text.match_indices("#[cfg(test)]").find(|(at, _)| {
         let next = text[at + "#[cfg(test)]".len()..].trim_start().lines().next().unwrap_or_default();
@@ -75,7 +75,7 @@ fn strings(line: &str) -> impl Iterator<Item = &str> {
     line.split('"').skip(1).step_by(2)
 }
 
-/// A name that somebody writes by hand is one that a change of it misses. Sentences for people may spell names out.
+/// A rename would miss a name that is repeated as a literal. Messages may spell names out.
 #[test]
 fn every_name_is_written_once() {
     let mut files = Vec::new();

@@ -63,7 +63,7 @@ struct GroupVersionKind<'a> {
     kind: Cow<'a, str>,
 }
 
-/// Why a review could not be judged. Its text holds nothing of the objects.
+/// Why a review could not be validated. The message contains no data from the objects.
 #[derive(Debug, thiserror::Error)]
 enum BadReview {
     #[error(transparent)]
@@ -81,7 +81,7 @@ enum BadReview {
 }
 
 impl BadReview {
-    /// For the log: what is wrong, without a word of the payload.
+    /// Describes the error for the log, without any of the payload.
     fn label(&self) -> String {
         match self {
             Self::Unreadable(error) => error.to_string(),
@@ -111,8 +111,8 @@ pub(crate) const fn kind_name(kind: Kind) -> &'static str {
     }
 }
 
-/// Judges the review in `body` and appends the answer to `out`; `span` is told whose it is, and the log what was not
-/// allowed while `lines` says so. `None`: there is no `uid` to answer to.
+/// Validates the review in `body` and appends the response to `out`. Records the object in `span`, and logs a request that is
+/// not allowed within the rate limits of `lines`. Returns `None` if the review has no `uid`.
 pub(crate) async fn answer(
     kind: Kind,
     body: &[u8],
@@ -204,7 +204,7 @@ fn log<Object>(
         line!(debug, 1);
         return;
     }
-    // Junk, which anybody can send, hides none of what a person looks for here.
+    // These have their own rate limits, so that malformed requests, which any client can send, cannot suppress them.
     let limiter =
         if decision.verdict == "refused" { &lines.refused_reviews } else { &lines.undecided_reviews };
     if let Some(times) = limiter.due(Instant::now()) {
@@ -226,7 +226,7 @@ fn refuse_unread(kind: Kind, uid: &str, error: &BadReview, out: &mut Vec<u8>, li
     Decision { verdict: "unreadable", rule: "" }
 }
 
-/// The request inside a review. Which version is meant goes by `requestKind` (V12).
+/// The request inside a review. `requestKind` determines the addressed version (V12).
 fn read<'a, Object: Sent<'a>>(
     kind: Kind,
     request: &ReviewRequest<'a, Object>,

@@ -6,8 +6,8 @@ use hyper::body::{Body, Incoming};
 
 use crate::limits::Share;
 
-/// What is reserved for a body on its Content-Length alone: a long list whole. Memory that is never written to is only
-/// an address.
+/// The most that is allocated for a body based only on its Content-Length: enough for a long list. Memory that is never written
+/// uses only address space.
 const PROMISED: usize = 1 << 20;
 /// Beyond that, so many times what has come.
 const BELIEVED: usize = 16;
@@ -47,7 +47,7 @@ pub(crate) async fn read(mut body: Incoming, limit: usize, share: &mut Share) ->
             continue;
         }
         if length > all.capacity() {
-            // To grow copies all that has come, and a false Content-Length must cost nothing.
+            // Growing copies everything received so far, but a false Content-Length must not cost memory.
             let believed = PROMISED.max(length.saturating_mul(BELIEVED));
             all.reserve(expected.unwrap_or(0).min(believed).max(length) - all.len());
             all.extend_from_slice(&std::mem::take(&mut first));
@@ -57,8 +57,8 @@ pub(crate) async fn read(mut body: Incoming, limit: usize, share: &mut Share) ->
     Ok(if all.is_empty() { first } else { Bytes::from(all) })
 }
 
-/// An answer in one piece, which keeps `held` until its last byte is written or thrown away. A connection has the whole
-/// text long before its client takes it: what it holds of the budget must live as long.
+/// A response body that keeps `held` until its last byte is written or dropped. A connection buffers the whole body long before
+/// the client reads it, so its share of the budget must live that long.
 pub(crate) fn answer(text: impl AsRef<[u8]> + Send + 'static, held: impl Send + 'static) -> Full<Bytes> {
     struct Owned<T, H> {
         text: T,

@@ -8,13 +8,13 @@ use arc_swap::ArcSwapOption;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 
-/// A place for the current certificate. Each handshake takes what is in it at that moment, so a rotation drops no
-/// connection. While it is empty the server is not ready, and before the first one it accepts no connection.
+/// Holds the current certificate. Each handshake reads it, so a rotation drops no connection. The server is not ready while it
+/// is empty, and accepts no connection before the first certificate.
 #[derive(Clone, Default)]
 pub struct CertSlot(Arc<ArcSwapOption<CertifiedKey>>);
 
 impl CertSlot {
-    /// Over a slot that somebody else fills.
+    /// Wraps a slot that another component fills.
     pub const fn new(slot: Arc<ArcSwapOption<CertifiedKey>>) -> Self {
         Self(slot)
     }
@@ -27,7 +27,7 @@ impl CertSlot {
     /// Resolves when one is there.
     pub(crate) async fn loaded(&self) {
         while !self.is_loaded() {
-            // Whoever fills the slot knows nothing of us, and it happens once.
+            // Polls, because the writer sends no notification and this wait happens only once.
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// How to serve. [`Config::new`] has the values of production; tests shorten the times.
+/// The server's settings. [`Config::new`] has the production values; tests shorten the timeouts.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// Where to listen; port 0 takes a free one.
@@ -15,24 +15,25 @@ pub struct Config {
     /// A connection without a request in flight is closed after this. Longer than the API server's own 90 s, so
     /// that it is the client that closes and no request crosses a closing connection.
     pub idle_timeout: Duration,
-    /// A connection with a request that is not done after this, its answer taken, is dropped. The API server waits 30 s at
-    /// most.
+    /// A connection is dropped if a request takes longer than this, including the client's read of the response. The API server
+    /// waits at most 30 s.
     pub stall_timeout: Duration,
     /// For one admission request, its body included. Below the configuration's `timeoutSeconds` of 5.
     pub admission_deadline: Duration,
     /// For one conversion request, its body included. Below the API server's 30 s.
     pub conversion_deadline: Duration,
-    /// Connections at once, half of them from one address; more are closed at once.
+    /// The maximum number of connections, of which one address may have half. Further ones are closed immediately.
     pub max_connections: usize,
-    /// Requests at once until they are answered, half of them from one address; more are answered 429.
+    /// The maximum number of requests that await a response, of which one address may have half. Further ones get a 429.
     pub max_requests: usize,
     /// Bytes of one admission body (the API server's own limit for a request is 3 MiB; a review holds two objects).
     pub admission_body_limit: usize,
     /// Bytes of all admission bodies at once.
     pub admission_budget: usize,
-    /// Bytes of all conversion bodies at once, and so of one: a LIST is one body. Their answers together may have as many.
+    /// The total bytes of concurrent conversion bodies, which also limits a single one: a LIST is one body. Their responses may
+    /// use the same amount.
     pub conversion_budget: usize,
-    /// After the shutdown signal: how long to go on serving while unready, until nobody is sent here any more.
+    /// How long to keep serving while unready after the shutdown signal, until no more traffic is routed here.
     pub drain_time: Duration,
     /// After that: how long requests in flight may take to finish.
     pub drain_grace: Duration,

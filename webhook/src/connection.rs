@@ -20,22 +20,22 @@ use crate::config::Config;
 use crate::route;
 use crate::server::Shared;
 
-/// Flow control windows of HTTP/2: what a peer may send before it is read, and so what a connection can cost.
+/// The HTTP/2 flow control windows. They limit the unread data of a peer, and so the memory of a connection.
 const STREAM_WINDOW: u32 = 256 << 10;
 const CONNECTION_WINDOW: u32 = 1 << 20;
 
-/// What of an answer is gathered before it is encrypted.
+/// The bytes of a response that are buffered before encryption.
 const WRITE_BUFFER: usize = 64 << 10;
 
-/// What of a request of HTTP/1.1 is read at once, and so the longest head.
+/// The HTTP/1.1 read buffer, which also limits the size of a request's head.
 const READ_BUFFER: usize = 64 << 10;
 
 /// Streams of HTTP/2 that a connection may have open at once.
 const STREAMS: u32 = 250;
 
-/// By so many more than were answered a connection may cancel requests that were begun. Whoever cancels a few because
-/// they took too long goes on; who opens streams only to reset them is sent away. (What is reset before it was begun is
-/// counted by h2 itself.)
+/// How many more started requests a connection may cancel than it has had answered. A client that cancels a few slow requests
+/// stays connected; one that opens streams only to reset them is disconnected. h2 itself counts the streams that are reset
+/// before they start.
 const CANCELLED: u64 = 2 * STREAMS as u64;
 
 /// What a connection is doing, for its watchdog.
@@ -52,7 +52,7 @@ pub(crate) struct Activity {
 struct Requests {
     /// How many there were, which numbers them.
     begun: u64,
-    /// Those in flight, the oldest first: number and beginning.
+    /// The number and start time of each request in flight, oldest first.
     in_flight: Vec<(u64, Instant)>,
     /// When the last one ended, or the connection began.
     last: Instant,
@@ -75,8 +75,8 @@ impl Activity {
         !self.requests().in_flight.is_empty()
     }
 
-    /// When the connection must end if nothing happens until then. One that is busy has the time of its oldest request,
-    /// whatever else it asks meanwhile.
+    /// When the connection is closed unless something happens first. For a busy connection, the oldest request sets the
+    /// deadline, regardless of later ones.
     fn deadline(&self, config: &Config) -> Instant {
         let requests = self.requests();
         match requests.in_flight.first() {
@@ -104,7 +104,7 @@ impl InFlight {
         Self { activity: activity.clone(), number, answered: false }
     }
 
-    /// There is an answer: whoever goes away now has not cancelled it.
+    /// Marks the request as answered, so that a disconnect no longer counts as a cancellation.
     pub(crate) fn answered(&mut self) {
         self.answered = true;
     }
@@ -135,7 +135,7 @@ pub(crate) async fn serve(
     closing: CancellationToken,
 ) {
     let handshake = async {
-        // Nothing is allocated for a peer that says nothing.
+        // Allocate nothing until the peer sends data.
         stream.readable().await?;
         tls.accept(stream).await
     };
@@ -143,7 +143,7 @@ pub(crate) async fn serve(
         Ok(Ok(tls)) => tls,
         Ok(Err(error)) => {
             shared.metrics.connection("handshake_failed");
-            // A connection that only opens and closes is a probe, no event.
+            // A connection that only opens and closes is a probe, not a failure.
             if error.kind() == std::io::ErrorKind::UnexpectedEof {
                 tracing::debug!(%peer, "a connection ended before its TLS handshake");
             } else if let Some(connections) = shared.lines.refused_handshakes.due(Instant::now()) {
@@ -199,7 +199,7 @@ pub(crate) async fn serve(
     }
 }
 
-/// Runs a connection until it ends, stands still too long, or the server closes.
+/// Runs a connection until it ends or stalls, or the server closes.
 async fn drive<C>(
     connection: C,
     peer: SocketAddr,
@@ -212,7 +212,7 @@ async fn drive<C>(
 {
     let mut connection = pin!(connection);
     let mut leaving = false;
-    // What limit applies changes with every request, so the watchdog looks at least as often as the shortest asks.
+    // The applicable timeout changes with every request, so the watchdog checks at least as often as the shortest one requires.
     let config = &shared.config;
     let step = config.first_request_timeout.min(config.idle_timeout).min(config.stall_timeout);
     let mut deadline = Instant::now() + step;
@@ -241,7 +241,7 @@ async fn drive<C>(
                 if next > now {
                     deadline = next.min(now + step);
                 } else if leaving || activity.is_busy() {
-                    // It was asked to leave, or an answer is not being taken: no more waiting.
+                    // The connection ignored a graceful shutdown, or the client is not reading a response: stop waiting.
                     if let Some(connections) = shared.lines.stalled_connections.due(now) {
                         tracing::info!(%peer, connections, "dropping a stalled connection");
                     }

@@ -18,12 +18,12 @@ pub(crate) struct Converted {
     pub bytes: Vec<u8>,
     /// `success` or `failed`.
     pub result: &'static str,
-    /// How many objects were asked for.
+    /// The number of objects in the request.
     pub objects: usize,
-    /// What the answer holds of the budget.
+    /// The response's share of the memory budget.
     pub share: Share,
     uid: String,
-    /// The version that was asked for.
+    /// The requested version.
     desired: String,
 }
 
@@ -45,7 +45,7 @@ impl Converted {
 pub(crate) enum Unanswered {
     /// There is no `uid` to answer to.
     NoUid,
-    /// The budget has not enough left for the answer.
+    /// The response exceeds the remaining memory budget.
     OverBudget,
 }
 
@@ -54,14 +54,14 @@ pub(crate) async fn answer(body: Bytes, share: Share) -> Result<Converted, Unans
     if body.len() <= INLINE_BYTES {
         return convert(&body, share);
     }
-    // The share goes with the body: the thread works on when nobody waits for the answer any more.
+    // The share moves with the body, because the thread continues even if the request is cancelled.
     let converted = tokio::task::spawn_blocking(move || convert(&body, share));
     converted.await.unwrap_or(Err(Unanswered::NoUid))
 }
 
 fn convert(body: &[u8], mut share: Share) -> Result<Converted, Unanswered> {
-    // Carriers become fields and the other way round, with a key and its escapes. A little room too much is only an
-    // address; too little copies all that is written.
+    // Converting between carriers and fields adds a key and escapes. Spare capacity uses only address space, whereas too little
+    // forces a copy of the output.
     let mut bytes = Vec::with_capacity(body.len() + body.len() / 2 + 256);
     let mut full = false;
     let answered = review::answer_within(body, &mut bytes, &mut |length| {
@@ -72,7 +72,7 @@ fn convert(body: &[u8], mut share: Share) -> Result<Converted, Unanswered> {
         return Err(Unanswered::OverBudget);
     }
     let Ok(answered) = answered else {
-        // The parser's own words may quote the payload.
+        // The parser's error message may quote the payload.
         let uid = uid::recover(body).ok_or(Unanswered::NoUid)?;
         bytes.clear();
         let why = "the ConversionReview is not JSON, or JSON of another shape";

@@ -18,7 +18,7 @@ pub(crate) struct Budget {
     total: usize,
 }
 
-/// What one request holds of it; given back when dropped.
+/// One request's share of the budget, released on drop.
 #[derive(Debug)]
 pub(crate) struct Share {
     budget: Budget,
@@ -65,7 +65,7 @@ impl Share {
     }
 }
 
-/// Places of which one address gets a share at most: whoever keeps all that it can get leaves room for the others.
+/// Slots with a limit per address, so that one client cannot take them all.
 #[derive(Debug)]
 pub struct Places {
     total: usize,
@@ -79,7 +79,7 @@ struct Taken {
     by_peer: HashMap<IpAddr, usize>,
 }
 
-/// One of the places; free again when dropped.
+/// One slot, released on drop.
 #[derive(Debug)]
 pub struct Place {
     places: Arc<Places>,
@@ -87,17 +87,17 @@ pub struct Place {
 }
 
 impl Places {
-    /// So many places, of which one address gets `of_one`.
+    /// Creates `total` slots, of which one address may take `of_one`.
     pub fn new(total: usize, of_one: usize) -> Arc<Self> {
         Arc::new(Self { total, of_one, taken: Mutex::default() })
     }
 
-    /// So many places, of which one address gets half.
+    /// Creates `total` slots, of which one address may take half.
     pub fn halves(total: usize) -> Arc<Self> {
         Self::new(total, total.div_ceil(2))
     }
 
-    /// A place for `peer`, if one is free and it has not got its share.
+    /// Takes a slot for `peer`, if one is free and the peer is below its limit.
     pub fn take(self: &Arc<Self>, peer: IpAddr) -> Option<Place> {
         let mut taken = self.taken();
         let of_peer = taken.by_peer.get(&peer).copied().unwrap_or(0);

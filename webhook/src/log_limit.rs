@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const PAUSE: Duration = Duration::from_secs(60);
-/// So many of a minute are told one by one.
+/// The number of lines that are logged individually in each minute.
 const LINES_PER_MINUTE: u32 = 10;
 
 /// One kind of line.
@@ -23,7 +23,8 @@ struct State {
 }
 
 impl LogLimiter {
-    /// It happened once more: how often since the last line, this time included, or `None` while no line is due.
+    /// Records an occurrence. Returns the number of occurrences since the last line, including this one, or `None` if no line
+    /// is due.
     pub fn due(&self, now: Instant) -> Option<u64> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         state.untold += 1;
@@ -39,7 +40,7 @@ impl LogLimiter {
     }
 }
 
-/// The lines of a server that are told seldom.
+/// The rate-limited log lines of a server.
 #[derive(Debug, Default)]
 pub(crate) struct Lines {
     pub failed_accepts: LogLimiter,

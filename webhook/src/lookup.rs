@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use crate::buckets::{Lists, read_with};
 use crate::log_limit::LogLimiter;
 
-/// Where the server gets facts. Whatever it cannot get it reports as [`Fact::Unknown`]: the rule then refuses.
+/// The server's source of facts. An unavailable fact is [`Fact::Unknown`], and the rule then refuses the request.
 pub trait Lookups: Send + Sync + 'static {
     /// The storage members of a GarageCluster. Answers at once.
     fn members(&self, namespace: &str, cluster: &str) -> Fact<Vec<Member>>;
@@ -65,10 +65,10 @@ const LONGEST_LIST: Duration = Duration::from_secs(20);
 /// Lookups over a cache of GarageNodes and a client.
 pub struct KubeLookups {
     client: kube::Client,
-    /// Of the client: its connections are kept by tasks that must not end with the webhook server.
+    /// The client's runtime. The tasks that own its connections must outlive the webhook server.
     runtime: tokio::runtime::Handle,
     nodes: NodeIndex,
-    /// The only ones of which anything is known; empty: all.
+    /// The watched namespaces. Empty means all.
     namespaces: Vec<String>,
     unmanaged: bool,
     deadline: Duration,
@@ -76,8 +76,8 @@ pub struct KubeLookups {
     lists: Arc<Lists>,
 }
 
-/// Where a GarageCluster is read; `None` for names that none can have, and that would lead elsewhere. In the stored
-/// version: the API server converts nothing, so this read never comes back to our own webhook.
+/// The URL path of a GarageCluster, or `None` for an invalid name, which could address something else. It uses the storage
+/// version, so the read needs no conversion and never calls this webhook.
 fn path(namespace: &str, name: &str) -> Option<String> {
     let can_be = is_dns_label(namespace) && is_dns_subdomain(name);
     can_be.then(|| format!("/apis/garage.rajsingh.info/v1beta2/namespaces/{namespace}/garageclusters/{name}"))
@@ -108,8 +108,8 @@ impl KubeLookups {
         }
     }
 
-    /// The namespaces that the cache covers, where that is not all. Of another one every fact is unknown: that the cache
-    /// has nothing of it does not say that there is nothing, and no role permits to read it live.
+    /// Sets the namespaces that the cache covers. Every fact about another namespace is unknown: its objects may exist without
+    /// being cached, and no role permits a live read.
     #[must_use]
     pub fn only_in(self, namespaces: Vec<String>) -> Self {
         Self { namespaces, ..self }
@@ -144,7 +144,7 @@ impl KubeLookups {
         let Some(request) = request else { return Fact::Known(None) };
         let client = self.client.clone();
         let read = self.runtime.spawn(async move { client.request_text(request).await });
-        // A read that nobody waits for any more is not gone on with.
+        // Abort the read if the request is cancelled.
         let read = tokio_util::task::AbortOnDropHandle::new(read);
         let Ok(answer) = read.await else {
             return Fact::Unknown(Cow::Borrowed("the operator is shutting down"));
@@ -305,11 +305,11 @@ mod tests {
         writer.apply_watcher_event(&kube::runtime::watcher::Event::Init);
         writer.apply_watcher_event(&kube::runtime::watcher::Event::InitDone);
         assert_eq!(lookups.members("objects", "site-a"), Fact::Known(Vec::new()));
-        // Nobody answers at that address.
+        // Nothing listens on that address.
         assert!(matches!(lookups.parent("objects", "site-a").await, Fact::Unknown(_)));
     }
 
-    /// They were known to be without members, and their pins were refused as if the API server had failed.
+    /// Clusters there must not appear to have no members, and a refusal must not blame the API server.
     #[tokio::test]
     async fn facts_of_an_unwatched_namespace_are_unknown_with_a_reason() {
         let (store, mut writer) = kube::runtime::reflector::store::<DeserializeGuard<GarageNode>>();

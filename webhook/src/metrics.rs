@@ -12,7 +12,7 @@ use prometheus_client::registry::Registry;
 pub(crate) struct RequestLabels {
     /// Route, or `other`.
     pub route: &'static str,
-    /// What became of it.
+    /// The outcome.
     pub result: &'static str,
 }
 

@@ -121,15 +121,15 @@ impl Refused {
     }
 }
 
-/// Results of an answered review that are nobody's decision.
+/// The results of an answered review that are failures rather than decisions.
 const FAULTS: [&str; 3] = ["undecided", "unreadable", "failed"];
 
-/// What a review is answered.
+/// The response to a review.
 struct Answer {
     text: Vec<u8>,
-    /// What became of it, in the words of the metrics.
+    /// The outcome, as a metric label.
     result: &'static str,
-    /// What its text holds of the budget.
+    /// The response's share of the memory budget.
     share: Share,
 }
 
@@ -201,7 +201,7 @@ fn is_json(request: &Request<Incoming>) -> bool {
     })
 }
 
-/// All that is needed of a request whose head is right.
+/// Validates the head of a request and extracts what the handler needs.
 fn taken(route: Option<Route>, request: Request<Incoming>) -> Result<(Route, Incoming), Refused> {
     let route = route.ok_or(Refused::NotFound)?;
     if request.method() != Method::POST {
@@ -220,7 +220,7 @@ async fn serve(
     shared: &Arc<Shared>,
     span: &Span,
 ) -> Result<Answer, Refused> {
-    // Until there is an answer: what is not taken of it costs no more than its bytes.
+    // The slot is held only until the response is ready. An unread response costs only its bytes.
     let _place = shared.requests.take(peer).ok_or(Refused::Overload("requests"))?;
     let config = &shared.config;
     let (limit, budget, deadline): (usize, _, Duration) = match route {

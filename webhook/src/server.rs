@@ -20,13 +20,14 @@ use crate::log_limit::Lines;
 use crate::lookup::Lookups;
 use crate::metrics::Metrics;
 
-/// Long conversions at once. Each needs many times its longest object, and one thread cannot send the answers of more.
+/// The maximum number of concurrent long conversions. Each needs many times the size of its largest object, and one thread
+/// cannot send the responses of more.
 const CONVERTING: usize = 2;
 
 /// Why the server cannot run.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The address is taken, or not ours.
+    /// The address is in use, or is not local.
     #[error("cannot listen on {address}: {source}")]
     Listen {
         /// The configured address.
@@ -34,10 +35,10 @@ pub enum Error {
         /// The system's reason.
         source: std::io::Error,
     },
-    /// The TLS library does not take the settings.
+    /// The TLS library rejects the settings.
     #[error("cannot set up TLS: {0}")]
     Tls(#[from] rustls::Error),
-    /// The thread that serves cannot wait for anything.
+    /// The runtime of the serving thread cannot start.
     #[error("cannot start the runtime of the webhook server: {0}")]
     Runtime(std::io::Error),
 }
@@ -51,12 +52,12 @@ pub(crate) struct Shared {
     pub admission_budget: Budget,
     pub conversion_budget: Budget,
     pub lines: Lines,
-    /// Whether requests may still be sent here: false from the signal to end on.
+    /// Whether the server should still get requests. False after the shutdown signal.
     pub open: Arc<AtomicBool>,
 }
 
-/// Whether requests may be sent here: the certificate is loaded, the listener is open, and the process is not
-/// leaving. Not whether caches are full: that would deadlock an installation.
+/// Whether the server is ready: the certificate is loaded, the listener is open, and the process is not shutting down. It does
+/// not wait for the caches, because that would deadlock an installation.
 #[derive(Debug, Clone)]
 pub struct Readiness {
     cert: CertSlot,
@@ -83,7 +84,7 @@ impl Readiness {
 
 /// A server with its listener open.
 pub struct Server {
-    /// Of no runtime yet: where it is bound is not where it is served.
+    /// Not registered with a runtime yet, because it is bound in one and served in another.
     listener: std::net::TcpListener,
     address: SocketAddr,
     tls: TlsAcceptor,
@@ -103,7 +104,7 @@ impl Server {
         registry: &mut Registry,
     ) -> Result<Self, Error> {
         let mut provider = rustls::crypto::ring::default_provider();
-        // As the API server would choose: the long key costs a third more time and protects nothing more here.
+        // Match the API server's preference. The longer key takes a third more time and adds no protection here.
         provider.cipher_suites.sort_by_key(|suite| {
             use rustls::CipherSuite::{
                 TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
@@ -179,8 +180,8 @@ impl Server {
             tokio::time::sleep(shared.config.drain_time).await;
         };
         tokio::pin!(drained);
-        // A handshake without a certificate can only fail. A replica that was replaced in its Pod is called before
-        // Kubernetes has seen that it is new: such a connection waits in the backlog, for a moment.
+        // A handshake without a certificate always fails. After a container restart, calls arrive before Kubernetes notices the
+        // restart. Such connections wait briefly in the backlog.
         tokio::select! {
             () = &mut drained => return Ok(()),
             () = readiness.cert.loaded() => {}
@@ -193,7 +194,7 @@ impl Server {
             let (stream, peer) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    // One connection's trouble, or no more file descriptors: that passes.
+                    // A transient error: one connection failed, or the process is out of file descriptors.
                     if let Some(times) = shared.lines.failed_accepts.due(Instant::now()) {
                         tracing::warn!(%error, times, "a connection could not be accepted");
                     }
@@ -229,10 +230,10 @@ impl Server {
         Ok(())
     }
 
-    /// The same on the calling thread and nothing else, but for long conversions, which get threads of their own.
+    /// Like [`Server::run`], but only on the calling thread. Long conversions still get their own threads.
     ///
-    /// A review is microseconds of work, and what wakes another thread for it costs more than that; and what else
-    /// the process does delays no answer.
+    /// A review takes microseconds, which is less than waking another thread. A dedicated thread also keeps other work in the
+    /// process from delaying responses.
     ///
     /// # Errors
     /// As [`Server::run`], or there is no runtime to be had.

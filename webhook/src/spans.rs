@@ -6,7 +6,7 @@ use tracing::field::Empty;
 /// The target of this crate's spans: a subscriber that wants no traces switches it off.
 pub const SPANS: &str = "holdfast_webhook::spans";
 
-/// Longest name that Kubernetes allows. Whoever writes a longer one is no API server.
+/// The longest name that Kubernetes allows. A longer one does not come from an API server.
 const LONGEST_NAME: usize = 253;
 
 /// Begins the span of one request. It ends when it is dropped.
@@ -27,7 +27,8 @@ pub(crate) fn request(route: &'static str) -> Span {
     )
 }
 
-/// Says whose request it is. Of a GarageNode only the namespace: its name has the Node's in it.
+/// Records the request's object in the span. For a GarageNode it records only the namespace, because the name contains the
+/// Node's name.
 pub(crate) fn record_object(span: &Span, namespace: Option<&str>, cluster: Option<&str>) {
     if span.is_disabled() {
         return;
@@ -39,12 +40,12 @@ pub(crate) fn record_object(span: &Span, namespace: Option<&str>, cluster: Optio
     }
 }
 
-/// A value of a request as a log line has it: cut, and not quoted, which the line's format does.
+/// Truncates a request's value for the log. The log format adds the quotes.
 pub(crate) fn shown(value: &str) -> &str {
     value.char_indices().nth(LONGEST_NAME).and_then(|(end, _)| value.get(..end)).unwrap_or(value)
 }
 
-/// Says what became of it, in the words of the metrics.
+/// Records the outcome, with the same labels as the metrics.
 pub(crate) fn ended(span: &Span, result: &'static str, fault: bool) {
     if fault {
         span.record("otel.status_code", "error");

@@ -12,7 +12,7 @@ const MAX_UID: usize = 128;
 pub(crate) fn recover(body: &[u8]) -> Option<String> {
     let mut uid = None;
     let mut json = serde_json::Deserializer::from_slice(body);
-    // Where it fails does not matter: what was found before stays found.
+    // Ignore parse errors: a `uid` that was found before the error is kept.
     let _ = Keys { path: &["request", "uid"], found: &mut uid }.deserialize(&mut json);
     uid.filter(|uid| !uid.is_empty() && uid.len() <= MAX_UID)
 }

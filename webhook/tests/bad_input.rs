@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// What a good answer or an end may take on a machine that does much else.
+/// How long a response or a disconnect may take on a busy machine.
 const LONG: Duration = Duration::from_secs(30);
 const UID: &str = "2b7c9e10-0000-4a6b-8c21-0f5e6d7a8b9c";
 
@@ -423,8 +423,8 @@ impl Write for Log {
     }
 }
 
-/// With a single subscriber in the process `tracing` asks the thread that comes first to a line whether anybody wants
-/// it, and remembers the answer: the thread of another test, without a subscriber, silences the line for good.
+/// With a single subscriber in the process, `tracing` caches a callsite's interest from the first thread that reaches it.
+/// Another test's thread without a subscriber would disable the log line permanently.
 fn second_subscriber() -> tracing::Dispatch {
     tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new())
 }
@@ -501,7 +501,7 @@ async fn bad_input_leaves_a_log_line_without_its_payload() {
         secret.to_owned(),
     ];
     for body in bodies {
-        // A server that has told much already tells less.
+        // Use a new server, because the log is rate-limited.
         let bed = Bed::start();
         *bed.facts.members.lock().unwrap() = common::members();
         for path in [CLUSTER, NODE, CONVERT] {

@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
 const MEBIBYTE: u64 = 1 << 20;
-/// What is not taken for so long is held back.
+/// A write that blocks for this long counts as backpressure.
 const HELD_BACK: Duration = Duration::from_secs(1);
 /// The streams that a connection may have open at once.
 const STREAMS: u32 = 250;
@@ -57,7 +57,7 @@ impl Good {
     }
 }
 
-/// Asks all the while `flood` goes on; what it came to, and by how much memory the server grew meanwhile at most.
+/// Sends requests while `flood` runs. Returns its result and the server's peak memory growth.
 async fn during<T, F>(name: &str, flood: impl FnOnce(Arc<Process>) -> F) -> (T, u64)
 where
     T: Send + 'static,
@@ -185,7 +185,7 @@ where
     F: Fn(&mut Frames) -> Vec<Vec<u8>>,
 {
     let (mut had, mut connections) = (0, 0);
-    // What is held back stays open: it must cost nothing.
+    // Blocked connections stay open and must cost nothing.
     let mut open = Vec::new();
     while had < turns {
         let mut frames = Frames::open(&process).await;

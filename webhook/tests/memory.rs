@@ -32,7 +32,7 @@ fn list(objects: usize, desired: &str) -> Bytes {
     review.to_string().into()
 }
 
-/// Asks for everything that a server is asked for, good and bad, over kept and new connections, until `until`.
+/// Sends every kind of valid and invalid request, over reused and new connections, until `until`.
 async fn load(process: &Process, until: Instant) -> usize {
     let good = [list(500, "garage.rajsingh.info/v1beta1"), list(1, "garage.rajsingh.info/v1beta1")];
     let review: Bytes = update(&cluster(json!({})), &cluster(json!({"a": "b"}))).to_string().into();
@@ -52,7 +52,7 @@ async fn load(process: &Process, until: Instant) -> usize {
             assert_eq!(answer.status(), 200);
             answer.into_body().collect().await.unwrap();
         }
-        // One that goes away in the midst of a request.
+        // A client that disconnects during a request.
         let mut broken = process.connect(&["http/1.1"]).await;
         let head = format!(
             "POST {CONVERT} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n",
@@ -81,13 +81,12 @@ async fn memory_is_flat_over_a_run_of_conversions_and_reviews() {
     let after = process.memory("VmRSS:");
     println!("{first} and {rounds} rounds: {before} and {after} bytes resident");
     assert!(first > 0 && rounds > 0, "nothing was asked");
-    // What two clients have in flight, a body and its answer each, is there at one look and not at another.
+    // A sample may or may not include the body and the response that each of two clients has in flight.
     let in_flight = 4 * list(500, "garage.rajsingh.info/v1beta1").len() as u64;
     assert!(after < before * 12 / 10 + in_flight, "{before} bytes became {after}, {in_flight} in flight");
 }
 
-/// What is written, remembered and put back of an object is many times its text: one valid list of 50 MB had the Pod
-/// killed.
+/// Converting an object takes many times its size in memory. Without a limit, one valid list of 50 MB gets the Pod killed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_object_that_no_api_server_takes_costs_hardly_more_memory_than_its_text() {
     const BYTES: usize = 16_000_000;

@@ -54,7 +54,7 @@ async fn everything_is_given_back(bed: &Bed) {
     still_serves(bed).await;
 }
 
-/// Sends a byte now and then until the server closes; what it said.
+/// Sends single bytes slowly until the server closes the connection. Returns the response.
 async fn drips(stream: &mut TlsStream<TcpStream>, bytes: &[u8]) -> String {
     let begun = Instant::now();
     let mut got = Vec::new();
@@ -140,7 +140,7 @@ async fn an_answer_that_is_not_taken_is_dropped_and_gives_back_its_budget() {
     let mut deaf = bed.connect(&["http/1.1"]).await;
     deaf.write_all(head(CONVERT, size).as_bytes()).await.unwrap();
     deaf.write_all(list.as_bytes()).await.unwrap();
-    // It is converted, and its answer fills the socket; whoever asks for as much meanwhile is told to come back.
+    // The response fills the socket. Meanwhile, another request of the same size is rejected for overload.
     let mut refused = 0;
     let begun = Instant::now();
     loop {
@@ -277,7 +277,7 @@ async fn streams_of_one_connection_that_never_send_their_body_end_at_their_deadl
     for answer in futures::future::join_all(answers).await {
         *seen.entry(answer.unwrap().status().as_u16()).or_insert(0) += 1;
     }
-    // Half of the places are for one address: those waited for their body, the others were told to come back.
+    // One address gets half of the slots. Those requests time out waiting for their body, and the others get a 429.
     assert_eq!(seen, [(408, 50), (429, 50)].into());
     drop(sender);
     everything_is_given_back(&bed).await;

@@ -171,12 +171,12 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Key, colon and value as they stand in `text`.
+    /// The key, colon and value as written in `text`.
     pub fn member(self, text: &[u8]) -> &[u8] {
         text.get(self.start as usize..self.end as usize).unwrap_or_default()
     }
 
-    /// The value as it stands in `text`.
+    /// The value as written in `text`.
     pub fn value(self, text: &[u8]) -> &[u8] {
         text.get(self.value as usize..self.end as usize).unwrap_or_default()
     }
@@ -198,7 +198,7 @@ pub struct Level {
     pub entries: Vec<Entry>,
     /// The known keys among them.
     pub seen: u64,
-    /// Where each of these stands in `entries`: one that is given again and again is not looked for each time.
+    /// The index of each field in `entries`, so that a repeated key needs no search.
     at: [u32; FIELDS],
 }
 
@@ -250,7 +250,7 @@ impl Level {
 #[inline]
 fn classify(key: Key<'_>, of: impl Fn(&[u8]) -> Field) -> Field {
     match of(key.raw) {
-        // Whoever escapes what needs none means the same key.
+        // A key with unnecessary escapes is still the same key.
         Field::Other if key.raw.contains(&b'\\') => {
             unescape(key.raw).map_or(Field::Other, |s| of(s.as_bytes()))
         }

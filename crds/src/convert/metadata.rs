@@ -6,7 +6,7 @@ use super::fields::{Pointer, Shape};
 use super::index::{Field, Index};
 use super::raw::{Carried, Members};
 
-/// What stands at `metadata.annotations`.
+/// The value of `metadata.annotations`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Place<'a> {
     Absent,
@@ -20,12 +20,12 @@ enum Place<'a> {
 pub(super) struct Metadata<'a> {
     index: &'a Index,
     text: &'a [u8],
-    /// What stands at `metadata` if that is no object.
+    /// The value of `metadata` if it is not an object.
     other: Option<Cow<'a, [u8]>>,
     annotations: Place<'a>,
     /// Our annotations of the source that are not taken over.
     removed: u64,
-    /// Ours that are written: JSON texts of their values.
+    /// The conversion annotations to write, with their values as JSON.
     set: Vec<(&'static str, Field, Vec<u8>)>,
     changed: bool,
 }
@@ -116,7 +116,7 @@ impl<'a> Metadata<'a> {
         }
     }
 
-    /// Puts a carried value back. `false` if it is no place of ours or cannot stand there.
+    /// Restores a carried value. Returns `false` if the pointer is not handled here or the value is invalid there.
     pub(super) fn put_back(&mut self, pointer: &Pointer, value: &[u8]) -> bool {
         match pointer {
             Pointer::Annotation(key) => self.set(key, value.to_vec()),

@@ -22,7 +22,7 @@ pub struct Converter {
 pub(super) enum Failed {
     /// The text itself is at fault; nothing after it can be read.
     Text(ScanError),
-    /// The object is at fault; the scanner stands after it.
+    /// The object is invalid. The scanner is positioned after it.
     Object(ConvertError),
 }
 
@@ -67,7 +67,7 @@ impl Converter {
             if length <= MAX_OBJECT {
                 return Err(Failed::Text(error));
             }
-            // The names that stand before the cut were read.
+            // The names before the truncation were read.
             return Err(Failed::Object(ConvertError::new(self.name(text), Problem::TooLarge(length))));
         }
         let length = out.len();
@@ -139,7 +139,7 @@ impl Converter {
     }
 }
 
-/// What holds for a whole text before it is scanned: valid UTF-8, offsets fit.
+/// Checks a whole text before scanning: it must be valid UTF-8, and its offsets must fit.
 pub(super) fn check_text(text: &[u8]) -> Result<(), Problem> {
     if let Err(error) = std::str::from_utf8(text) {
         let at = error.valid_up_to();
@@ -156,7 +156,7 @@ pub(super) fn string(value: &[u8]) -> Option<Cow<'_, str>> {
     unescape(value.strip_prefix(b"\"")?.strip_suffix(b"\"")?)
 }
 
-/// What a valid JSON text holds, in words.
+/// The type name of a valid JSON text.
 fn type_name(text: &[u8]) -> &'static str {
     match text.iter().find(|b| !b.is_ascii_whitespace()) {
         Some(b'{') => "an object",
@@ -205,7 +205,7 @@ impl<'o> Members<'o> {
         }
     }
 
-    /// A member as it stands in a text.
+    /// A member as written in a text.
     #[inline]
     pub(super) fn member(&mut self, text: &[u8]) {
         self.comma();
@@ -296,8 +296,8 @@ const ESCAPES: [u8; 256] = {
 
 /// Writes a text as a JSON string.
 ///
-/// What is written here is mostly JSON itself, where every few bytes one needs an escape: sixteen bytes are looked at
-/// together, and what stands between two escapes is copied as sixteen and cut, which is cheaper than a copy of a few.
+/// The input is mostly JSON itself, which needs an escape every few bytes. So this examines sixteen bytes at a time, and copies
+/// the run between two escapes as sixteen bytes and truncates it, which is cheaper than a short copy.
 pub(crate) fn write_string(out: &mut Vec<u8>, text: &[u8]) {
     out.reserve(text.len() + text.len() / 4 + 18);
     out.push(b'"');
@@ -322,8 +322,7 @@ pub(crate) fn write_string(out: &mut Vec<u8>, text: &[u8]) {
     out.push(b'"');
 }
 
-/// What stands between the quotes of a string that escapes only quotes and backslashes, as JSON within JSON does. `None` for
-/// any other.
+/// The content of a string that escapes only quotes and backslashes, as JSON within JSON does. `None` for any other string.
 pub(super) fn without_backslashes(text: &[u8]) -> Option<Vec<u8>> {
     let mut out = Vec::with_capacity(text.len() + 16);
     let (whole, rest) = text.as_chunks::<16>();
@@ -449,7 +448,7 @@ fn carried_members(text: &str) -> Result<Vec<(String, Vec<u8>)>, Problem> {
             let name = unescape(key.raw)
                 .ok_or(ScanError { at: key.start, what: "a key that is not valid Unicode" })?
                 .into_owned();
-            // Of a key given twice the last counts.
+            // For a duplicate key, the last value wins.
             let known: usize = *at.entry(name.clone()).or_insert(members.len());
             match members.get_mut(known) {
                 Some((_, old)) => *old = value,

@@ -116,7 +116,7 @@ fn remove_annotations(object: &mut Object, keys: &[&str]) {
     }
 }
 
-/// What a place for annotations has to be remembered as, because writing them hides it.
+/// Records the original form of the annotations' location, because writing annotations overwrites it.
 fn carry_place(object: &Object, carried: &mut Carried) {
     let metadata = object.get("metadata");
     let annotations = metadata.and_then(|m| m.get("annotations"));
@@ -409,7 +409,7 @@ fn down_with(object: &Object, had_carried: Option<&Carried>) -> Option<Object> {
         carried.insert("/spec/storage".into(), Value::Object(Map::new()));
     }
 
-    // What the object itself had under our keys would be read as ours on the way back.
+    // The reverse conversion would mistake the object's own values under these keys for carriers.
     for key in [GATEWAY_ANNOTATION, POOLS_ANNOTATION] {
         let value = annotation(&out, key);
         if value.is_some() && (!is_blank(value) || carriers.iter().any(|(k, _)| *k == key)) {

@@ -50,7 +50,7 @@ pub fn answer(body: &[u8], out: &mut Vec<u8>) -> Result<Answered, ReviewError> {
     answer_within(body, out, &mut |_| true)
 }
 
-/// C6. The same, as long as `reserve_bytes` says of the length that `out` has after each object that there is room for it.
+/// C6. Like [`answer`], but calls `reserve_bytes` with the length of `out` after each object, and stops if it returns false.
 pub fn answer_within(
     body: &[u8],
     out: &mut Vec<u8>,
@@ -92,7 +92,7 @@ fn begin(uid: &str, out: &mut Vec<u8>) {
 /// What was read so far.
 #[derive(Default)]
 struct Review<'r> {
-    /// Whether there is room for an answer of this length.
+    /// Returns whether a response of this length fits the memory budget.
     reserve_bytes: Option<&'r mut dyn FnMut(usize) -> bool>,
     kind: String,
     api_version: String,
@@ -212,7 +212,7 @@ impl Review<'_> {
                     let problem = Problem::UnknownVersion(self.desired.clone());
                     failure = Some(Failure::Envelope(format!("request.desiredAPIVersion: {problem}")));
                 }
-                // The objects stood before the version: the rare second reading.
+                // The objects preceded the version, which is rare and needs a second scan.
                 (Some(to), Some(at)) => {
                     let mut scanner = Scanner::new(body);
                     scanner.pos = at;

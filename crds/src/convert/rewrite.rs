@@ -20,7 +20,7 @@ pub(super) fn rewrite(text: &str, after: &Value) -> (String, usize) {
     let Some(Ok(node)) = read_yaml(text).pop().map(|document| document.content) else { return (plain, 0) };
     let source = Source::new(text, &node);
     let kept = source.write(after);
-    // Anchors, flow style and what else is not known here: what is written must be read as what was converted.
+    // Guards against anchors, flow style and other unsupported syntax: the output must parse to the converted value.
     let is_right = |text: &str| {
         let mut read = read_yaml(text);
         read.len() == 1
@@ -49,7 +49,7 @@ struct Field<'s> {
 struct Source<'s> {
     lines: Vec<&'s str>,
     fields: Vec<Field<'s>>,
-    /// Comments after the last field of a split mapping that stand less deep than its fields.
+    /// Comments after the last field of a split mapping that are indented less than its fields.
     tails: Vec<(usize, Range<usize>)>,
     /// Placeholders without quotes: what they become need not be a string.
     bare: Vec<&'s str>,
@@ -194,7 +194,7 @@ impl<'s> Source<'s> {
         }));
     }
 
-    /// Takes the quotes away from what had none.
+    /// Unquotes the placeholders that were unquoted in the input.
     fn with_placeholders(&self, text: &str) -> String {
         self.bare
             .iter()

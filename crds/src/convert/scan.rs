@@ -33,7 +33,7 @@ impl std::fmt::Display for ScanError {
 const TOO_DEEP: &str = "nested too deeply";
 const NO_END: &str = "expected ',' or the end of an object or array";
 
-/// A member's key as it stands in the text.
+/// A member's key as written in the text.
 #[derive(Debug, Clone, Copy)]
 pub struct Key<'a> {
     /// Offset of its opening quote.
@@ -80,7 +80,7 @@ fn skip_space(text: &[u8], mut pos: usize) -> usize {
 /// Where the string ends whose first character is at `pos`, its quote included. `None`: malformed.
 #[inline]
 fn skip_string(text: &[u8], pos: usize) -> Option<usize> {
-    // Most strings are shorter than sixteen bytes and have no escapes: one look.
+    // Most strings are shorter than sixteen bytes and have no escapes, so one check suffices.
     let marks = specials(*text.get(pos..)?.first_chunk::<16>().unwrap_or(&[b'\\'; 16]));
     let at = pos + marks.trailing_zeros() as usize;
     if marks != 0 && byte(text, at) == b'"' { Some(at + 1) } else { skip_long_string(text, pos) }
@@ -251,7 +251,7 @@ impl<'a> Scanner<'a> {
         self.fail(what)
     }
 
-    /// A key and its colon; then stands at the value.
+    /// Reads a key and its colon, and stops at the value.
     #[inline]
     pub(crate) fn key(&mut self) -> Result<Key<'a>, ScanError> {
         let start = skip_space(self.text, self.pos);
@@ -278,7 +278,7 @@ impl<'a> Scanner<'a> {
         })
     }
 
-    /// The same for a key with its colon right behind it; then stands at the value.
+    /// The same for a key that is immediately followed by its colon.
     #[inline]
     pub(crate) fn plain_key(&mut self) -> Option<(usize, usize)> {
         let before = self.pos;

@@ -131,8 +131,8 @@ fn convert_document(
     }
 }
 
-/// A gateway alone has three replicas in v1beta1 and two in v1beta2 where nothing is said. In the API server's own
-/// conversion something always is; a manifest that was never applied must not change its number by it.
+/// A gateway-only cluster defaults to three replicas in v1beta1 and two in v1beta2. The API server fills in the default before
+/// it converts. A manifest that was never applied may omit the number, and conversion must not change it.
 fn preserve_gateway_replicas(before: &Value, after: &mut Value) {
     let is_old = |object: &Value| object["spec"]["gateway"] == true;
     let (was, is) = (is_old(before), is_old(after));
@@ -145,7 +145,7 @@ fn preserve_gateway_replicas(before: &Value, after: &mut Value) {
     }
 }
 
-/// Takes away what the API server's conversion would carry along, and names it unless it says nothing.
+/// Removes the values that the API server's conversion would carry, and reports those that are not empty.
 fn leave_out_carried(object: &mut Value, left_out: &mut Vec<String>) {
     let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) else { return };
     let Some(annotations) = metadata.get_mut("annotations").and_then(Value::as_object_mut) else { return };
@@ -264,7 +264,7 @@ mod tests {
         assert!(out.ends_with("{\"kind\":\"Other\"}\n"));
     }
 
-    /// Where nothing is said, v1beta1 means three and v1beta2 two.
+    /// The default is three in v1beta1 and two in v1beta2.
     #[test]
     fn a_gateway_keeps_its_number_of_replicas() {
         for (from, spec, to, wanted) in [

@@ -318,8 +318,8 @@ fn a_place_for_annotations_is_found_or_made_and_left_as_it_was() {
     }
 }
 
-/// When another manifest is applied, the API server takes away what the manager applied before and has the rest converted
-/// (kubernetes issue 117356): without `metadata` and `spec`, or with the carriers and without a `spec`.
+/// When another manifest is applied, the API server removes the manager's earlier fields and converts the rest (kubernetes
+/// issue 117356): without `metadata` and `spec`, or with the carriers and without a `spec`.
 #[test]
 fn what_the_api_server_leaves_of_an_object_while_it_applies_another_is_converted() {
     let rest = |version: Version, metadata: Value| {

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::manifest::{Data, Node, has_placeholder};
 
-/// What a rule says about a mapping in a file.
+/// The result of a rule for a mapping in a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Holds {
     Yes,
@@ -14,7 +14,7 @@ pub(super) enum Holds {
     No,
 }
 
-/// Judges one rule; `None` if it is not known here.
+/// Evaluates one rule. Returns `None` if it is not implemented here.
 pub(super) fn evaluate(rule: &str, node: &Node) -> Option<Holds> {
     let holds = holds(rule, node)?;
     // A tier, a flag or a list that is filled in later can be anything.

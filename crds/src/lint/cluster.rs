@@ -88,8 +88,8 @@ fn position(subject: &Subject<'_>, about: About) -> Position {
     }
 }
 
-/// What the reconciler would report of pools, whatever the cluster: directories of one that overlap, and two that select
-/// the same Nodes. Two may have the same directories, since a Node belongs to one.
+/// Reports the problems of pools that do not depend on the cluster: overlapping directories within a pool, and two pools that
+/// select the same Nodes. Two pools may use the same directories, because a Node belongs to only one.
 fn pools(subject: &mut Subject<'_>) {
     let pools = subject.object.get(&["spec", "storage", "nodeLocalPools"]).map(Node::elements);
     let pools = pools.unwrap_or_default();
@@ -159,7 +159,7 @@ fn stored(json: &str, version: Version) -> Result<Value, String> {
     convert_value(&object, version).map_err(|error| error.problem.to_string())
 }
 
-/// With the stored object at hand the verdict is exactly the webhook's, which gets both in the version of the request.
+/// With the stored object, the verdict is exactly that of the webhook, which gets both objects in the request's version.
 fn live(subject: &mut Subject<'_>, mut new: Value, old: Option<&str>, version: Version) {
     let old = match old.map(|old| stored(old, version)).transpose() {
         Ok(old) => old,
@@ -172,7 +172,7 @@ fn live(subject: &mut Subject<'_>, mut new: Value, old: Option<&str>, version: V
             return;
         }
     };
-    // An apply leaves what conversion wrote, and a manifest does not name.
+    // An apply preserves the conversion annotations that the manifest omits.
     let kept = |name: &&str| {
         Some(((*name).to_owned(), old.as_ref()?["metadata"]["annotations"].get(*name)?.clone()))
     };
@@ -200,7 +200,7 @@ fn live(subject: &mut Subject<'_>, mut new: Value, old: Option<&str>, version: V
 }
 
 fn offline(subject: &mut Subject<'_>, view: &ClusterView<'_>, convertible: bool) {
-    // What holds for a new object too: the token and the reserved transport.
+    // The rules that also apply to a new object: the token and the conversion annotations.
     let mut plain = view.clone();
     // A request that requires another one is validated with it, if that one is set.
     plain.annotations.remove_requests(|kind| {
@@ -208,7 +208,7 @@ fn offline(subject: &mut Subject<'_>, view: &ClusterView<'_>, convertible: bool)
         spec.names_member && spec.requires.is_none_or(|required| view.annotations.request(required).is_some())
     });
     if !convertible {
-        // Said already, and the size of a view that does not exist cannot be judged.
+        // Already reported, and the size of an object that does not convert cannot be checked.
         plain.raw = None;
     }
     let create = Request {
@@ -255,7 +255,7 @@ fn as_if_known(view: &ClusterView<'_>) -> Findings {
         .filter(|member| !member.pool.is_empty() || view.declares_claims())
         .collect();
     let mut stored_request = stored_requests(view);
-    // Reserved transport and its size are judged apart.
+    // The conversion annotations and their size are validated separately.
     if let AdmissionSubject::Cluster(change) = &mut stored_request.subject {
         for side in [&mut change.old, &mut change.new].into_iter().flatten() {
             side.raw = None;

@@ -42,13 +42,13 @@ pub trait Live {
     fn catalog(&self, _needs: &Needs) -> Fact<Catalog> {
         Fact::default()
     }
-    /// Where an object goes that names no namespace, as kubectl has it; `None`: nobody can tell.
+    /// The namespace that kubectl uses for an object without one, or `None` if it is unknown.
     fn default_namespace(&self) -> Option<&str> {
         None
     }
 }
 
-/// No cluster at hand.
+/// Lints without a cluster.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Offline;
 
@@ -90,7 +90,7 @@ pub fn lint(file: &str, text: &str, live: &dyn Live) -> Report {
     report
 }
 
-/// One object under judgement.
+/// The object being linted.
 struct Subject<'s> {
     file: &'s str,
     object: &'s Node,
@@ -100,7 +100,7 @@ struct Subject<'s> {
     unfilled: Vec<(Position, String)>,
 }
 
-/// Fields that the rules of requests look at.
+/// The fields that the rules for requests read.
 const VALIDATED_FIELDS: [&str; 6] = [
     "spec.connectTo",
     "spec.layoutManagement",
@@ -123,12 +123,12 @@ impl<'s> Subject<'s> {
         }
     }
 
-    /// The cluster at hand, unless it is not known yet what this object is called there.
+    /// The cluster's state, unless this object's name in it is not known yet.
     fn live(&self) -> &'s dyn Live {
         if has_placeholder(self.namespace()) || has_placeholder(self.name()) { &Offline } else { self.live }
     }
 
-    /// What the rules judge: the object as it would be stored, in its namespace, without what is not filled in yet.
+    /// The input of the rules: the object as it would be stored, with its namespace and without placeholders.
     fn value(&self) -> Value {
         let mut value = self.filled(self.object);
         let namespace = self.namespace();
@@ -179,7 +179,7 @@ impl<'s> Subject<'s> {
         self.add(at, Severity::Error, rule, message);
     }
 
-    /// Flux and envsubst fill values in after this; what one will be nobody can tell here.
+    /// Records a placeholder. Flux or envsubst substitutes it later, so its value is unknown.
     fn unfilled(&mut self, path: &str, node: &Node) {
         if self.unfilled.iter().all(|(at, _)| *at != node.at) {
             self.unfilled.push((node.at, path.to_owned()));
@@ -187,7 +187,7 @@ impl<'s> Subject<'s> {
         }
     }
 
-    /// What a rule of the webhook refuses. As long as a value that the rule looks at is not filled in, it says nothing.
+    /// Reports the refusal of an admission rule, which is inconclusive while a field that the rule reads has a placeholder.
     fn refuse(&mut self, at: Position, refusal: Refusal) {
         let annotations =
             self.object.get(&["metadata", "annotations"]).map(Node::members).unwrap_or_default();
@@ -214,7 +214,7 @@ impl<'s> Subject<'s> {
         }
     }
 
-    /// The object is not what the rules read; said only when the schema did not say where already.
+    /// Reports that the rules cannot parse the object, unless the schema check has already reported the location.
     fn report_unparsable(&mut self, error: &impl std::fmt::Display) {
         let object = self.title();
         let is_schema_error = |f: &Finding| {
@@ -238,7 +238,7 @@ impl<'s> Subject<'s> {
         });
     }
 
-    /// Where an annotation's key stands; the object's own place if it is not there.
+    /// The position of an annotation's key, or of the object if the annotation is absent.
     fn annotation_at(&self, key: &str) -> Position {
         self.object
             .get(&["metadata", "annotations"])
@@ -305,7 +305,7 @@ impl<'s> Subject<'s> {
         }
     }
 
-    /// One of our kinds in a group that is a letter or two off ours, or in capitals, is nobody's.
+    /// Warns about a known kind whose API group differs only in case or by one or two letters. Nothing serves that group.
     fn misspelled_group(&mut self, at: Position, api_version: &str) {
         let kind = self.text(&["kind"]);
         let group = api_version.split('/').next().unwrap_or_default();
@@ -338,7 +338,7 @@ impl<'s> Subject<'s> {
         all
     }
 
-    /// The API server refuses an object with an annotation that is no string; unquoted words are most often why.
+    /// The API server rejects an annotation that is not a string. The usual cause is missing quotes.
     fn annotations_are_strings(&mut self) -> bool {
         let Some(annotations) = self.object.get(&["metadata", "annotations"]) else { return true };
         let mut all = true;
@@ -355,7 +355,7 @@ impl<'s> Subject<'s> {
         all
     }
 
-    /// A key that is one or two letters off one of ours does nothing, silently.
+    /// Warns about a key that is one or two letters off a known one, because it would be silently ignored.
     fn misspelled(&mut self, known: &[&str], ours: &[&'static str]) {
         let Some(annotations) = self.object.get(&["metadata", "annotations"]) else { return };
         for (name, _) in annotations.members() {

@@ -56,7 +56,7 @@ pub(super) fn check_object(subject: &mut Subject<'_>) {
                 }
             };
             let members = subject.live().members(subject.namespace(), &view.cluster);
-            // A removal depends on the figures at the time of the apply, so only the webhook validates it.
+            // A removal depends on the disk usage at the time of the apply, so only the webhook validates it.
             let lookup = Lookup {
                 parent: parent(subject, &view),
                 members,

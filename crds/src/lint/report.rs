@@ -47,7 +47,7 @@ pub struct Unchecked {
     /// Line and column of the annotation.
     #[serde(flatten)]
     pub at: Position,
-    /// Rules that were not judged; `placeholder` for a value that is not filled in yet.
+    /// The rules that were not evaluated, or `placeholder` for a value that is not filled in yet.
     pub rules: String,
     /// `Kind namespace/name`.
     pub object: String,

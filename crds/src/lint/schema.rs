@@ -40,7 +40,7 @@ static SCHEMAS: LazyLock<Vec<Known>> = LazyLock::new(|| {
         .collect()
 });
 
-/// Judges `spec` of the object by the schema of its kind and version.
+/// Validates the object's `spec` against the schema of its kind and version.
 pub(super) fn check_object(subject: &mut Subject<'_>, kind: &str, version: &str) {
     let known = SCHEMAS.iter().find(|known| known.kind == kind && known.version == version);
     let schema = known.and_then(|known| known.schema.properties.as_ref()).and_then(|all| all.get("spec"));
@@ -183,7 +183,7 @@ fn members(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSche
     }
 }
 
-/// Where a field of an older version stands in this one.
+/// The location in this version of a field from an older one.
 fn moved(subject: &Subject<'_>, path: &str, name: &str) -> Option<String> {
     if subject.text(&["kind"]) != "GarageCluster" {
         return None;

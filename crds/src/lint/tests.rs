@@ -155,7 +155,7 @@ fn a_v1beta1_manifest_is_compared_with_the_v1beta1_view_of_what_is_stored() {
     let shown = convert_value(&stored, Version::V1beta1).unwrap();
     let report = lint("f", &shown.to_string(), &live);
     assert_eq!((report.findings, report.unchecked), (vec![], vec![]));
-    // As it stands in Git: an apply leaves the carriers alone.
+    // The manifest in Git has no carriers, and an apply preserves them.
     let mut written = shown.clone();
     written["metadata"].as_object_mut().unwrap().remove("annotations");
     assert!(!lint("f", &written.to_string(), &live).failed());
@@ -180,7 +180,7 @@ fn with_a_cluster_a_moved_pin_is_refused() {
     assert_eq!(report.findings[0].at.to_string(), "7:5");
 }
 
-/// A cluster in which everything stands in one namespace, and the context that leads to it.
+/// A cluster with all objects in one namespace, and a kubectl context for it.
 struct SingleNamespace {
     namespace: &'static str,
     context: &'static str,
@@ -209,7 +209,7 @@ impl Live for SingleNamespace {
     }
 }
 
-/// It was looked for in no namespace, where nothing is, and judged as if it were new.
+/// A lookup without a namespace would find nothing, and the object would be validated as new.
 #[test]
 fn what_names_no_namespace_is_looked_for_where_kubectl_would_apply_it() {
     let json = |yaml: &str| Some(read(yaml).1.pop().unwrap().content.unwrap().to_value().to_string());
@@ -229,16 +229,16 @@ fn what_names_no_namespace_is_looked_for_where_kubectl_would_apply_it() {
         context,
         stored: Stored { cluster: json(&cluster(in_o)), node: json(&node(in_o)), members: vec![] },
     };
-    // The hold is stored already, so that nothing is judged (V3).
+    // The hold is already stored, so it is not validated (V3).
     for written in ["", "  namespace: ''\n", "  namespace: null\n", in_o] {
         let report = lint("f", &cluster(written), &live("o"));
         assert!(report.findings.is_empty(), "{written:?}: {}", report.to_text());
         let report = lint("f", &node(written), &live("o"));
         assert!(!report.failed(), "{written:?}: {}", report.to_text());
     }
-    // What is written counts for more than the context.
+    // An explicit namespace overrides the context.
     assert!(lint("f", &cluster(in_o), &live("default")).findings.is_empty());
-    // Where it would be new it is judged as new, and the report says where.
+    // In a namespace where it does not exist, it is validated as new, and the report names that namespace.
     let report = lint("f", &cluster(""), &live("default"));
     assert!(report.findings[0].message.contains("is in the manifest that creates"), "{report:?}");
     assert_eq!(report.findings[0].object, "GarageCluster default/a");

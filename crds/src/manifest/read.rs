@@ -11,7 +11,8 @@ use super::{Data, Document, Format, Name, Node, Position, SyntaxError};
 /// Deeper documents are refused. Manifests are a tenth of it; trees of this depth are safe to walk.
 const MAX_NESTING: usize = 100;
 
-/// Nodes of one stream, those that aliases repeat included: what a few kilobytes of aliases could become is not.
+/// The maximum number of nodes in a stream, including those that aliases repeat. A few kilobytes of aliases could otherwise
+/// expand enormously.
 const MAX_NODES: usize = 1_000_000;
 
 /// Reads a stream. JSON is recognized by its first character.
@@ -79,7 +80,7 @@ fn moved(mut node: Node, line: usize, column: usize) -> Node {
     node
 }
 
-/// What pages and word processors put in place of a space, in this line or the one before it. It looks like one.
+/// Finds a character that looks like a space, as web pages and word processors insert, in this line or the previous one.
 fn no_space(text: &str, at: usize, line: usize) -> String {
     let start_of_line =
         |at: usize| text.get(..at).and_then(|before| before.rfind('\n')).map_or(0, |end| end + 1);
@@ -262,7 +263,7 @@ impl<'n> Builder<'n> {
                             message: format!("the key {} is given twice", crate::ids::Quoted(&name.text)),
                         });
                     }
-                    // What a merge brought gives way.
+                    // An explicit key overrides a merged one.
                     members.retain(|(n, _)| n.text != name.text);
                     members.push((name, node));
                 }
@@ -306,7 +307,7 @@ fn merge(members: &mut Vec<(Name, Node)>, node: Node) -> Result<(), SyntaxError>
     Ok(())
 }
 
-/// What a plain scalar is to kubectl.
+/// Interprets a plain scalar as kubectl does.
 fn plain(text: &str) -> Value {
     if is_null(text) {
         return Value::Null;

@@ -69,7 +69,7 @@ fn write_elements(value: &Value, depth: usize, out: &mut String) {
     }
 }
 
-/// `depth` is how deep the lines of a text that has several stand.
+/// `depth` is the indentation of the lines of a multiline string.
 fn write_scalar(value: &Value, depth: usize, out: &mut String) {
     match value {
         Value::String(text) if is_block(text) => write_block(text, depth, out),
@@ -79,13 +79,13 @@ fn write_scalar(value: &Value, depth: usize, out: &mut String) {
     }
 }
 
-/// What every YAML reader takes for itself: no control character, and no line break but `\n`.
+/// Whether every YAML parser reads the text literally: it has no control character, and no line break except `\n`.
 fn is_printable(text: &str) -> bool {
     text.bytes().all(|byte| (b' '..=b'~').contains(&byte))
 }
 
-/// Lines that can stand as they are: the first one shows how far all are indented, and at most one break ends them. Spaces
-/// at an end of a line would be lost in many an editor.
+/// Whether the text can be a block scalar: its first line determines the indentation, and it ends with at most one line break.
+/// Many editors would strip trailing spaces.
 fn is_block(text: &str) -> bool {
     let lines = text.strip_suffix('\n').unwrap_or(text);
     text.contains('\n')

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 use super::ClusterId;
 use crate::ids::{NodeId, PoolName, Quoted};
 
-/// Why a claim annotation could not be read. It is then nobody's to rewrite.
+/// Why a claim annotation could not be parsed. Such an annotation must not be rewritten.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ClaimError {
     /// No JSON object of the known shape.
@@ -22,8 +22,7 @@ pub enum ClaimError {
 
 /// Value of the annotation [`ClusterId::host_path_claim_annotation`].
 ///
-/// Append-only: an update contains every path that it had. Whoever rewrites it keeps `retiring` and every key that it
-/// does not know; so does this type.
+/// Append-only: an update keeps every existing path. Every writer must preserve `retiring` and unknown keys, as this type does.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HostPathClaim {

@@ -27,7 +27,7 @@ pub fn h32(x: &str) -> String {
     h(x, 32)
 }
 
-/// Which GarageCluster; what names are computed from.
+/// Identifies a GarageCluster. Generated names are computed from it.
 ///
 /// The activation label depends on the uid; claim and identity annotation do not: they survive deletion and re-creation
 /// of a GarageCluster of the same name and then bind the disk to its old identity.
@@ -155,8 +155,8 @@ pub fn is_fence(label_value: &str) -> bool {
 /// Longest name of a GarageNode that the full operator makes.
 const GARAGE_NODE_NAME_MAX: usize = 61;
 
-/// Name of the GarageNode of a pair: as it stands where that is a DNS label of at most 61 characters, else shortened and
-/// made unique by a hash of the whole.
+/// The name of a pool member's GarageNode. Unless it is a DNS label of at most 61 characters, it is shortened and made unique
+/// with a hash of the full name.
 pub fn garage_node_name(cluster: &str, pool: &PoolName, node: &KubernetesNodeName) -> String {
     let whole = format!("{cluster}-node-local-{pool}-{node}");
     if whole.len() <= GARAGE_NODE_NAME_MAX && is_dns_label(&whole) {

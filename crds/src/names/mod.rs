@@ -28,7 +28,7 @@ pub const GROUP: &str = "garage.rajsingh.info";
 pub const PREFIX: &str = "garage.rajsingh.info/";
 /// The finalizer of a GarageCluster whose claims are to be deleted with it.
 pub const DELETE_CLAIMS_FINALIZER: &str = "garage.rajsingh.info/delete-claims";
-/// Who writes, for server-side apply and patches.
+/// The operator's field manager, for server-side apply and patches.
 pub const FIELD_MANAGER: &str = "garage-holdfast";
 /// The field manager for manual requests. Flux takes over and removes fields that kubectl's managers wrote.
 pub const HAND_FIELD_MANAGER: &str = "holdfast";
@@ -282,7 +282,7 @@ pub mod flux {
     pub const KUSTOMIZE_CONTROLLER: &str = "kustomize-controller";
     /// Manager of the fields that it applies from a Helm chart.
     pub const HELM_CONTROLLER: &str = "helm-controller";
-    /// Label or annotation on an object: `Merge` leaves the fields of others alone.
+    /// A label or annotation on an object. `Merge` preserves the fields of other managers.
     pub const SSA: &str = "kustomize.toolkit.fluxcd.io/ssa";
     /// Label on an object that it applies: the Kustomization's name.
     pub const KUSTOMIZATION: &str = "kustomize.toolkit.fluxcd.io/name";

@@ -1,5 +1,5 @@
-//! Whether the nodes that remain satisfy the factor, the zones and the stored data (D3). Admission checks the figures in the
-//! GarageNodes, and the reconciler checks Garage's own before it acts.
+//! Whether the nodes that remain satisfy the factor, the zones and the stored data (D3). Admission checks the sizes recorded in
+//! the GarageNodes, and the reconciler checks those from Garage before it acts.
 
 use std::collections::BTreeMap;
 

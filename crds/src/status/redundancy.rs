@@ -262,8 +262,8 @@ pub enum Trigger {
     LayoutChanged,
 }
 
-/// Evidence of a shape that this release does not know becomes a marker instead of an error: one bad sub-object must not
-/// hide the object, nor pass for "nothing to remember".
+/// Evidence with an unknown shape becomes a marker instead of an error. It must neither make the whole object unreadable nor be
+/// mistaken for absent evidence.
 fn read_evidence<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Evidence>, D::Error> {
     let value = Option::<serde_json::Value>::deserialize(deserializer)?;
     Ok(value.map(|v| {

@@ -17,7 +17,7 @@ use crate::requests::{
 use crate::spec::ReplicationSpec;
 use crate::status::SpentRequests;
 
-/// An annotation before and after. V3: only a difference is judged.
+/// An annotation's old and new value. V3: only a change is validated.
 #[derive(Clone, Copy)]
 pub(super) struct Edit<'v> {
     pub(super) key: &'static str,
@@ -176,7 +176,8 @@ fn requests(
     Ok(warnings)
 }
 
-/// What a manifest asks for that creates the cluster: it is an old one, as after a disaster, and nobody is there yet.
+/// Warns about requests in the manifest that creates the cluster. Such a manifest is an old one, as in a disaster recovery, and
+/// the site has no members yet.
 fn ignored_on_create_warnings(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<Warning> {
     let spent = edits.set().filter_map(|(spec, edit, value)| {
         let what = spec.ignored_on_create?;
@@ -197,8 +198,8 @@ fn is_completed(service: Option<&Service>, spent: &SpentRequests, value: &str) -
     spent.completed_replacement.as_deref().is_some_and(|done| done.eq_ignore_ascii_case(value)) || last()
 }
 
-/// A value that came with the cluster's first manifest does nothing until the controller has seen it removed. Set again before that, it
-/// would be ignored, so it is refused for now.
+/// A value from the cluster's first manifest has no effect until the controller has observed its removal. Setting it again
+/// before that would be ignored, so it is refused until then.
 fn removal_was_seen(rule: Rule, edit: Edit<'_>, spent: Option<&str>) -> Result<(), Refused> {
     match (edit.new, spent) {
         (Some(new), Some(spent)) if new.eq_ignore_ascii_case(spent) => Err(edit.about().undecided(
@@ -224,8 +225,9 @@ fn syntax(edits: &Edits<'_>) -> Result<(), Refused> {
     })
 }
 
-/// Whether this gives a running replacement its own request back, after it was removed or changed while the webhook was down. Without
-/// the request V10 refuses the records that the replacement still has to write. The identity on record may be the new one by then.
+/// Whether this restores the request of a running replacement, after it was removed or changed while the webhook was down.
+/// Without the request, V10 refuses the records that the replacement still has to write. The recorded identity may already be
+/// the new one.
 fn restores_active_request(service: Option<&Service>, edits: &Edits<'_>) -> bool {
     let Some(service) = service.filter(|service| service.is_mid_way()) else { return false };
     let own = |value: &str| {
@@ -266,7 +268,7 @@ fn not_mid_way(service: Option<&Service>, edits: &Edits<'_>) -> Result<(), Refus
     ))
 }
 
-/// V2: judged when either is changed to something, and where both would do something.
+/// V2: applies when either request changes and both would be in effect.
 fn never_both(
     spent: &SpentRequests,
     completed: impl Fn(&str) -> bool,
@@ -352,8 +354,9 @@ fn who_may(cluster: &ClusterView<'_>, edit: Edit<'_>) -> Result<(), Refused> {
     ))
 }
 
-/// V9. From factor 3 on one node less keeps the write quorum in every mode. With factor 2 a node that is down is missed
-/// already: a broken one is held on its acknowledgement, and the reconciler sees to it that nobody sees it up.
+/// V9. With factor 3 or more, the write quorum survives the loss of one node in every mode. With factor 2, a node that is down
+/// is already missing from the quorum, so a broken member may be held with an acknowledgement. The reconciler checks that no
+/// peer sees it up.
 fn quorum(cluster: &ClusterView<'_>, edit: Edit<'_>, acknowledge: Edit<'_>) -> Result<(), Refused> {
     let (factor, mode) = (cluster.factor, &cluster.consistency_mode);
     let of_spec = ReplicationSpec::needs_every_node(factor, mode)
@@ -423,8 +426,8 @@ pub(super) fn known_pair<'l>(
     })
 }
 
-/// V4: the GarageNode of a machine that is gone may have been deleted as well. Then no member has the identity, and whether the
-/// layout knows it as the pair's is the reconciler's to judge. One that a member has is a mistyped Node.
+/// V4: the GarageNode of a lost machine may have been deleted too. Then no member has the identity, and the reconciler checks
+/// whether the layout assigns it to the named member. If another member has the identity, the Node name is mistyped.
 fn may_be_deleted_member(new: &ClusterView<'_>, request: &ReplaceRequest, lookup: &Lookup) -> bool {
     let Fact::Known(members) = &lookup.members else { return false };
     let Pair { pool, node } = &request.pair;
@@ -493,7 +496,7 @@ fn exact_identity(request: &ReplaceRequest, member: &Member, edit: Edit<'_>) -> 
     }
 }
 
-/// What deserves notice where a proof is asked for.
+/// The warning for a newly requested proof, if any.
 fn proof_warnings(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>, verify: Edit<'_>) -> Option<Warning> {
     let token = verify.set().filter(|token| !token.is_empty())?;
     if old.is_some_and(|old| old.proven_token.as_deref() == Some(token)) {
@@ -512,7 +515,7 @@ fn proof_warnings(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>, verify: 
     })
 }
 
-/// What deserves notice where a hold or a replacement is asked for.
+/// The warnings for a newly requested hold or replacement.
 fn maintenance_warnings(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<Warning> {
     let mut warnings = Vec::new();
     if let Some(pair) = edits.hold.set() {

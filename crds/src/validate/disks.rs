@@ -28,7 +28,7 @@ fn changed(old: &ClusterView<'_>, new: &ClusterView<'_>) -> Vec<(String, DiskLay
     if was == is {
         return Vec::new();
     }
-    // The API server has checked both against the schema; a pool that is not of it is run by nobody.
+    // The API server has validated both against the schema. A pool that does not match it is never run.
     let read =
         |text: Option<&str>| serde_json::from_str::<Vec<Pool>>(text.unwrap_or("[]")).unwrap_or_default();
     let layout = |pool: &Pool| disk_layout(&pool.metadata, pool.data.as_ref(), &pool.data_paths);
@@ -74,7 +74,7 @@ pub(super) fn validate(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &Lo
     Ok(warnings)
 }
 
-/// A member has data from the moment on that it has an identity.
+/// A member counts as having data as soon as it has an identity.
 fn has_members(pool: &str, lookup: &Lookup) -> Result<bool, Refused> {
     match &lookup.members {
         Fact::Known(members) => {

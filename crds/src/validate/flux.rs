@@ -44,10 +44,11 @@ impl Entry<'_> {
     }
 }
 
-/// What Flux does with this annotation, where it applies the object and only managers that it takes over set it.
+/// Describes how Flux removes this annotation, if Flux applies the object and takes over every field manager that owns the
+/// annotation.
 pub fn takes_back(cluster: &ClusterView<'_>, annotation: &str) -> Option<&'static str> {
     let raw = cluster.raw.as_ref()?;
-    // They are most of an object, and to search them for a name costs far less than to read them.
+    // Managed fields make up most of an object, and searching them for a name is much cheaper than parsing them.
     let names_flux =
         |text: &&str| text.contains(flux::KUSTOMIZE_CONTROLLER) || text.contains(flux::HELM_CONTROLLER);
     let entries: Vec<Entry<'_>> = json::from_str(raw.managed_fields.filter(names_flux)?).ok()?;
@@ -70,7 +71,7 @@ pub fn takes_back(cluster: &ClusterView<'_>, annotation: &str) -> Option<&'stati
     (lost && !merges(cluster, raw)).then_some(what)
 }
 
-/// Whether Flux is told to leave the fields of others alone on this object.
+/// Whether this object configures Flux to preserve the fields of other managers.
 fn merges(cluster: &ClusterView<'_>, raw: &RawCluster<'_>) -> bool {
     let labels =
         raw.labels.and_then(|text| json::from_str::<BTreeMap<Cow<'_, str>, Cow<'_, str>>>(text).ok());

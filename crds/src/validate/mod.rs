@@ -147,7 +147,7 @@ impl Rule {
         }
     }
 
-    /// The rule in words, the beginning of each of its messages.
+    /// The rule's summary, which begins each of its messages.
     pub const fn words(self) -> &'static str {
         match self {
             Self::V1 => "the value must be well-formed",
@@ -188,7 +188,7 @@ pub struct Refusal {
     pub rule: Rule,
     /// The rule in words, the value, the fact, the next step (V13). At most [`MAX_MESSAGE`] characters.
     pub message: String,
-    /// The rule could not be judged, because a fact was unknown: asking again later may succeed.
+    /// The rule could not be evaluated because a fact was unknown. A retry may succeed.
     pub undecided: bool,
 }
 
@@ -220,7 +220,7 @@ fn cut(mut message: String) -> String {
 pub struct Verdict {
     /// Why not, if not.
     pub refusal: Option<Refusal>,
-    /// For what is allowed but deserves notice; each at most a few hundred characters.
+    /// Warnings about an allowed request, each at most a few hundred characters.
     pub warnings: Vec<String>,
 }
 
@@ -247,7 +247,7 @@ impl From<Result<(), Refusal>> for Verdict {
     }
 }
 
-/// What is done to the object.
+/// The operation on the object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Operation {
     /// It is made.
@@ -291,7 +291,7 @@ pub struct Change<T> {
     pub new: Option<T>,
 }
 
-/// What is changed.
+/// The object that a request changes.
 #[derive(Debug, Clone)]
 pub enum Subject<'a> {
     /// A GarageCluster.
@@ -302,12 +302,12 @@ pub enum Subject<'a> {
     Nothing,
 }
 
-/// One request to judge.
+/// A request to validate.
 #[derive(Debug, Clone)]
 pub struct Request<'a> {
-    /// What is done.
+    /// The operation.
     pub operation: Operation,
-    /// The version that the client addressed (`requestKind`), which V12 goes by.
+    /// The version that the client addressed (`requestKind`). V12 depends on it.
     pub addressed: Version,
     /// The object before and after.
     pub subject: Subject<'a>,
@@ -375,10 +375,10 @@ impl<'a> Request<'a> {
     }
 }
 
-/// The requests that stand on a stored GarageCluster, judged as if they were set just now.
+/// Builds an update that sets the requests of a stored GarageCluster as if they were new.
 ///
-/// For the reconciler, before it acts: [`validate`] on the result runs V1, V2, V4 to V9 and V17 on the annotations
-/// that are there, whether or not they changed. A spent request is no request.
+/// The reconciler uses it before it acts: [`validate`] on the result runs V1, V2, V4 to V9 and V17 on the annotations that are
+/// present, whether or not they changed. Spent requests are ignored.
 pub fn stored_requests<'a>(cluster: &ClusterView<'a>) -> Request<'a> {
     let mut old = cluster.clone();
     old.annotations.remove_requests(|kind| kind.spec().names_member);
@@ -399,7 +399,7 @@ pub fn stored_requests<'a>(cluster: &ClusterView<'a>) -> Request<'a> {
 pub enum Fact<T> {
     /// It is so.
     Known(T),
-    /// It could not be had; why, in words that may be shown ("the cache is not filled yet").
+    /// The fact is unavailable. The reason may be shown to users ("the cache is not filled yet").
     Unknown(Cow<'static, str>),
 }
 
@@ -459,7 +459,7 @@ impl From<&NodeView<'_>> for Member {
     }
 }
 
-/// What a GarageNode's rules need of its parent, read live.
+/// The fields of the parent GarageCluster that a GarageNode's rules need, from a live read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Parent {
     /// Its `node-local-replace-identity`.
@@ -490,7 +490,7 @@ pub struct Lookup {
     pub site: Fact<Option<StoredSite>>,
 }
 
-/// What [`validate`] will ask for.
+/// The facts that [`validate`] needs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Needs<'r> {
     /// The members of the cluster with this namespace and name.

@@ -6,7 +6,7 @@ use crate::ids::{NodeId, Quoted};
 use crate::names::annotation::{cluster as key, node as node_key};
 use crate::requests::ReplaceRequest;
 
-/// Whether two texts name the same identity; letter case is no difference.
+/// Whether two strings name the same identity, ignoring case.
 fn same_id(a: &str, b: &str) -> bool {
     a.eq_ignore_ascii_case(b)
 }
@@ -16,7 +16,7 @@ fn pin_of<'v>(node: Option<&'v NodeView<'_>>) -> Option<&'v str> {
     node.and_then(|n| n.pin.as_deref()).filter(|pin| !pin.is_empty())
 }
 
-/// A set pin that is changed or removed. A change of letter case counts: nothing needs one.
+/// Whether an existing pin is changed or removed. A change of case counts, because there is no reason to make one.
 fn pin_moves(change: &Change<NodeView<'_>>) -> bool {
     pin_of(change.old.as_ref()).is_some_and(|old| pin_of(change.new.as_ref()) != Some(old))
 }
@@ -25,7 +25,7 @@ fn pin_moves(change: &Change<NodeView<'_>>) -> bool {
 fn identity_moves(change: &Change<NodeView<'_>>) -> bool {
     let (Some(old), Some(new)) = (&change.old, &change.new) else { return false };
     let Some(was) = old.node_id.as_deref() else { return false };
-    // Only a pool's member gets a pin; one that has it stays pinned whatever `spec.backing` was made since.
+    // Only a pool member gets a pin. It stays pinned even if `spec.backing` changes later.
     let pinned = pin_of(Some(old)).is_some() || (pin_of(Some(new)).is_some() && new.pool_backed);
     pinned && !new.node_id.as_deref().is_some_and(|is| same_id(was, is))
 }
@@ -99,7 +99,7 @@ fn identity_is_moved(change: &Change<NodeView<'_>>, lookup: &Lookup) -> Result<(
         ));
     };
     authorized(Rule::V11, old, new, was, is, lookup)?;
-    // A replacement moves the annotation first. Where it names a third identity, something else is wrong.
+    // A replacement updates the annotation first. If it names a third identity, something else is wrong.
     let pin = pin_of(Some(new)).unwrap_or_default();
     if same_id(pin, was) || same_id(pin, is) {
         return Ok(());

@@ -19,9 +19,9 @@ use crate::spec::{DatabaseEngine, MaintenanceSpec};
 use crate::status::SpentRequests;
 use crate::v1beta2::StorageTier;
 
-/// An object within a text that [`json::from_str`] reads. What is wrong with it shows only when a rule wants it.
+/// An object within a text that [`json::from_str`] parses. Its errors are reported only if a rule needs the object.
 pub trait Sent<'a>: Deserialize<'a> {
-    /// What rules read of the change from `old` to `new`.
+    /// Extracts the fields that the rules read from `old` and `new`.
     ///
     /// # Errors
     /// One of them is of another shape or version.
@@ -364,7 +364,7 @@ impl<'a> SentCluster<'a> {
                     && spec.replicas.unwrap_or(0) == 0
                     && storage_spec.metadata.is_none()
                     && storage_spec.data.is_none();
-                // A damaged carrier is the conversion's to report; here it declares no pool.
+                // Conversion reports a damaged carrier. Here it counts as declaring no pool.
                 let pools = annotations.pools_carrier.as_deref().map(carried_pool_names).unwrap_or_default();
                 (!gateway && !handle, pools)
             }

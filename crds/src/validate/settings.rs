@@ -5,13 +5,13 @@ use super::view::ClusterView;
 use super::{Fact, Lookup, Rule};
 use crate::running::{Difference, RunningConfig, Setting};
 
-/// What this update newly asks for and the members do not run with. A difference that the stored object already has is
-/// skipped, so that unrelated edits pass, unless the update removes the `OnDelete` that permitted it.
+/// The settings that this update newly requests and that differ from the running ones. A difference that the stored object
+/// already has is skipped, so that unrelated edits pass, unless the update removes the `OnDelete` that permitted it.
 fn requested(old: &ClusterView<'_>, new: &ClusterView<'_>) -> Vec<Difference> {
     let unguarded = old.on_delete && !new.on_delete;
     let touches = |setting: Setting| match setting {
         Setting::Engine => unguarded || old.engine != new.engine,
-        // The full operator changes the factor itself when it is asked by that annotation.
+        // garage-operator changes the factor itself when that annotation requests it.
         Setting::Factor => (unguarded || old.factor != new.factor) && !new.annotations.purge_layout,
     };
     if !touches(Setting::Engine) && !touches(Setting::Factor) {

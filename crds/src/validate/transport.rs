@@ -34,7 +34,7 @@ pub(super) fn validate(
     let old_annotations = old.map_or(&none, |o| &o.annotations);
     match (addressed, new.version) {
         (Version::V1beta1, Version::V1beta1) => through_v1beta1(old_annotations, &new.annotations)?,
-        // The API server converted it: what the carriers brought stands in its place by now.
+        // The API server has converted the object, so the carriers' content is already in its v1beta2 fields.
         (Version::V1beta1, Version::V1beta2) => {
             nothing_left_over(addressed, old_annotations, &new.annotations)?;
             if let Some(raw) = &new.raw {
@@ -50,7 +50,7 @@ pub(super) fn validate(
     size(old, new)
 }
 
-/// Through v1beta1 the carriers keep every byte, and their words stay with them.
+/// A v1beta1 request must preserve the carriers byte for byte, and their entries in the marker annotation.
 fn through_v1beta1(old: &Annotations<'_>, new: &Annotations<'_>) -> Result<(), Refused> {
     for ((name, was), (_, is)) in carriers(old).into_iter().zip(carriers(new)) {
         let what = match (was, is) {
@@ -92,7 +92,7 @@ fn through_v1beta1(old: &Annotations<'_>, new: &Annotations<'_>) -> Result<(), R
     Ok(())
 }
 
-/// In v1beta2 neither carriers nor their words, but for what the old object had.
+/// A v1beta2 object must have no carriers and no marker entries for them, unless the old object had them.
 fn nothing_left_over(
     addressed: Version,
     old: &Annotations<'_>,
@@ -103,7 +103,7 @@ fn nothing_left_over(
         Version::V1beta1 => "remove it and make the change through garage.rajsingh.info/v1beta2",
     };
     for ((name, was), (_, is)) in carriers(old).into_iter().zip(carriers(new)) {
-        // The conversion itself keeps in it what v1beta1 said and v1beta2 has no place for.
+        // Conversion uses this annotation for v1beta1 values that have no field in v1beta2.
         if name == key::HOLDFAST_CARRIED && addressed == Version::V1beta1 {
             continue;
         }
@@ -172,7 +172,7 @@ fn same_tiers(old: Option<&RawCluster<'_>>, new: &RawCluster<'_>) -> Result<(), 
         return Ok(());
     }
     let was_whole = old.is_some_and(|o| o.storage);
-    // Beside a storage tier the whole gateway is carried; alone, only what v1beta1 has no field for.
+    // With a storage tier, the whole gateway is carried. Without one, only the fields that v1beta1 lacks are.
     let same = match (was.is_some() && was_whole, is.is_some() && new.storage) {
         (_, true) => same_json(was, is),
         (true, false) if is.is_none() => false,
@@ -185,7 +185,8 @@ fn same_tiers(old: Option<&RawCluster<'_>>, new: &RawCluster<'_>) -> Result<(), 
 }
 
 fn same_json(a: Option<&str>, b: Option<&str>) -> bool {
-    // A tree can need fifty times its text, and what no annotation has room for never came through v1beta1.
+    // A parsed tree can take fifty times the size of its text, and a value too large for an annotation cannot have come through
+    // v1beta1.
     let value = |text: &str| {
         (text.len() <= MAX_ANNOTATIONS).then(|| serde_json::from_str::<Value>(text).ok()).flatten()
     };
@@ -211,7 +212,7 @@ fn size(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>) -> Result<(), Refu
     if size <= MAX_ANNOTATIONS {
         return Ok(());
     }
-    // An old object that cannot be measured is no excuse for a new one that is too large.
+    // An oversized new object is refused even if the old one cannot be measured.
     let before = old.and_then(|o| other_view_bytes(o).ok());
     if before.is_some_and(|before| size <= before) {
         return Ok(());
@@ -252,7 +253,7 @@ const fn other(version: Version) -> Version {
     }
 }
 
-/// What is measured of a converted object.
+/// The part of a converted object whose size is measured.
 #[derive(Deserialize)]
 struct Measured<'a> {
     #[serde(borrow, default)]

@@ -14,7 +14,7 @@ use crate::status::{NodeLocalService, ServiceOperation, ServicePhase, SpentReque
 /// Why a request or object could not be read. The text never holds a value of the payload.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unreadable {
-    /// The JSON is broken or of another shape; where, in what was being read.
+    /// The JSON is malformed or has an unexpected shape, at this position.
     #[error("{what} cannot be read: {} at line {line} column {column}", if *.syntax { "not JSON" } else { "JSON of another shape" })]
     Json {
         /// What was being read.
@@ -26,12 +26,12 @@ pub enum Unreadable {
         /// Column within it, from 1.
         column: usize,
     },
-    /// The object's `apiVersion` is none that is judged here.
+    /// The object's `apiVersion` is not supported.
     #[error("{what} has an unknown apiVersion; expected {known}")]
     Version {
         /// What was being read.
         what: &'static str,
-        /// What would have been understood.
+        /// The supported versions.
         known: &'static str,
     },
     /// The operation needs an object that is absent or null.
@@ -86,7 +86,7 @@ pub struct Annotations<'a> {
 }
 
 impl<'a> Annotations<'a> {
-    /// Takes one annotation in; `false` when a name that is read here was there before.
+    /// Records one annotation. Returns `false` for a duplicate of a key that the rules read.
     pub fn insert(&mut self, name: &str, value: Cow<'a, str>) -> bool {
         self.bytes += name.len() + value.len();
         let slot = match name {
@@ -143,7 +143,7 @@ impl<'a> Annotations<'a> {
     }
 }
 
-/// `status.nodeLocalService`, as far as admission reads it. Words it does not know count as unfinished.
+/// The fields of `status.nodeLocalService` that admission reads. Unknown values count as unfinished.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Service {
     /// The pool; empty for a member on claims.
@@ -161,7 +161,7 @@ pub struct Service {
 }
 
 impl Service {
-    /// Whether it stands at its end: `InService` or `Completed`.
+    /// Whether it is in a final phase: `InService` or `Completed`.
     pub fn is_finished(&self) -> bool {
         matches!(self.phase.as_str(), "InService" | "Completed")
     }
@@ -233,7 +233,7 @@ pub struct ClusterView<'a> {
     pub name: Cow<'a, str>,
     /// `metadata.deletionTimestamp` is set.
     pub deleting: bool,
-    /// What rules read of `metadata.annotations`.
+    /// The annotations that the rules read.
     pub annotations: Annotations<'a>,
     /// There is a storage tier.
     pub storage: bool,
@@ -359,7 +359,7 @@ pub struct NodeView<'a> {
     pub lost: Option<Cow<'a, str>>,
     /// `spec.clusterRef.name`.
     pub cluster: Cow<'a, str>,
-    /// `spec.clusterRef.namespace`, where it is another than the object's own.
+    /// `spec.clusterRef.namespace` differs from the object's own namespace.
     pub foreign_namespace: bool,
     /// `spec.backing` is `NodeLocalPool`.
     pub pool_backed: bool,

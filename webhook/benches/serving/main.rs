@@ -41,7 +41,7 @@ use target::Target;
 const SERVER: &str = "--as-server";
 const RATE: u32 = 500;
 
-/// A figure of a round: its name in JSON, what it is, its unit, whether more is better, and the peer's.
+/// A measurement of a round: its JSON name, description and unit, whether more is better, and the peer's result.
 struct Measurement {
     name: String,
     what: String,
@@ -166,7 +166,7 @@ fn print(
     }
 }
 
-/// Serves as the product does, on a thread of its own, until its input ends. Its first line tells where.
+/// Serves on a dedicated thread, as the operator does, until its input ends. Its first line has the address.
 fn server() {
     std::thread::spawn(|| {
         let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());

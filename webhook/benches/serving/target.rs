@@ -112,7 +112,7 @@ impl Target {
         ask(self.address.clone(), sender.clone(), self.convert.clone(), body).await
     }
 
-    /// Has a review judged; to be spawned.
+    /// Returns a future, to be spawned, that submits a review.
     pub fn admit(&self, sender: &Sender, body: bytes::Bytes) -> impl Future<Output = bytes::Bytes> + use<> {
         ask(self.address.clone(), sender.clone(), self.admit.clone(), body)
     }

@@ -37,7 +37,7 @@ impl Process {
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
         let line =
             lines.find_map(|line| line.unwrap().split_once("listens ").map(|(_, l)| l.to_owned())).unwrap();
-        // The harness in there tells now and then how long it has been running, and ends if nobody listens.
+        // The child's test harness periodically prints how long it has been running, and exits if its output is closed.
         std::thread::spawn(move || lines.for_each(drop));
         let (address, der) = line.split_once(' ').unwrap();
         let der: Vec<u8> =
@@ -78,7 +78,7 @@ impl Drop for Process {
     }
 }
 
-/// Serves as the product does, on one thread, where a [`Process`] asked for it.
+/// Serves on one thread, as the operator does, if a [`Process`] started this program.
 pub fn serve() {
     if std::env::var_os(AS_SERVER).is_none() {
         return;
@@ -89,7 +89,7 @@ pub fn serve() {
     *facts.members.lock().unwrap() = members();
     let mut registry = prometheus_client::registry::Registry::default();
     let config = Config::new(([127, 0, 0, 1], 0).into());
-    // Bound where a runtime is, served where none is yet: as in the product.
+    // As in the operator, bind inside a runtime and serve outside it.
     let binds = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let bound = async { Server::bind(config, CertSlot::new(slot), facts, &mut registry).unwrap() };
     let server = binds.block_on(bound);

@@ -83,7 +83,7 @@ enum Tier {
     None,
 }
 
-/// What of a v1beta2 spec v1beta1 shows, and what it does not (C3).
+/// The parts of a v1beta2 spec that v1beta1 can and cannot express (C3).
 struct View<'a> {
     index: &'a Index,
     tier: Tier,
@@ -93,7 +93,7 @@ struct View<'a> {
     pools_carrier: Option<&'a [u8]>,
     /// `gateway: null`, which both versions can have.
     gateway: Option<&'a [u8]>,
-    /// A `storage` that is no object, where it can stand.
+    /// A `storage` that is not an object, if it can be kept in place.
     other_storage: Option<&'a [u8]>,
 }
 
@@ -265,8 +265,8 @@ fn write(index: &Index, text: &[u8], put_back: Option<&PutBack>, out: &mut Vec<u
     true
 }
 
-/// Writes the carriers, after carrying what the object itself had under our names: on the way back it would be read
-/// as ours.
+/// Writes the carriers. Existing values under their keys are carried first, because the reverse conversion would mistake them
+/// for carriers.
 fn annotate<'a>(metadata: &mut Metadata<'a>, view: &View<'a>, mut carried: Carried) {
     let is_blank = |value: &[u8]| matches!(value, b"null" | b"\"\"");
     let stash = |metadata: &mut Metadata<'a>, key: &'static str, even_blank: bool, carried: &mut Carried| {

@@ -16,14 +16,14 @@ use crate::convert::{
 };
 use crate::ids::Quoted;
 
-/// What our annotations on a v1beta1 object hold.
+/// The content of the conversion annotations of a v1beta1 object.
 #[derive(Default)]
 struct Carriers {
     /// Text of the gateway tier and where its members lie.
     gateway: Option<(String, Level)>,
     /// Text of the array of pools.
     pools: Option<String>,
-    /// What v1beta1 has no place for.
+    /// The values that have no field in v1beta1.
     carried: Option<Vec<(Pointer, Vec<u8>)>>,
 }
 
@@ -95,7 +95,7 @@ fn wrong_type(key: &'static str, wanted: &str, text: &str) -> Problem {
 struct Tiers {
     gateway: bool,
     storage: bool,
-    /// `gateway: null` and a `storage` that is no object, where they stand as they are in v1beta2.
+    /// `gateway: null` and a `storage` that is not an object, if v1beta2 keeps them unchanged.
     kept: u64,
 }
 
@@ -134,7 +134,7 @@ impl Tiers {
         self.kept & field.bit() != 0
     }
 
-    /// What v1beta2 has no place for.
+    /// Collects the values that have no field in v1beta2.
     fn carry(&self, index: &Index, text: &[u8], carriers: &Carriers) -> Result<Carried, Problem> {
         let mut carried = Carried::default();
         let spec = &index.spec;
