@@ -4,6 +4,7 @@
 #![allow(deprecated)]
 
 pub mod pool;
+pub(crate) mod site_paths;
 
 pub use crate::controllers::cluster as controller;
 pub use crate::maintenance::member as serviced;
@@ -57,9 +58,24 @@ pub(crate) mod items {
     use holdfast_crds::ids::NodeId;
     use jiff::SignedDuration;
 
+    pub use crate::disruption::needs_peer_views as is_judged;
     use crate::garage::{Client, Error, FailedCalls, Layout, Secret, Silence, wire};
     pub use crate::load::{admin_address, admin_token, endpoints, load, read_identities};
     use crate::observe::GarageView;
+    pub use crate::observe::evaluate as judge;
+    pub use crate::site::render::config::MemberConfig as PoolConfig;
+
+    pub(crate) mod disruption {
+        pub use crate::disruption::DisruptionDecision as Step;
+    }
+
+    pub(crate) mod proof {
+        pub use crate::proof::ProofDecision as Step;
+    }
+
+    pub(crate) mod rollout {
+        pub use crate::rollout::RolloutDecision as Step;
+    }
 
     /// The shortest time between two rewrites of `status.redundancy.nodes` when nothing else changes.
     #[deprecated(note = "use `proof::Timings::progress_step`")]

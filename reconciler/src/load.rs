@@ -21,10 +21,11 @@ use crate::garage::Http;
 use crate::observe::kubernetes::{Stores, container_port, ready_condition, started_at};
 use crate::observe::{Endpoint, KubernetesView};
 use crate::operate::secrets_to_read;
-use crate::site::running::{self, Source};
-pub(crate) use crate::site::tokens::ADMIN_TOKEN;
-use crate::site::tokens::{METRICS_TOKEN, token_key};
-use crate::site::{Incarnation, Memory, Settings, identity, pods, restart};
+use crate::site::members::{identity, restart};
+pub(crate) use crate::site::pods::ADMIN_TOKEN;
+use crate::site::pods::{self, METRICS_TOKEN, token_key};
+use crate::site::updates::running_config::{self, Source};
+use crate::site::{Incarnation, Memory, Settings};
 
 /// How long one read of a Secret may take.
 const SECRET_DEADLINE: Duration = Duration::from_secs(5);
@@ -94,7 +95,7 @@ pub async fn load(
         let mut wanted = secrets_to_read(&view.cluster, settings, &view.secrets);
         let of_pods = |which| view.pods.iter().filter_map(move |pod| token_key(pod, which));
         wanted.extend(of_pods(ADMIN_TOKEN).chain(of_pods(METRICS_TOKEN)).map(|(secret, _)| secret));
-        wanted.extend(running::sources(&view).filter_map(|source| match source {
+        wanted.extend(running_config::sources(&view).filter_map(|source| match source {
             Source::Secret(name) => Some(name.to_owned()),
             Source::ConfigMap(_) => None,
         }));
@@ -170,7 +171,7 @@ async fn read_config_maps(
     client: &kube::Client,
     namespace: &str,
 ) -> Result<(), String> {
-    let missing = running::sources(view).filter_map(|source| match source {
+    let missing = running_config::sources(view).filter_map(|source| match source {
         Source::ConfigMap(name) if !view.config_maps.contains_key(name) => Some(name.to_owned()),
         _ => None,
     });

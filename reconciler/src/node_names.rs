@@ -13,7 +13,8 @@ use holdfast_crds::names::tag;
 use kube::ResourceExt as _;
 
 use crate::observe::{KubernetesView, Observation, Role};
-use crate::site::{self, identity, pods};
+use crate::site::members::identity;
+use crate::site::{self, pods};
 
 #[cfg(test)]
 mod tests;

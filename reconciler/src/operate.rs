@@ -18,17 +18,21 @@ use crate::backend::node_local::membership::Members;
 use crate::backend::{claims, node_local};
 use crate::observe::KubernetesView;
 use crate::rollout;
-use crate::site::condition::{self, Problem};
-use crate::site::member::Roster;
-use crate::site::model::Site;
-use crate::site::record::{self, Record};
+use crate::site::desired::model::Site;
+use crate::site::desired::spec;
+use crate::site::members::member::Roster;
+use crate::site::members::record::{self, Record};
+use crate::site::members::{last_run, removed, restart};
+use crate::site::problem::Problem;
 use crate::site::recovery::Recovery;
-use crate::site::secrets::{self, Ready};
-use crate::site::{
-    Input, PoolStep, Settings, adoption, clients, connect, eviction, image, last_run, layout,
-    lifecycle_guard, node_status, objects, owners, pods, removed, restart, rolling, running,
-    snapshot_default, snapshot_status, spec, speed, status, tokens, upgrade, workers,
+use crate::site::report::{condition, node_status, snapshot_status, status};
+use crate::site::resources::secrets::{self, Ready};
+use crate::site::resources::{clients, eviction, objects, owners};
+use crate::site::runtime::{connect, layout, lifecycle_guard, speed, workers};
+use crate::site::updates::{
+    adoption, image, rollout_facts, running_config, snapshot_default, tokens, upgrade,
 };
+use crate::site::{Input, Settings, SitePlan, pods};
 
 /// The names of the Secrets that a reconcile must read for this cluster, given those that it has. None if the operator runs no
 /// members for it.
@@ -42,7 +46,7 @@ pub fn secrets_to_read(
         return BTreeSet::new();
     }
     let Ok(site) = spec::read(&view, settings) else { return BTreeSet::new() };
-    let kept = running::as_recorded(&site, cluster);
+    let kept = running_config::as_recorded(&site, cluster);
     let inherited = adoption::other_form(kept.as_ref().unwrap_or(&site), cluster);
     let forms = || kept.iter().chain(&inherited).chain([&site]);
     let defaulted: Vec<Site> =
@@ -60,8 +64,8 @@ pub fn keep(
     adoption::keep_config(site, kubernetes);
     image::keep(site, kubernetes, records, problems);
     node_local::disks::keep(site, kubernetes, records, problems);
-    running::keep(site, kubernetes, records, problems);
-    running::keep_logging(site, kubernetes, problems);
+    running_config::keep(site, kubernetes, records, problems);
+    running_config::keep_logging(site, kubernetes, problems);
     node_local::placement::keep(site, kubernetes, records, problems);
     upgrade::keep(site, kubernetes, records);
     snapshot_default::keep(site, kubernetes, claims::render::configuration_names);
@@ -117,12 +121,12 @@ impl Declared {
 }
 
 /// Plans one reconcile of a site's members.
-pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
+pub fn step(input: &Input<'_>, now: Timestamp) -> SitePlan {
     let kubernetes = &input.observation.kubernetes;
     let cluster = spec::ClusterView::new(&kubernetes.cluster);
     let has_members = cluster.has_pools() || claims::opt_in::is_asked(kubernetes);
     if !input.settings.manage || cluster.is_deleted() || cluster.is_handle() || !has_members {
-        return PoolStep::default();
+        return SitePlan::default();
     }
     let site = spec::read(&cluster, input.settings);
     let tokens = site.as_ref().ok().and_then(|site| tokens::read(site, kubernetes, cluster.is_suspended()));
@@ -130,7 +134,7 @@ pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
     if let Some(rolling) = &mut step.rolling {
         rolling.tokens = tokens;
     }
-    step.running = running::observe(kubernetes);
+    step.running = running_config::observe(kubernetes);
     // N74: protection does not depend on whether the site is operated.
     if step.status.is_none() {
         step.obstacle = restart::of_site(kubernetes, |_| false);
@@ -166,7 +170,7 @@ fn plan(
     cluster: &spec::ClusterView<'_>,
     site: Result<Site, (PoolsReason, String)>,
     now: Timestamp,
-) -> PoolStep {
+) -> SitePlan {
     let kubernetes = &input.observation.kubernetes;
     if cluster.is_suspended() {
         return refused(
@@ -182,7 +186,7 @@ fn plan(
     if let Some(why) = &kubernetes.unread {
         return refused(PoolsReason::NotObserved, why);
     }
-    let mut step = PoolStep::default();
+    let mut step = SitePlan::default();
     let mut problems: Vec<Problem> = Vec::new();
     let declared = match Declared::read(site, input, &mut problems) {
         Ok(declared) => declared,
@@ -204,7 +208,7 @@ fn plan(
 
     let secrets = plan_secrets(site, input, cluster, &mut step, &mut problems);
     let (pools, members) = declared.members(input, now, &mut problems);
-    let mut hands = condition::other_hands(cluster, records);
+    let mut hands = condition::external_operations(cluster, records);
     hands.extend(node_local::roster::retiring(&pools));
     let recovery = Recovery::read(&site.id, input);
     hands.extend(recovery.pause());
@@ -247,7 +251,7 @@ fn plan(
         step.wake_within(time);
     }
 
-    step.rolling = Some(rolling::read(site, &members, input.observation, &step.actions, &problems));
+    step.rolling = Some(rollout_facts::read(site, &members, input.observation, &step.actions, &problems));
     let mut condition = condition::from_problems(problems, members.all.len());
     condition::note_outdated(&mut condition, &members);
     lifecycle_guard::note(&mut condition, site, &members, input, now);
@@ -282,7 +286,7 @@ fn plan_secrets(
     site: &Site,
     input: &Input<'_>,
     cluster: &spec::ClusterView<'_>,
-    step: &mut PoolStep,
+    step: &mut SitePlan,
     problems: &mut Vec<Problem>,
 ) -> Option<Ready> {
     let have = &input.observation.kubernetes.secrets;
@@ -309,7 +313,7 @@ fn plan_secrets(
 /// The Services, and each backend's workloads with their configuration.
 fn plan_workloads(
     on_claims: &claims::workloads::Planner<'_>,
-    step: &mut PoolStep,
+    step: &mut SitePlan,
     problems: &mut Vec<Problem>,
 ) {
     let (site, ready, view) = (on_claims.site, on_claims.ready, &on_claims.input.observation.kubernetes);
@@ -323,10 +327,10 @@ fn plan_workloads(
 }
 
 /// Nothing is done, and why.
-fn refused(reason: PoolsReason, message: &str) -> PoolStep {
-    PoolStep {
+fn refused(reason: PoolsReason, message: &str) -> SitePlan {
+    SitePlan {
         condition: Some(condition::from_problems(vec![Problem::new(reason, message.to_owned())], 0)),
         rolling: Some(rollout::Pools::default()),
-        ..PoolStep::default()
+        ..SitePlan::default()
     }
 }

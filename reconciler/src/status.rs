@@ -14,7 +14,7 @@ use crate::act::{Action, Kind, Target};
 pub use crate::compat::items::NODES_INTERVAL;
 use crate::node_names::Places;
 use crate::site::recovery::Past;
-use crate::site::status::ClusterPart;
+use crate::site::report::status::ClusterPart;
 pub use crate::status_merge::merge_conditions;
 pub(crate) use crate::status_merge::replacing;
 
@@ -76,11 +76,11 @@ impl Parts {
     }
 
     /// Takes over what the pools decided.
-    pub fn pools(&mut self, step: &crate::site::PoolStep) {
+    pub fn pools(&mut self, step: &crate::site::SitePlan) {
         self.set_or_remove(ConditionType::NodeLocalPoolsReady, step.condition.clone());
         self.removed_conditions.extend(step.left_behind.iter().map(ToString::to_string));
         if !step.left_behind.is_empty() {
-            self.records.extend(crate::site::adoption::UNMAINTAINED.map(|field| (field, None)));
+            self.records.extend(crate::site::updates::adoption::UNMAINTAINED.map(|field| (field, None)));
         }
         self.records.insert("runningConfig", step.running.as_ref().map(|running| serde_json::json!(running)));
         self.pool.clone_from(&step.status);

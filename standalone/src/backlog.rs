@@ -9,7 +9,7 @@ use std::fmt;
 
 use holdfast_crds::ids::NodeId;
 use holdfast_reconciler::garage::TableSizes;
-use holdfast_reconciler::observe::{Core, HistoryStatus, judge};
+use holdfast_reconciler::observe::{Core, HistoryStatus, evaluate};
 use holdfast_reconciler::proof::Workers;
 
 use crate::look::Look;
@@ -145,7 +145,7 @@ pub(crate) fn missed_by(look: &Look, without: Option<NodeId>, id: NodeId) -> u64
 
 /// N45: the storage nodes that were asked, except `without`, that may lack data.
 pub(crate) fn behind(look: &Look, core: &Core, without: Option<NodeId>) -> BTreeMap<NodeId, Behind> {
-    let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
+    let storage: BTreeSet<NodeId> = evaluate::storage_nodes(core).collect();
     // Only then do all nodes have the same rows.
     let each_has_all = look.factor.is_some_and(|factor| storage.len() <= factor as usize);
     let largest = |rows: fn(&TableSizes) -> u64| {
@@ -219,7 +219,7 @@ impl fmt::Display for HandOver {
 
 /// N46: the nodes without a storage role that are known to have data to hand over.
 pub(crate) fn leaving(look: &Look, core: &Core) -> BTreeMap<NodeId, HandOver> {
-    let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
+    let storage: BTreeSet<NodeId> = evaluate::storage_nodes(core).collect();
     let left = |id: NodeId| {
         if core.nodes.get(&id).is_some_and(|node| node.draining) {
             return Some(HandOver::Draining);

@@ -2,7 +2,7 @@
 
 use holdfast_crds::ids::NodeId;
 use holdfast_reconciler::garage::{Error, TlsError};
-use holdfast_reconciler::observe::{Core, judge};
+use holdfast_reconciler::observe::{Core, evaluate};
 
 use crate::access::{Access, Address, Origin, noted};
 use crate::backlog;
@@ -146,7 +146,7 @@ pub(crate) fn newcomer(access: &Access, look: &Look, core: &Core, old: NodeId) -
 /// The next step for a storage node that is down.
 pub(crate) fn down(access: &Access, look: &Look, core: &Core, id: NodeId) -> String {
     match newcomer(access, look, core, id) {
-        Some((new, address)) if !judge::is_up(core, id) => format!(
+        Some((new, address)) if !evaluate::is_up(core, id) => format!(
             "{address} answers with a new identity ({}). If that node lost its metadata, run `garage-holdfast replace {}`",
             new.short(),
             quoted(&address.to_string())

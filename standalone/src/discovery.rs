@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use futures::future::join_all;
 use holdfast_crds::ids::NodeId;
 use holdfast_reconciler::garage::{Client, Error, Http, Secret};
-use holdfast_reconciler::observe::{Core, judge};
+use holdfast_reconciler::observe::{Core, evaluate};
 
 use crate::Failure;
 use crate::access::{Access, Address};
@@ -80,11 +80,11 @@ pub(crate) async fn learn(
     let unmet = |id: &NodeId| !look.met.contains_key(id);
     let was_found: Vec<NodeId> = access.found.keys().copied().collect();
     // The address of a node that is down may go to another machine.
-    access.found.retain(|id, _| !unmet(id) || judge::is_up(core, *id));
+    access.found.retain(|id, _| !unmet(id) || evaluate::is_up(core, *id));
     access.missed.retain(|id, _| unmet(id));
     let is_sought = |id: &NodeId| {
         let is_wanted = wanted(core, *id) || was_found.contains(id) || access.page_tokens.contains_key(id);
-        unmet(id) && judge::is_up(core, *id) && is_wanted
+        unmet(id) && evaluate::is_up(core, *id) && is_wanted
     };
     let shared = &*access;
     let searches =
@@ -106,7 +106,7 @@ pub(crate) async fn learn(
 }
 
 pub(crate) fn has_storage_role(core: &Core, id: NodeId) -> bool {
-    judge::storage_nodes(core).any(|node| node == id)
+    evaluate::storage_nodes(core).any(|node| node == id)
 }
 
 /// Asks who answers now at the last known address of each storage node that is down.
@@ -114,7 +114,7 @@ pub(crate) async fn revisit(http: &Http, access: &mut Access, core: &Core, last:
     if !access.discover || !may_use_plain_http(access) {
         return;
     }
-    for id in judge::storage_nodes(core).filter(|id| !judge::is_up(core, *id)) {
+    for id in evaluate::storage_nodes(core).filter(|id| !evaluate::is_up(core, *id)) {
         let address = last.get(&id).and_then(|text| Address::parse(text, access.port).ok());
         if let Err(Some(failure)) = search(http, access, id, address.into_iter().collect()).await {
             access.missed.insert(id, failure);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_reconciler::observe::judge;
+use holdfast_reconciler::observe::evaluate;
 use holdfast_reconciler::proof::Workers;
 use holdfast_terminal::progress::{Fetched, Sample};
 
@@ -35,5 +35,5 @@ pub(crate) fn samples(
             syncing: workers.tables.is_none_or(|tables| tables.queue != Some(0)),
         })
     };
-    look.garage.core.iter().flat_map(judge::storage_nodes).filter_map(sample).collect()
+    look.garage.core.iter().flat_map(evaluate::storage_nodes).filter_map(sample).collect()
 }

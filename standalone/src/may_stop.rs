@@ -14,7 +14,7 @@ use holdfast_crds::status::Time;
 use holdfast_reconciler::clock::Clock;
 use holdfast_reconciler::disruption::faults::{self, Fault};
 use holdfast_reconciler::garage::Http;
-use holdfast_reconciler::observe::{Core, judge};
+use holdfast_reconciler::observe::{Core, evaluate};
 use holdfast_reconciler::proof::{Timings, Workers};
 use jiff::Timestamp;
 use serde::Serialize;
@@ -113,7 +113,7 @@ async fn check(
         window.add(node, &look, core);
         let mut advice = None;
         if !window.behind.is_empty() {
-            let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
+            let storage: Vec<NodeId> = evaluate::storage_nodes(core).collect();
             let state = args.flags.state.clone().map_or_else(|| place(&storage, &variable), Ok);
             let state = state.as_deref().map_err(|failure| failure.what.as_str());
             let watch = watch.get_or_insert_with(|| Watch::open(state));
@@ -193,7 +193,7 @@ struct Window {
 
 impl Window {
     fn add(&mut self, node: NodeId, look: &Look, core: &Core) {
-        let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
+        let storage: BTreeSet<NodeId> = evaluate::storage_nodes(core).collect();
         if !storage.contains(&node) {
             self.hand_over = backlog::leaving(look, core).remove(&node).or(self.hand_over);
             self.rested.extend(backlog::is_at_rest(look, node).then_some(node));
@@ -241,7 +241,7 @@ fn decide(
 ) -> Result<String, Refusal> {
     let call =
         |id: NodeId| names.get(&id).map_or_else(|| id.short(), |name| format!("{name} ({})", id.short()));
-    let mut others: BTreeSet<NodeId> = judge::storage_nodes(seen.core).collect();
+    let mut others: BTreeSet<NodeId> = evaluate::storage_nodes(seen.core).collect();
     if !others.remove(&node) {
         return without_storage_role(node, &call(node), seen, window);
     }
@@ -267,7 +267,7 @@ fn decide(
     }
     // Garage counts a failed write on the node that sent it, which can be a gateway.
     let is_unread =
-        |id: &NodeId| judge::is_up(seen.core, *id) && !seen.look.garage.missed_writes.contains_key(id);
+        |id: &NodeId| evaluate::is_up(seen.core, *id) && !seen.look.garage.missed_writes.contains_key(id);
     if let Some(id) = seen.core.layout.roles.keys().find(|id| **id != node && is_unread(id)) {
         return not_yet(format!(
             "node {} does not report which of its writes failed: add its address to --nodes, and its metrics token if it has one",
@@ -284,7 +284,7 @@ fn decide(
         ));
     }
     let is_blind = |id: &NodeId| {
-        !judge::notices_failed_writes(seen.core.nodes.get(id).and_then(|it| it.version.as_deref()))
+        !evaluate::notices_failed_writes(seen.core.nodes.get(id).and_then(|it| it.version.as_deref()))
     };
     let unseen = if others.iter().any(is_blind) {
         ". A Garage that is older than 2.3.0, or of an unknown version, may not report failed block writes: check its disks first"
@@ -310,7 +310,7 @@ fn without_storage_role(
     window: &Window,
 ) -> Result<String, Refusal> {
     let Seen { look, core, .. } = seen;
-    if !judge::is_seen_up(&look.garage, core, node) && !look.met.contains_key(&node) {
+    if !evaluate::is_seen_up(&look.garage, core, node) && !look.met.contains_key(&node) {
         return no(format!("node {name} is down, so it is not known whether it has data to hand over"));
     }
     if let Some(left) = window.hand_over {
@@ -340,10 +340,10 @@ fn without_storage_role(
 
 /// Whether the layout and the replication factor allow one storage node to be down.
 fn has_spare(seen: &Seen<'_>) -> Result<(), Refusal> {
-    if let Err(why) = judge::settled(seen.core) {
+    if let Err(why) = evaluate::settled(seen.core) {
         return no(format!(
             "{}: until the layout has settled, one more node that is down may stop reads and writes",
-            judge::way_to_settle(seen.core, &why)
+            evaluate::way_to_settle(seen.core, &why)
         ));
     }
     match seen.look.factor {
@@ -367,7 +367,7 @@ fn are_connected(
     let Seen { look, core, .. } = seen;
     for id in others {
         let name = call(*id);
-        if !judge::is_seen_up(&look.garage, core, *id) {
+        if !evaluate::is_seen_up(&look.garage, core, *id) {
             return no(format!("node {name} is down: two nodes would be down at once"));
         }
         if let Some((at, why)) =
@@ -393,6 +393,6 @@ fn are_connected(
         }
     }
     // Whether the node that is to stop sees the others, or is seen, no longer matters once it is down.
-    let missed = judge::peers_missed(look.garage.peer_views.as_ref(), others.iter().copied(), others);
+    let missed = evaluate::peers_missed(look.garage.peer_views.as_ref(), others.iter().copied(), others);
     missed.first().map_or(Ok(()), |missed| no(format!("{missed}: two nodes would be down at once")))
 }

@@ -8,7 +8,7 @@ use holdfast_reconciler::act::{Action, CallFailure, Endpoints, GarageCalls as _}
 use holdfast_reconciler::clock::{Clock, TOLERANCE};
 use holdfast_reconciler::garage::Http;
 use holdfast_reconciler::last_check::may_launch;
-use holdfast_reconciler::observe::{Core, judge};
+use holdfast_reconciler::observe::{Core, evaluate};
 use holdfast_reconciler::proof::{
     self, Busy, Condition, LaunchOutcome, Member, PodFacts, Settings, Site, Timings, after_launch,
 };
@@ -59,7 +59,7 @@ impl Session {
         core: &Core,
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Self, Failure> {
-        let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
+        let storage: Vec<NodeId> = evaluate::storage_nodes(core).collect();
         let path = flags.state.clone().map_or_else(|| place(&storage, variable), Ok)?;
         let (store, record) = Store::open(&path)?;
         let record = record.unwrap_or_else(Record::new);
@@ -222,7 +222,7 @@ pub fn site(record: &Record, look: &Look, access: &Access, clock: Option<&'stati
 /// A node with which no proof can end.
 fn unsuitable(record: &Record, look: &Look) -> Option<Busy> {
     let core = look.garage.core.as_ref().ok()?;
-    let met = judge::storage_nodes(core).filter_map(|id| Some((id, look.met.get(&id)?)));
+    let met = evaluate::storage_nodes(core).filter_map(|id| Some((id, look.met.get(&id)?)));
     let what = met.into_iter().find_map(|(id, met)| {
         if met.info.database.as_deref().is_some_and(|engine| engine.to_lowercase().contains("fjall")) {
             return Some(format!(

@@ -11,7 +11,7 @@ use holdfast_crds::status::{Phase, Time};
 use holdfast_reconciler::clock::Clock;
 use holdfast_reconciler::disruption::faults::{self, Fault};
 use holdfast_reconciler::garage::Version;
-use holdfast_reconciler::observe::{Core, judge};
+use holdfast_reconciler::observe::{Core, evaluate};
 use holdfast_reconciler::proof::{self, Settings, Timings, Workers};
 use serde::Serialize;
 
@@ -118,7 +118,7 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
     let seen = Box::pin(survey(&http, &mut access, Needs::Read)).await?;
     let (moment, now) = seen.begun;
     let core = reached(&access, &seen)?;
-    let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
+    let storage: Vec<NodeId> = evaluate::storage_nodes(core).collect();
     let path = args.flags.state.clone().map_or_else(|| place(&storage, &variable), Ok);
     let path = path.as_deref().map_err(|failure| failure.what.as_str());
     // Without a place for it there was no proof either.
@@ -219,7 +219,7 @@ fn lost_metadata(record: &Record, seen: &Seen<'_>, names: &BTreeMap<NodeId, Stri
 /// When the proof in this record ended, if it is about this cluster and still valid.
 pub(crate) fn verified_at(record: &Record, seen: &Seen<'_>) -> Option<Time> {
     let at = record.redundancy.as_ref()?.verification.as_ref()?.verified_at?;
-    let is_valid = record.is_about(judge::storage_nodes(seen.core))
+    let is_valid = record.is_about(evaluate::storage_nodes(seen.core))
         && stands(Some(record.clone()), seen.look, seen.core, seen.access, seen.clock, seen.now).stands;
     is_valid.then_some(at)
 }
@@ -247,7 +247,7 @@ fn nodes(look: &Look, core: &Core, names: &BTreeMap<NodeId, String>) -> Vec<Node
             },
             zone: role.map(|role| role.zone.clone()),
             capacity: role.and_then(|role| role.capacity),
-            up: judge::is_seen_up(&look.garage, core, id),
+            up: evaluate::is_seen_up(&look.garage, core, id),
             asked: look.met.contains_key(&id),
             data_available: state.and_then(|state| state.data_partition).map(|disk| disk.available),
             metadata_available: state.and_then(|state| state.metadata_partition).map(|disk| disk.available),
@@ -278,14 +278,14 @@ pub(crate) fn checks(
     let Seen { look, core, access, .. } = *seen;
     let call =
         |id: NodeId| names.get(&id).map_or_else(|| id.short(), |name| format!("{name} ({})", id.short()));
-    let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
+    let storage: BTreeSet<NodeId> = evaluate::storage_nodes(core).collect();
     let mut all: Vec<Check> = Vec::new();
     let mut check = |name, well: &str, wrong: Vec<String>| all.extend(check(name, well, wrong));
     let silent =
         causes::silent(access, look).into_iter().map(|(at, why)| format!("no node answers at {at}: {why}"));
     let unasked = storage.iter().filter(|id| !look.met.contains_key(id)).map(|id| {
         let at = core.nodes.get(id).and_then(|node| node.addr).map(|addr| format!(" at {}", addr.ip()));
-        let why = if judge::is_up(core, *id) {
+        let why = if evaluate::is_up(core, *id) {
             causes::unasked(access, look, *id)
         } else {
             "it is down".to_owned()
@@ -324,18 +324,18 @@ pub(crate) fn checks(
     let is_asked = |id: &NodeId| look.met.contains_key(id) && !look.closed.contains(id);
     let asked: BTreeSet<NodeId> = storage.iter().copied().filter(is_asked).collect();
     let views = look.garage.peer_views.as_ref();
-    let mut missed = judge::peers_missed(views, asked.iter().copied(), &storage);
+    let mut missed = evaluate::peers_missed(views, asked.iter().copied(), &storage);
     if missed.is_empty() {
-        missed.extend(judge::all_healthy(views, &asked, &storage).err());
+        missed.extend(evaluate::all_healthy(views, &asked, &storage).err());
     }
     let mut apart = faults(|fault| matches!(fault, Fault::Down | Fault::JustStarted));
     apart.extend(missed.iter().map(ToString::to_string));
     check("connected", "all storage nodes are up and connected", apart);
-    let unsettled = judge::settled(core).err();
+    let unsettled = evaluate::settled(core).err();
     check(
         "layout",
         "the layout is settled",
-        unsettled.iter().map(|why| judge::way_to_settle(core, why)).collect(),
+        unsettled.iter().map(|why| evaluate::way_to_settle(core, why)).collect(),
     );
     let leaving = backlog::leaving(look, core);
     let listed = look.met.iter().filter(|(_, met)| access.is_given(&met.given.to_string())).map(|(id, _)| id);
@@ -346,7 +346,7 @@ pub(crate) fn checks(
             call(*id)
         )
     });
-    let leaving = leaving.iter().filter(|(id, _)| judge::is_seen_up(&look.garage, core, **id));
+    let leaving = leaving.iter().filter(|(id, _)| evaluate::is_seen_up(&look.garage, core, **id));
     let leaving = leaving.map(|(id, left)| format!("keep node {} running: it {left}", call(*id)));
     check("roles", "every node has a role and no data to hand over", leaving.chain(idle).collect());
     check(

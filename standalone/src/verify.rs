@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use holdfast_crds::conditions::{ConditionStatus, FullyReplicatedReason as Reason};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{DeferReason, Phase, Time};
-use holdfast_reconciler::observe::judge;
+use holdfast_reconciler::observe::evaluate;
 use holdfast_reconciler::proof::{self, Condition, Settings, Timings};
 use holdfast_reconciler::requeue::{ACTIVE, AFTER_ACTION};
 use holdfast_terminal::progress::{self, Progress};
@@ -308,12 +308,12 @@ pub fn table(record: &Record, look: &Look, silent: bool) -> Vec<Node> {
     let asked = record
         .asked
         .keys()
-        .filter(|id| core.is_none_or(|core| judge::storage_nodes(core).any(|one| one == **id)));
+        .filter(|id| core.is_none_or(|core| evaluate::storage_nodes(core).any(|one| one == **id)));
     let members: Vec<Member> = asked
         .map(|id| Member {
             id: Some(*id),
             name: name(id).unwrap_or_else(|| id.short()),
-            connected: core.map(|core| judge::is_up(core, *id)),
+            connected: core.map(|core| evaluate::is_up(core, *id)),
             in_layout: true,
         })
         .collect();

@@ -11,7 +11,7 @@ use holdfast_crds::disruption::Disruption;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::Time;
 use holdfast_reconciler::disruption;
-use holdfast_reconciler::observe::{Core, judge};
+use holdfast_reconciler::observe::{Core, evaluate};
 use holdfast_reconciler::proof::{Facts, Member, PodFacts, Settings, Site, Timings};
 use serde::{Deserialize, Serialize};
 
@@ -43,7 +43,7 @@ impl Seen<'_> {
         let site = Site {
             storage_tier: true,
             rpc_timeout: self.access.rpc_timeout,
-            members: Some(judge::storage_nodes(self.core).map(member).collect()),
+            members: Some(evaluate::storage_nodes(self.core).map(member).collect()),
             pods: self.look.marks.iter().map(|(id, mark)| (*id, run(mark))).collect(),
             serviced: without,
             is_out: without.is_some(),
@@ -90,7 +90,7 @@ impl Waits {
         without: Option<NodeId>,
         verified_at: Option<Time>,
     ) -> Caught {
-        let storage: BTreeSet<NodeId> = judge::storage_nodes(seen.core).collect();
+        let storage: BTreeSet<NodeId> = evaluate::storage_nodes(seen.core).collect();
         self.without.retain(|id, _| storage.contains(id));
         let all = self.all.advance(seen, None, verified_at);
         let Some(id) = without else { return all };
@@ -107,7 +107,7 @@ impl Wait {
     fn advance(&mut self, seen: &Seen<'_>, without: Option<NodeId>, verified_at: Option<Time>) -> Caught {
         let look = seen.look;
         let nodes: BTreeSet<NodeId> =
-            judge::storage_nodes(seen.core).filter(|id| Some(*id) != without).collect();
+            evaluate::storage_nodes(seen.core).filter(|id| Some(*id) != without).collect();
         // Without the process and the counters of each node, a restart or a failed write would go unnoticed.
         if !nodes.iter().all(|id| look.marks.contains_key(id) && look.garage.missed_writes.contains_key(id)) {
             return Caught::NotBefore(None);

@@ -12,7 +12,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::label;
 use holdfast_reconciler::act::Kind;
 use holdfast_reconciler::observe::Core;
-use holdfast_reconciler::site::clients::SERVES;
+use holdfast_reconciler::site::render::services::SERVES;
 use holdfast_reconciler::testing::sim::pools::{self, World};
 use serde_json::{Value, json};
 

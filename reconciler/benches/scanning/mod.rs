@@ -4,7 +4,7 @@ use std::hint::black_box;
 
 use holdfast_crds::status::Phase;
 use holdfast_reconciler::observe::GarageView;
-use holdfast_reconciler::proof::{self, SiteRole, Step};
+use holdfast_reconciler::proof::{self, ProofDecision, SiteRole};
 use holdfast_reconciler::testing::sim::observe::{ReadFault, observe};
 use holdfast_reconciler::testing::sim::world::time;
 use holdfast_reconciler::testing::sim::{Garage, GarageVersion, World};
@@ -31,7 +31,7 @@ impl Site {
     }
 
     /// What a pass decides from it.
-    pub fn step(&self) -> Step {
+    pub fn step(&self) -> ProofDecision {
         let World { site, stored, settings, garage, .. } = &self.world;
         proof::step(black_box(site), black_box(&self.seen), stored.as_ref(), time(garage.now + 30), settings)
     }

@@ -1,7 +1,7 @@
 //! How members run. There are two backends: [`node_local`] runs a pool as a DaemonSet on HostPaths, and [`claims`] runs each
 //! member as a StatefulSet on PersistentVolumeClaims.
 //!
-//! A backend creates its workloads and describes its members as [`crate::site::member::Member`]. Holds, replacements and
+//! A backend creates its workloads and describes its members as [`crate::site::members::member::Member`]. Holds, replacements and
 //! rollouts decide in four terms, which are carried out here:
 //!
 //! | Decision | Pool | Claims |
@@ -18,7 +18,7 @@ use holdfast_crds::ids::{NodeId, Pair};
 
 use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::observe::KubernetesView;
-use crate::site::record::Record;
+use crate::site::members::record::Record;
 
 /// The object that decides whether a member runs, as it was read: the Node of a pool member, or a StatefulSet.
 pub(crate) struct Switch<'a> {

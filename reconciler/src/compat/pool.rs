@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use crate::backend::node_local::roster;
 pub use crate::backend::node_local::{disks, gate, membership};
 pub use crate::operate::{keep, secrets_to_read, step};
-use crate::site::member::Roster;
+use crate::site::members::member::Roster;
 pub use crate::site::{
     Incarnation, Input, Memory, PoolStep, Settings, image, lifecycle, model as site, record, secrets, spec,
 };
@@ -154,7 +154,7 @@ pub mod condition {
         records: &BTreeMap<Pair, Record>,
         members: &Members<'_>,
     ) -> Vec<Problem> {
-        [current::other_hands(cluster, records), roster::retiring(members)].concat()
+        [current::external_operations(cluster, records), roster::retiring(members)].concat()
     }
 
     /// Names every member that is not ready. Returns when time alone changes that.
@@ -179,7 +179,7 @@ pub mod connect {
     use super::membership::Member;
     use super::{Input, Members, as_they_run, roster};
     use crate::act::Action;
-    use crate::site::connect as current;
+    use crate::site::runtime::connect as current;
 
     /// A member, and those that it does not see.
     pub type Apart<'a> = (&'a Member<'a>, Vec<&'a Member<'a>>);
@@ -239,13 +239,13 @@ pub mod layout {
         members: &Members<'_>,
         input: &Input<'_>,
         cluster: &ClusterView,
-        no_other_hand: bool,
+        no_external_operation: bool,
         actions: &mut Vec<Action>,
         problems: &mut Vec<Problem>,
     ) {
         // The layout does not depend on the time.
         let members = roster::roster(site, members, Timestamp::UNIX_EPOCH);
-        crate::site::layout::plan(site, &members, input, cluster, no_other_hand, actions, problems);
+        crate::site::layout::plan(site, &members, input, cluster, no_external_operation, actions, problems);
     }
 }
 
@@ -269,7 +269,7 @@ pub mod node_status {
         now: Timestamp,
         actions: &mut Vec<Action>,
     ) {
-        crate::site::node_status::plan(site, &as_they_run(members), input, refills, now, actions);
+        crate::site::report::node_status::plan(site, &as_they_run(members), input, refills, now, actions);
     }
 }
 
@@ -301,7 +301,7 @@ pub mod rolling {
         planned: &[Action],
         problems: &[Problem],
     ) -> Pools {
-        crate::site::rolling::read(site, &as_they_run(members), observation, planned, problems)
+        crate::site::updates::rollout_facts::read(site, &as_they_run(members), observation, planned, problems)
     }
 }
 
@@ -356,7 +356,7 @@ pub mod workers {
 
     /// Sets what was not set since the process started.
     pub fn plan(site: &Site, members: &Members<'_>, input: &Input<'_>, step: &mut PoolStep) {
-        crate::site::workers::plan(site, &as_they_run(members), input, step);
+        crate::site::runtime::workers::plan(site, &as_they_run(members), input, step);
     }
 }
 
@@ -368,8 +368,8 @@ pub mod workloads {
     use crate::backend::node_local;
     use crate::observe::KubernetesView;
     use crate::site::condition::Problem;
-    use crate::site::objects;
-    pub use crate::site::objects::budget;
+    use crate::site::resources::objects;
+    pub use crate::site::resources::objects::budget;
     pub use crate::site::secrets::{pool_config, shared_config};
 
     /// Plans all of them.

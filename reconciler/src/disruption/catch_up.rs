@@ -9,7 +9,7 @@ use holdfast_crds::status::Time;
 
 use super::Input;
 use super::faults::{self, Fault};
-use crate::observe::judge::Room;
+use crate::observe::evaluate::Room;
 use crate::proof::{Facts, NodeFacts, Timings};
 
 /// Nothing but a look ends a wait that is over.

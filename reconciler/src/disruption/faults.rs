@@ -5,7 +5,7 @@ use std::fmt;
 
 use holdfast_crds::ids::NodeId;
 
-use crate::observe::judge::{self, DatabaseFault, Disk, Room};
+use crate::observe::evaluate::{self, DatabaseFault, Disk, Room};
 use crate::proof::Facts;
 
 /// What is wrong with a storage node. Its text follows the node's name.
@@ -57,7 +57,7 @@ pub fn all(facts: &Facts<'_>, id: NodeId) -> Vec<Fault> {
     if let Some(down) = down(facts, id) {
         return vec![down];
     }
-    let database = judge::database_fault(facts.garage, facts.core, id).map(Fault::Database);
+    let database = evaluate::database_fault(facts.garage, facts.core, id).map(Fault::Database);
     let silent = (!facts.reporting(id)).then_some(Fault::Silent);
     [space(facts, id), database.or(silent), blocks(facts, id)].into_iter().flatten().collect()
 }

@@ -24,11 +24,13 @@ use kube::ResourceExt as _;
 pub use catch_up::{Progress, progress};
 pub(crate) use placement::{shared_machine, with_obstacle};
 
-use crate::observe::KubernetesView;
-use crate::observe::judge;
+pub use crate::compat::items::disruption::Step;
+pub use crate::compat::items::is_judged;
 use crate::observe::kubernetes::ready_condition;
+use crate::observe::{KubernetesView, evaluate};
 use crate::proof::{Facts, Timings};
-use crate::site::{self, identity};
+use crate::site;
+use crate::site::members::identity;
 
 /// The Kubernetes Node under a storage node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -63,7 +65,7 @@ pub type Condition = conditions::Condition<Reason>;
 
 /// What [`step`] decided.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Step {
+pub struct DisruptionDecision {
     /// The next `status.disruption`.
     pub record: Option<Disruption>,
     /// `DisruptionAllowed`.
@@ -72,7 +74,7 @@ pub struct Step {
     pub wake_after: Option<Duration>,
 }
 
-impl Step {
+impl DisruptionDecision {
     /// Whether one more node may go.
     pub fn is_allowed(&self) -> bool {
         self.condition.is_true()
@@ -80,10 +82,14 @@ impl Step {
 }
 
 /// N30: decides one pass. `previous` is `status.disruption` as it was read.
-pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> Step {
+pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> DisruptionDecision {
     let no = Condition::no;
     if let Some(why) = &input.no_spare {
-        return Step { record: None, condition: no(Reason::NoSpareNode, why.clone()), wake_after: None };
+        return DisruptionDecision {
+            record: None,
+            condition: no(Reason::NoSpareNode, why.clone()),
+            wake_after: None,
+        };
     }
     let facts = match input.facts {
         Ok(facts) => facts,
@@ -92,7 +98,7 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> Step {
                 "do not take a node down, because the state of the site is unknown: no answer from {what}"
             );
             let condition = Condition::unknown(Reason::NotObserved, message);
-            return Step { record: previous.cloned(), condition, wake_after: None };
+            return DisruptionDecision { record: previous.cloned(), condition, wake_after: None };
         }
     };
     let (record, waits) = catch_up::look(input, facts, previous);
@@ -114,7 +120,7 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> Step {
     } else {
         no(Reason::CatchingUp, catching_up(&record, &waits))
     };
-    Step { record: Some(record), condition, wake_after: waits.wake_after }
+    DisruptionDecision { record: Some(record), condition, wake_after: waits.wake_after }
 }
 
 /// Who has a member or the layout in hand, or what has to be mended first.
@@ -127,7 +133,7 @@ fn in_hand(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     if let Some(busy) = &facts.site.busy {
         return Some(busy.what.clone());
     }
-    if let Err(why) = judge::settled(facts.core) {
+    if let Err(why) = evaluate::settled(facts.core) {
         return Some(why.to_string());
     }
     facts.storage.iter().find_map(|id| Some(faults::space(facts, *id)?.of(*id)))
@@ -152,7 +158,7 @@ fn away(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     }
     let views = facts.garage.peer_views.as_ref();
     let viewers = facts.local.difference(&facts.unasked).copied().collect();
-    judge::all_healthy(views, &viewers, &facts.storage).err().map(|missed| missed.to_string())
+    evaluate::all_healthy(views, &viewers, &facts.storage).err().map(|missed| missed.to_string())
 }
 
 /// A node that did not answer for itself in this pass: it may see less than the others.
@@ -186,7 +192,7 @@ fn catching_up(record: &Disruption, waits: &catch_up::Waits) -> String {
 
 /// Explains why the site needs every node: by its spec, or by the settings that its processes still run with.
 pub(crate) fn needs_every_node(view: &KubernetesView) -> Option<String> {
-    no_spare(&view.cluster).or_else(|| site::running::needs_every_node(view))
+    no_spare(&view.cluster).or_else(|| site::updates::running_config::needs_every_node(view))
 }
 
 /// Explains why a site that runs as its spec says needs every node.
@@ -222,6 +228,6 @@ pub fn machines(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId
 
 /// Whether a pass has to ask each node for its own view and its counters: two nodes that do not reach each other are both
 /// reached by the third, and only who wrote knows at once whom a write missed.
-pub fn is_judged(cluster: &GarageCluster) -> bool {
+pub fn needs_peer_views(cluster: &GarageCluster) -> bool {
     cluster.spec.storage.is_some() && cluster.spec.connect_to.is_none() && no_spare(cluster).is_none()
 }

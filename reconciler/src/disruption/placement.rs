@@ -7,7 +7,7 @@ use holdfast_crds::ids::NodeId;
 
 use super::{Condition, Machine};
 use crate::observe::{Layout, ZoneRedundancy};
-use crate::site::restart::{Cause, Obstacle};
+use crate::site::members::restart::{Cause, Obstacle};
 
 /// N72: the answer for a site on which one Node can take several copies of the same data with it. Garage keeps the copies in
 /// different zones where there are enough of them, so members of one such zone may share a Node.

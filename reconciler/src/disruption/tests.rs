@@ -9,7 +9,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{NodeLocalService, Phase};
 use serde_json::json;
 
-use super::{Input, Machine, Step, step};
+use super::{DisruptionDecision, Input, Machine, step};
 use crate::proof::{Facts, Settings, SiteRole, Timings};
 use crate::testing::sim::observe::{ReadFault, observe};
 use crate::testing::sim::rng::Rng;
@@ -37,7 +37,7 @@ impl Looker {
         Self { world, record: None, machines, service: None, timings: Timings::default() }
     }
 
-    fn look(&mut self) -> Step {
+    fn look(&mut self) -> DisruptionDecision {
         self.world.calm().unwrap();
         let view = observe(&mut self.world.garage, true, ReadFault::None);
         let (now, settings) = (time(self.world.garage.now), Settings::default());
@@ -57,7 +57,7 @@ impl Looker {
     }
 
     /// Time passes, with a look a minute.
-    fn pass(&mut self, seconds: i64) -> Step {
+    fn pass(&mut self, seconds: i64) -> DisruptionDecision {
         let mut left = seconds;
         loop {
             let some = left.min(60);
@@ -88,7 +88,7 @@ impl Looker {
     }
 }
 
-fn reason(step: &Step) -> Reason {
+fn reason(step: &DisruptionDecision) -> Reason {
     step.condition.reason
 }
 

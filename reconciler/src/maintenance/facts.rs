@@ -16,17 +16,16 @@ use super::member::{self, Seen};
 use super::{Input, Pairs, keep};
 use crate::backend::claims::switch::{self, RUNNING};
 use crate::caches::ended;
-use crate::cluster_facts;
-use crate::disruption;
 use crate::maintenance::hold::{Facts, Judged, NodeFacts, Others, PairPod, Request};
 use crate::observe::kubernetes::ready_condition;
-use crate::observe::{Core, GarageView, KubernetesView, judge};
-use crate::site::clients;
-use crate::site::last_run;
-use crate::site::member::Member;
+use crate::observe::{Core, GarageView, KubernetesView, evaluate};
+use crate::site::members::last_run;
+use crate::site::members::member::Member;
+use crate::site::members::restart::Cause;
 use crate::site::pods;
-use crate::site::restart::Cause;
-use crate::site::running;
+use crate::site::resources::clients;
+use crate::site::updates::running_config;
+use crate::{disruption, operations};
 
 /// Kubernetes' own statement that a machine is off.
 const OUT_OF_SERVICE_TAINT: &str = holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
@@ -61,7 +60,7 @@ pub(super) fn of_hold(
         kept: keep(cluster, input.stored).map_or(Ok(()), |_| Err(TAKEN_AWAY.to_owned())),
         acknowledged: acknowledged(cluster),
         allowed: allowed(input),
-        free: cluster_facts::other_hands(kubernetes).map_or(Ok(()), |busy| Err(busy.what)),
+        free: operations::conflicting(kubernetes).map_or(Ok(()), |busy| Err(busy.what)),
         observed: match &garage.core {
             Ok(_) => Ok(()),
             Err(why) => Err(format!("Garage Admin API did not answer ({})", why.what)),
@@ -96,22 +95,23 @@ pub(super) fn of_hold(
     };
     let Known { hindered, elsewhere } = with_members(input, &mut facts);
     if let Ok(core) = &garage.core {
-        let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
+        let storage: BTreeSet<NodeId> = evaluate::storage_nodes(core).collect();
         facts.health = health(garage, core, &storage, facts.identity).map_err(|why| match &hindered {
             Some(lacks) if is_down(garage, core, facts.identity) => format!("{why}; {lacks}"),
             _ => why,
         });
-        facts.layout = judge::settled(core).map_err(|why| judge::way_to_settle(core, &why));
+        facts.layout = evaluate::settled(core).map_err(|why| evaluate::way_to_settle(core, &why));
         facts.room = room(core, &storage, facts.identity);
         if let Some(id) = facts.identity {
             let other = facts.other_identity.or(service.returned_as).filter(|id| !elsewhere.contains(id));
-            let is_up = judge::is_seen_up(garage, core, id);
+            let is_up = evaluate::is_seen_up(garage, core, id);
             facts.own_served = is_up || seen_since(core, id, now, service.phase_started_at);
-            facts.is_up = Some(is_up || other.is_some_and(|id| judge::is_seen_up(garage, core, id)));
+            facts.is_up = Some(is_up || other.is_some_and(|id| evaluate::is_seen_up(garage, core, id)));
             let within = silent_after(service, now);
-            facts.is_silent = !other.iter().chain([&id]).any(|id| judge::is_heard(garage, core, *id, within));
+            facts.is_silent =
+                !other.iter().chain([&id]).any(|id| evaluate::is_heard(garage, core, *id, within));
             facts.broken = broken(garage, core, id).map(str::to_owned);
-            facts.rest_layout = judge::settled_but_for(core, id).map_err(|why| why.to_string());
+            facts.rest_layout = evaluate::settled_but_for(core, id).map_err(|why| why.to_string());
             facts.other_serves = other.is_some_and(|id| storage.contains(&id));
             facts.is_back = is_back(garage, core, &storage, id);
             let rest: BTreeSet<NodeId> = storage.iter().copied().filter(|other| *other != id).collect();
@@ -164,14 +164,14 @@ fn silent_after(service: &NodeLocalService, now: Time) -> u64 {
     let since_end =
         service.process_ended_at.and_then(|ended| u64::try_from(now.seconds_since(ended) - ROUNDED).ok());
     match service.process_ended_at {
-        Some(_) => since_end.unwrap_or(0).min(judge::SILENT_AFTER),
-        None => judge::SILENT_AFTER,
+        Some(_) => since_end.unwrap_or(0).min(evaluate::SILENT_AFTER),
+        None => evaluate::SILENT_AFTER,
     }
 }
 
 /// What is wrong with the member itself, where Garage shows it.
 fn broken(garage: &GarageView, core: &Core, id: NodeId) -> Option<&'static str> {
-    if !judge::is_seen_up(garage, core, id) {
+    if !evaluate::is_seen_up(garage, core, id) {
         return Some("this member is down");
     }
     clients::wrong_with_database(garage, core, id).map(|_| "this member fails client requests")
@@ -210,7 +210,7 @@ pub(super) fn allowed(input: &Input<'_>) -> Judged {
 /// H15: whether Garage acknowledges a write that a single node has. A process keeps the mode that it was started with,
 /// whatever the spec says since.
 fn has_one_copy(kubernetes: &KubernetesView) -> bool {
-    running::acknowledges_one_copy(kubernetes)
+    running_config::acknowledges_one_copy(kubernetes)
 }
 
 /// `FullyReplicated` is True/Verified for the layout that this pass saw.
@@ -422,7 +422,7 @@ fn wrong_with(member: &Member<'_>, core: Option<&Core>) -> Option<String> {
         return Some(why.unwrap_or_else(|| format!("{pair} is not running with its recorded identity")));
     };
     let core = core?;
-    if !judge::is_up(core, id) {
+    if !evaluate::is_up(core, id) {
         return Some(format!("{pair} ({}) is down", id.short()));
     }
     (!core.layout.roles.contains_key(&id)).then(|| format!("{pair} ({}) is not in the layout", id.short()))
@@ -430,7 +430,7 @@ fn wrong_with(member: &Member<'_>, core: Option<&Core>) -> Option<String> {
 
 /// Nobody sees it up: a node that answers may itself be the one that is cut off.
 fn is_down(garage: &GarageView, core: &Core, own: Option<NodeId>) -> bool {
-    own.is_some_and(|id| !judge::is_seen_up(garage, core, id))
+    own.is_some_and(|id| !evaluate::is_seen_up(garage, core, id))
 }
 
 /// The site is whole, in the view of every storage node.
@@ -438,8 +438,9 @@ fn health(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, own: Opt
     if let Some(id) = own.filter(|id| storage.contains(id) && is_down(garage, core, own)) {
         return Err(format!("the member itself ({}) is already down", id.short()));
     }
-    judge::all_healthy(garage.peer_views.as_ref(), storage, storage).map_err(|missed| missed.to_string())?;
-    if judge::is_healthy(&core.health) {
+    evaluate::all_healthy(garage.peer_views.as_ref(), storage, storage)
+        .map_err(|missed| missed.to_string())?;
+    if evaluate::is_healthy(&core.health) {
         return Ok(());
     }
     let health = &core.health;
@@ -455,13 +456,13 @@ fn health(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, own: Opt
 
 fn room(core: &Core, storage: &BTreeSet<NodeId>, own: Option<NodeId>) -> Judged {
     for id in storage.iter().filter(|id| Some(**id) != own) {
-        let state = core.nodes.get(id).map(judge::room);
+        let state = core.nodes.get(id).map(evaluate::room);
         match state {
-            Some(judge::Room::Enough) => {}
-            Some(judge::Room::None(disk)) => {
+            Some(evaluate::Room::Enough) => {}
+            Some(evaluate::Room::None(disk)) => {
                 return Err(format!("storage node {} has no free space in its {disk}", id.short()));
             }
-            Some(judge::Room::Unknown(disk)) => {
+            Some(evaluate::Room::Unknown(disk)) => {
                 return Err(format!(
                     "storage node {} does not report the free space in its {disk}",
                     id.short()
@@ -487,14 +488,14 @@ fn is_back(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, id: Nod
     }
     let everybody = BTreeSet::from([id]);
     let viewers =
-        storage.iter().copied().filter(|viewer| *viewer == id || judge::is_seen_up(garage, core, *viewer));
-    let missed = judge::peers_missed(garage.peer_views.as_ref(), viewers, &everybody);
+        storage.iter().copied().filter(|viewer| *viewer == id || evaluate::is_seen_up(garage, core, *viewer));
+    let missed = evaluate::peers_missed(garage.peer_views.as_ref(), viewers, &everybody);
     missed.first().map_or(Ok(()), |missed| Err(missed.to_string()))
 }
 
 /// What the others tell of writes that one of them missed. A block in error that is not referenced any more only waits to be
 /// deleted, for which Garage asks the member that is off too.
-fn others(garage: &GarageView, others: &BTreeSet<NodeId>, proof: &crate::proof::Step) -> Others {
+fn others(garage: &GarageView, others: &BTreeSet<NodeId>, proof: &crate::proof::ProofDecision) -> Others {
     let listed = |id: &NodeId| garage.block_errors.get(id).and_then(|answer| answer.as_ref().ok());
     let silent = |id: &&NodeId| !garage.missed_writes.contains_key(id) || listed(id).is_none();
     let lacks = others.iter().find_map(|id| {
@@ -509,7 +510,7 @@ fn others(garage: &GarageView, others: &BTreeSet<NodeId>, proof: &crate::proof::
     let lacks = emptied
         .map(|record| format!("storage node {} may have lost its metadata", record.node_id.short()))
         .or(lacks);
-    let missed = judge::missed_writes(garage, others.iter().copied())
+    let missed = evaluate::missed_writes(garage, others.iter().copied())
         .map(|missed| others.iter().filter_map(|id| missed.get(id)).copied().fold(0, i64::saturating_add));
     let unknown = || match others.iter().find(silent) {
         Some(id) => format!("storage node {} does not report which writes were missed", id.short()),
@@ -528,7 +529,7 @@ fn runs_and_is_needed(pair: &Pair, why: &str) -> String {
 }
 
 fn see_each_other(garage: &GarageView, rest: &BTreeSet<NodeId>) -> Judged {
-    let missed = judge::peers_missed(garage.peer_views.as_ref(), rest.iter().copied(), rest);
+    let missed = evaluate::peers_missed(garage.peer_views.as_ref(), rest.iter().copied(), rest);
     missed.first().map_or(Ok(()), |missed| Err(missed.to_string()))
 }
 

@@ -19,7 +19,7 @@ use super::garage::{
     BlockErrors, Core, GarageView, Health, NodeState, NotObserved, PeerView, Requests, Silence, Worker,
 };
 use super::peers::{Seen, believed_peers, health_of_all_up, newer_version};
-use super::{databases, judge};
+use super::{databases, evaluate};
 pub use crate::garage::Endpoint;
 use crate::garage::{self, Client, Error, FailedCalls, Http, Multi, Nodes, StatusKind, TableSizes};
 
@@ -150,9 +150,11 @@ pub async fn observe_garage(
         for (id, Page { failed, requests, fetched, .. }) in pages {
             view.requests.insert(id, requests);
             view.fetched_blocks.extend(fetched.map(|blocks| (id, blocks)));
-            view.sync_rpc_errors.insert(id, failed.syncs.to(judge::storage_nodes(core)));
-            view.sync_rpc_peers.extend(failed.syncs.most(judge::storage_nodes(core)).map(|peer| (id, peer)));
-            let writes = judge::storage_nodes(core).map(|peer| (peer, failed.writes.to([peer].into_iter())));
+            view.sync_rpc_errors.insert(id, failed.syncs.to(evaluate::storage_nodes(core)));
+            view.sync_rpc_peers
+                .extend(failed.syncs.most(evaluate::storage_nodes(core)).map(|peer| (id, peer)));
+            let writes =
+                evaluate::storage_nodes(core).map(|peer| (peer, failed.writes.to([peer].into_iter())));
             view.missed_writes.insert(id, writes.collect());
         }
     }
@@ -423,7 +425,7 @@ async fn block_errors(
     let mut answers = BTreeMap::new();
     let mut asked: BTreeMap<NodeId, Option<u64>> = BTreeMap::new();
     for (&id, answer) in workers {
-        match answer.as_ref().map(|workers| judge::counted_errors(workers)) {
+        match answer.as_ref().map(|workers| evaluate::counted_errors(workers)) {
             Ok(Some(0)) if !all => {
                 answers.insert(id, Ok(BlockErrors::counted(0)));
             }
@@ -444,7 +446,9 @@ async fn block_errors(
     }
     // One that hangs, or has much to list, would hold up the call to all.
     let is_slow = |answer: &Result<Vec<Worker>, Silence>| match answer {
-        Ok(workers) => judge::counted_errors(workers).is_some_and(|blocks| blocks > BlockErrors::KEPT as u64),
+        Ok(workers) => {
+            evaluate::counted_errors(workers).is_some_and(|blocks| blocks > BlockErrors::KEPT as u64)
+        }
         Err(silence) => *silence == Silence::TimedOut,
     };
     let (mut lists, rest) = if asked.len() > 1 && !workers.values().any(is_slow) {

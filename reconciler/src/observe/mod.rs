@@ -4,13 +4,14 @@
 //! answer.
 
 pub mod databases;
+pub mod evaluate;
 pub mod fetch;
 pub mod garage;
-pub mod judge;
 pub mod kubernetes;
 pub mod locality;
 pub(crate) mod peers;
 
+pub use crate::compat::items::judge;
 pub use fetch::{Ask, Endpoint, Limits, observe_garage, worker_variables};
 pub use garage::{
     BlockError, BlockErrors, Core, Database, GarageView, Health, History, HistoryStatus, HistoryVersion,

@@ -10,7 +10,7 @@ use super::site::{Site, SiteRole};
 use super::timings::Timings;
 use super::workers::{Tables, Workers};
 use super::{Settings, topology::topology_hash};
-use crate::observe::judge::{self, Disk, Lacking, Room};
+use crate::observe::evaluate::{self, Disk, Lacking, Room};
 use crate::observe::{Core, GarageView, Health, Partition, databases, locality};
 
 /// So many seconds the clocks of two machines may differ.
@@ -151,8 +151,8 @@ impl<'a> Facts<'a> {
         }
         let answered = garage.workers.keys().chain(garage.block_errors.keys()).copied();
         let ids: BTreeSet<NodeId> = facts.storage.iter().copied().chain(answered).collect();
-        let writers = facts.local.iter().copied().filter(|writer| judge::is_up(core, *writer));
-        let missed = judge::missed_writes(garage, writers);
+        let writers = facts.local.iter().copied().filter(|writer| evaluate::is_up(core, *writer));
+        let missed = evaluate::missed_writes(garage, writers);
         for id in ids {
             let mut node = facts.read_node(id, settings);
             let told = missed.as_ref().filter(|_| facts.local.contains(&id));
@@ -187,7 +187,7 @@ impl<'a> Facts<'a> {
             errors_listed: in_error.is_some_and(|errors| errors.listed),
             waiting_deletions: in_error
                 .map_or(0, |errors| i64::try_from(errors.deletions).unwrap_or(i64::MAX)),
-            room: fresh.map_or(Room::Unknown(Disk::Data), judge::room),
+            room: fresh.map_or(Room::Unknown(Disk::Data), evaluate::room),
             incarnation: Incarnation {
                 pod_uid: pod.map(|p| p.uid.clone()),
                 restart_count: pod.map(|p| p.restarts),
@@ -211,7 +211,7 @@ impl<'a> Facts<'a> {
                 .map(|n| i64::try_from(*n).unwrap_or(i64::MAX)),
             missed_writes: None,
             blind_to_failed_writes: state
-                .is_some_and(|s| !judge::notices_failed_writes(s.version.as_deref())),
+                .is_some_and(|s| !evaluate::notices_failed_writes(s.version.as_deref())),
             last_scrub: raw.and_then(|list| databases::last_scrub(list)),
             workers,
         }
@@ -320,7 +320,7 @@ impl<'a> Facts<'a> {
 
     /// Blocks in error on local nodes.
     pub fn local_block_errors(&self) -> Lacking {
-        judge::lacking(self.local.iter().filter_map(|id| self.garage.block_errors.get(id)?.as_ref().ok()))
+        evaluate::lacking(self.local.iter().filter_map(|id| self.garage.block_errors.get(id)?.as_ref().ok()))
     }
 
     /// With whom most table syncs of a node have failed since its start, in words; empty where nobody knows.

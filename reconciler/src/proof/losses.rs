@@ -5,7 +5,7 @@ use holdfast_crds::status::{DeferReason, Evidence, Incarnation, NodeStage, Phase
 
 use super::facts::NodeFacts;
 use super::turns::Pass;
-use crate::observe::judge::Room;
+use crate::observe::evaluate::Room;
 
 /// How a node may have lost something.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

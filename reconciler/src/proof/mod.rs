@@ -63,6 +63,7 @@ pub use topology::{Difference, difference, topology_hash};
 pub use workers::{REPAIRED_TABLES, Repair, Resync, Tables, Workers};
 
 use crate::act::Action;
+pub use crate::compat::items::proof::Step;
 use crate::observe::GarageView;
 
 /// What the proof is set to. The product uses [`Settings::default`].
@@ -74,7 +75,7 @@ pub struct Settings {
 
 /// What one pass decided.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Step {
+pub struct ProofDecision {
     /// The next `status.redundancy`; `None` where it is to be absent. Equal to the previous one when
     /// there is nothing to write.
     pub redundancy: Option<Redundancy>,
@@ -134,17 +135,17 @@ pub fn step(
     previous: Option<&Redundancy>,
     now: Time,
     settings: &Settings,
-) -> Step {
+) -> ProofDecision {
     let timings = &settings.timings;
     let made_up_after = timings.anti_entropy + timings.quiet_period(timings.rpc_timeout);
     if !site.storage_tier {
         // No storage tier, or a handle.
-        return Step { redundancy: None, condition: None, actions: Vec::new(), made_up_after };
+        return ProofDecision { redundancy: None, condition: None, actions: Vec::new(), made_up_after };
     }
     let facts = match Facts::read(site, garage, now, settings).and_then(|f| believed(f, previous)) {
         Ok(facts) => facts,
         Err(what) => {
-            return Step {
+            return ProofDecision {
                 redundancy: previous.cloned(),
                 condition: Some(condition::not_observed(&what, previous)),
                 actions: Vec::new(),
@@ -154,7 +155,7 @@ pub fn step(
     };
     let coordination = federation::observe(&facts, previous, &settings.timings);
     if facts.federated && site.site_role == SiteRole::Unset {
-        return Step {
+        return ProofDecision {
             redundancy: Some(progress::without_verification(&facts, previous, coordination.record, settings)),
             condition: Some(condition::site_role_unset(&facts)),
             actions: Vec::new(),

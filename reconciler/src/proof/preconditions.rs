@@ -1,7 +1,7 @@
 //! The preconditions of a proof. A failed one pauses the proof without resetting it.
 
 use super::turns::Pass;
-use crate::observe::judge::{self, Room};
+use crate::observe::evaluate::{self, Room};
 use holdfast_crds::status::{NodeStage, Phase};
 
 impl Pass<'_> {
@@ -30,11 +30,11 @@ impl Pass<'_> {
             return Some((busy.what.clone(), busy.moves_data));
         }
         let settled = self.facts.without.map_or_else(
-            || judge::settled(self.facts.core),
-            |out| judge::settled_but_for(self.facts.core, out),
+            || evaluate::settled(self.facts.core),
+            |out| evaluate::settled_but_for(self.facts.core, out),
         );
         if let Err(why) = settled {
-            return Some((judge::way_to_settle(self.facts.core, &why), false));
+            return Some((evaluate::way_to_settle(self.facts.core, &why), false));
         }
         if let Some(out) = self.facts.quorum_needs() {
             return Some((

@@ -13,7 +13,7 @@ use super::databases::Databases;
 use super::facts::Facts;
 use super::rollback;
 use super::turns::Pass;
-use crate::observe::judge::{self, Room};
+use crate::observe::evaluate::{self, Room};
 
 /// Most entries of `nodes` and `deferredNodes`.
 const MAX_NODES: usize = 256;
@@ -121,7 +121,7 @@ fn observe_nodes(
     let before: BTreeMap<NodeId, &NodeRedundancy> =
         previous.map(|r| r.nodes.iter().map(|n| (n.node_id, n)).collect()).unwrap_or_default();
     let small = |n: i64| i32::try_from(n).unwrap_or(i32::MAX);
-    let at_rest = judge::settled(f.core).is_ok()
+    let at_rest = evaluate::settled(f.core).is_ok()
         && proof.is_none_or(|(v, _)| matches!(v.phase, Phase::Idle | Phase::Verified));
     f.nodes
         .iter()

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 
 use holdfast_crds::status::Phase;
 
-use super::{Busy, SiteRole, Step};
+use super::{Busy, ProofDecision, SiteRole};
 use crate::testing::sim::observe::ReadFault;
 use crate::testing::sim::{Garage, GarageVersion, PassFault, World, WriteFault};
 
@@ -170,7 +170,7 @@ fn outcome(before: &World, event: &Event) -> (String, String) {
 }
 
 /// The phase, bold where it is another, and the condition.
-fn said(before: Phase, step: &Step) -> String {
+fn said(before: Phase, step: &ProofDecision) -> String {
     let Some(redundancy) = step.redundancy.as_ref() else {
         return "`status.redundancy` and the condition are removed".to_owned();
     };

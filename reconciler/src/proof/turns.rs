@@ -11,7 +11,7 @@ use super::databases::Databases;
 use super::facts::Facts;
 use super::federation::Coordinated;
 use super::timings::Timings;
-use super::{Settings, Step, condition, progress};
+use super::{ProofDecision, Settings, condition, progress};
 use crate::act::Action;
 
 /// Launches that a stage may use.
@@ -98,12 +98,12 @@ impl<'a> Pass<'a> {
     }
 
     /// Puts the working copy together again: status, condition, actions.
-    pub(super) fn finish(mut self, previous: Option<&Redundancy>) -> Step {
+    pub(super) fn finish(mut self, previous: Option<&Redundancy>) -> ProofDecision {
         self.watch_block_errors();
         let redundancy = progress::assemble(&self, previous);
         let condition = condition::judge(&self, &redundancy);
         let made_up_after = self.timings.anti_entropy + self.quiet_period();
-        Step {
+        ProofDecision {
             redundancy: Some(redundancy),
             condition: Some(condition),
             actions: self.actions,

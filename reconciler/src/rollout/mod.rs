@@ -18,6 +18,7 @@ use holdfast_crds::rollout::{MemberRollout, RenewalPhase as Phase, RenewedMember
 use holdfast_crds::status::Time;
 
 use crate::act::{Action, Kind, Target};
+pub use crate::compat::items::rollout::Step;
 pub use snapshots::{Copied, Pending, Space, Upgrade};
 pub use tokens::{OldToken, Tokens};
 
@@ -138,7 +139,7 @@ pub type Condition = conditions::Condition<Reason>;
 
 /// What [`step`] decided.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Step {
+pub struct RolloutDecision {
     /// The next `status.memberRollout`.
     pub record: MemberRollout,
     /// `StorageRolloutReady`.
@@ -153,7 +154,7 @@ pub struct Step {
     pub wake_after: Option<Duration>,
 }
 
-impl Step {
+impl RolloutDecision {
     /// The deletion as an action.
     pub fn action(&self, namespace: &str) -> Option<Action> {
         let pod = self.delete.as_ref()?;
@@ -170,7 +171,7 @@ pub fn is_overdue(record: &MemberRollout, now: Time) -> bool {
 }
 
 /// N32: one pass of a roll. `previous` is `status.memberRollout` as it was read.
-pub fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> Step {
+pub fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> RolloutDecision {
     let mut record = previous.cloned().unwrap_or_default();
     if previous.is_none() || facts.observed_generation > Some(record.observed_generation) {
         // What differed before anybody looked here is not rolled by itself.
@@ -181,7 +182,7 @@ pub fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> Step {
     tokens::observe(facts.pools, &mut record);
     record.settled_nodes = record.settled_nodes.take().or_else(|| facts.pools.written_nodes.clone());
     record.observed_generation = facts.generation;
-    let mut step = Step {
+    let mut step = RolloutDecision {
         record,
         condition: Condition::no(Reason::Initializing, String::new()),
         old_token: None,
@@ -210,7 +211,7 @@ fn is_edited(facts: &Facts<'_>, record: &MemberRollout) -> bool {
         || tokens::is_pending(facts.pools, record)
 }
 
-fn judge(facts: &Facts<'_>, step: &mut Step) -> Result<String, (Reason, String)> {
+fn judge(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reason, String)> {
     follow(facts, &mut step.record);
     // Nothing was done to it yet: it is named again below where it still is the next.
     let leaving = step.record.member.take_if(|member| member.phase == Phase::Leaving);
@@ -323,7 +324,11 @@ fn stuck<'a>(
 }
 
 /// Every member has a Pod of the current template, or will get one.
-fn returned(facts: &Facts<'_>, members: &[Member], step: &mut Step) -> Result<String, (Reason, String)> {
+fn returned(
+    facts: &Facts<'_>,
+    members: &[Member],
+    step: &mut RolloutDecision,
+) -> Result<String, (Reason, String)> {
     if let Some(member) = &step.record.member {
         let name = member.member();
         let why = facts.allowed.as_ref().err().map_or("it has only just come back", String::as_str);
@@ -376,7 +381,7 @@ fn renew(
     outdated: &[&Member],
     leaving: Option<RenewedMember>,
     old: &str,
-    step: &mut Step,
+    step: &mut RolloutDecision,
 ) -> Result<String, (Reason, String)> {
     let rolling = |what: String| Err((Reason::RollingOut, format!("{old}: {what}")));
     step.wake_after = Some(SOON);
@@ -435,7 +440,7 @@ fn renewed(facts: &Facts<'_>, member: &Member, pod: &PodName, phase: Phase) -> R
     }
 }
 
-fn delete(facts: &Facts<'_>, member: &Member, pod: &PodName, step: &mut Step) {
+fn delete(facts: &Facts<'_>, member: &Member, pod: &PodName, step: &mut RolloutDecision) {
     step.record.member = Some(renewed(facts, member, pod, Phase::Deleting));
     step.delete = Some(pod.clone());
     step.wake_after = Some(SOON);

@@ -11,7 +11,7 @@ use holdfast_crds::names::annotation::cluster::UPGRADE_WITHOUT_SNAPSHOT;
 use holdfast_crds::rollout::{MemberRollout, MemberSnapshot};
 use holdfast_crds::status::Time;
 
-use super::{Facts, SOON, Step};
+use super::{Facts, RolloutDecision, SOON};
 use crate::garage::{Error, Snapshot};
 
 /// Seconds until a failed snapshot is retried.
@@ -141,7 +141,7 @@ enum Attempt {
 pub(super) type Wait = (Reason, String);
 
 /// Records finished snapshots and requests the next one, one member at a time. `Some` while an image is withheld.
-pub(super) fn prepare(facts: &Facts<'_>, step: &mut Step) -> Option<Wait> {
+pub(super) fn prepare(facts: &Facts<'_>, step: &mut RolloutDecision) -> Option<Wait> {
     let Upgrade { withheld, pending } = &facts.pools.upgrade;
     record_finished(facts, &mut step.record);
     step.record.prepared_image = None;
@@ -176,7 +176,11 @@ pub(super) fn prepare(facts: &Facts<'_>, step: &mut Step) -> Option<Wait> {
 }
 
 /// N35: whether the rollout may delete this member's Pod, as far as its snapshot is concerned.
-pub(super) fn before_deletion(facts: &Facts<'_>, pair: &Pair, step: &mut Step) -> Result<(), Wait> {
+pub(super) fn before_deletion(
+    facts: &Facts<'_>,
+    pair: &Pair,
+    step: &mut RolloutDecision,
+) -> Result<(), Wait> {
     let Some(member) = facts.pools.upgrade.pending.iter().find(|member| member.pair == *pair) else {
         return Ok(());
     };
@@ -195,7 +199,7 @@ pub(super) fn before_deletion(facts: &Facts<'_>, pair: &Pair, step: &mut Step) -
     Err((Reason::RollingOut, format!("{pair} is next, and is taking a metadata snapshot first")))
 }
 
-fn waits(member: &Pending, why: &str, step: &mut Step) -> Wait {
+fn waits(member: &Pending, why: &str, step: &mut RolloutDecision) -> Wait {
     let Pending { pair, image, .. } = member;
     step.wake_after.get_or_insert(Duration::from_secs(POLL.unsigned_abs()));
     let message = format!(
@@ -206,7 +210,11 @@ fn waits(member: &Pending, why: &str, step: &mut Step) -> Wait {
 }
 
 /// Requests a snapshot from the first of these that can take one, unless one is in progress. Returns who is taking one.
-fn request_first<'a>(facts: &Facts<'_>, members: &[&'a Pending], step: &mut Step) -> Option<&'a Pending> {
+fn request_first<'a>(
+    facts: &Facts<'_>,
+    members: &[&'a Pending],
+    step: &mut RolloutDecision,
+) -> Option<&'a Pending> {
     let attempts = || members.iter().map(|member| (*member, attempt(facts, member)));
     let in_progress = attempts().find(|(_, attempt)| matches!(attempt, Attempt::InProgress));
     let (member, attempt) =

@@ -9,7 +9,7 @@ use holdfast_crds::ids::{NodeId, Pair};
 use holdfast_crds::rollout::{MemberRollout, RenewalPhase as Phase};
 use holdfast_crds::status::Time;
 
-use super::{Copied, Facts, First, Member, NamedPod, PodName, Pools, Step, is_overdue, step};
+use super::{Copied, Facts, First, Member, NamedPod, PodName, Pools, RolloutDecision, is_overdue, step};
 
 /// Passes come every 5 s.
 const LEAVES: i64 = 60;
@@ -93,7 +93,7 @@ impl Site {
         }
     }
 
-    fn pass(&mut self) -> Step {
+    fn pass(&mut self) -> RolloutDecision {
         self.now += 5;
         let facts = Facts {
             now: at(self.now),

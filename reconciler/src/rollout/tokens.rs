@@ -6,7 +6,7 @@ use holdfast_crds::conditions::{Condition, OldTokenReason, RolloutReason};
 use holdfast_crds::ids::Pair;
 use holdfast_crds::rollout::MemberRollout;
 
-use super::{Facts, Pools, Step, is_edited};
+use super::{Facts, Pools, RolloutDecision, is_edited};
 
 /// `settledTokens` from a change until every member has the current tokens. The previous digest is not kept, because a change back
 /// to it must be rolled out too.
@@ -66,7 +66,7 @@ pub(super) fn is_pending(pools: &Pools, record: &MemberRollout) -> bool {
 }
 
 /// `OldTokenAccepted`, given the rest of the step.
-pub(super) fn condition(facts: &Facts<'_>, step: &Step) -> Option<Condition<OldTokenReason>> {
+pub(super) fn condition(facts: &Facts<'_>, step: &RolloutDecision) -> Option<Condition<OldTokenReason>> {
     let Some(tokens) = &facts.pools.tokens else {
         let message = "an old token may still work, but the current tokens cannot be read: check the Secrets that \
                        spec.admin names, and see NodeLocalPoolsReady";
@@ -92,7 +92,7 @@ pub(super) fn condition(facts: &Facts<'_>, step: &Step) -> Option<Condition<OldT
 }
 
 /// What an administrator must do before the old token stops working, if anything.
-fn manual_action(facts: &Facts<'_>, tokens: &Tokens, step: &Step) -> Option<String> {
+fn manual_action(facts: &Facts<'_>, tokens: &Tokens, step: &RolloutDecision) -> Option<String> {
     let pools = facts.pools;
     let left_out = names(tokens.old.iter().filter(|old| !old.is_in_rollout(pools))).map(|names| {
         format!(

@@ -1,49 +1,32 @@
 //! What every site has, whichever backend runs its members: the spec, Secrets, configuration, Services, the layout, refill speed
 //! and the status.
 //!
-//! The planners here are pure functions from a [`member::Roster`] to actions. [`crate::operate`] calls them in order.
+//! The planners here are pure functions from a `Roster` to actions. [`crate::operate`] calls them in order.
+//!
+//! A module uses only those above it:
+//!
+//! | Module | Subject |
+//! | --- | --- |
+//! | `problem`, `pods` | What planners report, and what a Pod shows |
+//! | `desired` | The validated spec |
+//! | [`render`] | The objects that the spec describes |
+//! | `members` | Records, identities and processes |
+//! | [`recovery`] | The history of a recreated GarageCluster |
+//! | `resources` | Secrets, Services, disruption budgets and the ServiceMonitor |
+//! | `updates` | Changes of image, configuration and tokens |
+//! | `runtime` | Garage's layout, connections and workers |
+//! | `report` | Conditions and status |
 
-pub(crate) mod adoption;
-pub mod clients;
-pub mod compare;
-pub mod condition;
-mod configuration;
-pub(crate) mod connect;
-pub mod eviction;
-pub mod identity;
-pub mod image;
-pub(crate) mod last_run;
-pub mod layout;
-pub mod lifecycle;
-pub(crate) mod lifecycle_guard;
-pub(crate) mod member;
-pub mod model;
-pub(crate) mod monitoring;
-pub(crate) mod node_status;
-pub(crate) mod objects;
-pub(crate) mod owners;
+pub(crate) mod desired;
+pub(crate) mod members;
 pub(crate) mod pods;
-pub mod record;
+pub(crate) mod problem;
 pub mod recovery;
-pub(crate) mod removed;
 pub mod render;
-pub(crate) mod restart;
-pub(crate) mod rolling;
-pub(crate) mod running;
-pub(crate) mod scheduling;
-mod scope;
-pub mod secrets;
-pub(crate) mod snapshot_default;
-pub(crate) mod snapshot_status;
-pub mod spec;
-pub mod speed;
-pub(crate) mod start;
-pub mod status;
-pub(crate) mod template;
-pub(crate) mod tokens;
-pub(crate) mod unsupported;
-pub(crate) mod upgrade;
-pub(crate) mod workers;
+pub(crate) mod report;
+pub(crate) mod resources;
+pub(crate) mod runtime;
+pub(crate) mod updates;
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -55,10 +38,13 @@ use holdfast_crds::running::RunningConfig;
 use jiff::Timestamp;
 
 use crate::act::{Action, Outcome, Refusal};
+pub use crate::compat::site_paths::*;
 use crate::observe::{Observation, Requests};
 use crate::rollout;
-use condition::Condition;
-pub use model::Settings;
+pub use desired::model::Settings;
+use problem::Condition;
+// Other crates use these modules.
+pub use {members::identity, runtime::lifecycle, runtime::speed};
 
 /// What the shell remembers between passes. It spares calls; losing it costs nothing else.
 #[derive(Debug, Clone, Default)]
@@ -70,7 +56,7 @@ pub struct Memory {
     /// What the API server refused of the last pass, by object: told in the next.
     pub refused: BTreeMap<String, String>,
     /// Whether each run was seen to serve, so that not everybody is asked in every pass.
-    pub seen: clients::Seen,
+    pub seen: resources::clients::Seen,
     /// What clients had asked of each node at an earlier look.
     pub requests: BTreeMap<NodeId, Requests>,
     /// The claims that the API server refused to expand, by name.
@@ -117,7 +103,7 @@ pub struct Input<'a> {
 
 /// What [`step`](crate::operate::step) decided.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct PoolStep {
+pub struct SitePlan {
     /// What to do, in this order. Each one is safe on its own; after a failure the rest may go on.
     pub actions: Vec<Action>,
     /// Which actions set a worker variable: index in `actions` -> run of the process. The shell notes the
@@ -126,11 +112,11 @@ pub struct PoolStep {
     /// Which actions expand a claim, by their index in `actions`.
     pub expansions: BTreeMap<usize, Expansion>,
     /// What decides about evictions on a site with members on claims.
-    pub eviction: Option<eviction::Guard>,
+    pub eviction: Option<resources::eviction::Guard>,
     /// Why no member may be evicted and no machine rebooted: one would not start again.
-    pub obstacle: Option<restart::Obstacle>,
+    pub obstacle: Option<members::restart::Obstacle>,
     /// The next [`Memory::seen`].
-    pub seen: clients::Seen,
+    pub seen: resources::clients::Seen,
     /// The next [`Memory::requests`].
     pub requests: BTreeMap<NodeId, Requests>,
     /// `NodeLocalPoolsReady`; `None` removes it (no pools, or not managed here).
@@ -140,7 +126,7 @@ pub struct PoolStep {
     /// The next `status.runningConfig`; `None` removes it.
     pub running: Option<RunningConfig>,
     /// What the pools fill in the GarageCluster's status; `None` leaves those fields alone.
-    pub status: Option<status::ClusterPart>,
+    pub status: Option<report::status::ClusterPart>,
     /// Conditions that another operator left: where this product runs the whole site, nobody renews them.
     pub left_behind: &'static [&'static str],
     /// What the status lost with an earlier GarageCluster, and gets back.
@@ -151,7 +137,7 @@ pub struct PoolStep {
     pub wake_after: Option<jiff::SignedDuration>,
 }
 
-impl PoolStep {
+impl SitePlan {
     /// Asks for another pass within this time.
     pub(crate) fn wake_within(&mut self, time: jiff::SignedDuration) {
         self.wake_after = Some(self.wake_after.map_or(time, |other| other.min(time)));

@@ -5,10 +5,9 @@ use holdfast_crds::names::annotation::workload::{
     ACTIVATION_VALUE, CONFIG_HASH, POD_METADATA_HASH, POD_SPEC_HASH,
 };
 use holdfast_crds::names::label;
-use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodSpec, PodTemplateSpec};
 use kube::ResourceExt as _;
 
-use super::image;
 use crate::act::{Action, Kind, PatchBuilder, Target};
 
 /// The one Node that a Pod is for: where it runs, else the only one that the DaemonSet's node affinity names.
@@ -80,7 +79,7 @@ pub(crate) fn node_name(pod: &Pod) -> Option<&str> {
 
 /// The Node of a Pod in which Garage was started.
 pub(crate) fn ran_on(pod: &Pod) -> Option<&str> {
-    node_name(pod).filter(|_| image::garage_status(pod).is_some_and(image::was_started))
+    node_name(pod).filter(|_| garage_status(pod).is_some_and(was_started))
 }
 
 /// Whether a Pod was created from this template, by the hashes that both carry.
@@ -110,4 +109,63 @@ pub(crate) fn pod_patch(pod: &Pod, patch: PatchBuilder) -> Action {
         patch: patch.build(),
         dry_run: false,
     }
+}
+
+/// Image of the `garage` container.
+pub fn garage_image(pod: &PodSpec) -> Option<&str> {
+    pod.containers.iter().find(|container| container.name == "garage")?.image.as_deref()
+}
+
+/// Status of the `garage` container.
+pub(crate) fn garage_status(pod: &Pod) -> Option<&ContainerStatus> {
+    pod.status.as_ref()?.container_statuses.as_ref()?.iter().find(|container| container.name == "garage")
+}
+
+/// N55: whether a container ran at any time. A kubelet also reports some that never ran as terminated, and counts their restarts.
+pub fn was_started(container: &ContainerStatus) -> bool {
+    const NOT_STARTED: [&str; 2] = ["StartError", "ContainerCannotRun"];
+    const LOST: &str = "ContainerStatusUnknown";
+    let states = || container.state.iter().chain(&container.last_state);
+    let ends = || {
+        states().filter_map(|state| Some(state.terminated.as_ref()?.reason.as_deref().unwrap_or_default()))
+    };
+    if states().any(|state| state.running.is_some())
+        || ends().any(|end| end != LOST && !NOT_STARTED.contains(&end))
+    {
+        return true;
+    }
+    if ends().any(|end| NOT_STARTED.contains(&end)) {
+        return false;
+    }
+    // A container that the kubelet lost track of may have run, unless it never had an image.
+    if ends().next().is_some() { !container.image_id.is_empty() } else { container.restart_count > 0 }
+}
+
+/// Whether Kubernetes counts the Pod as ready.
+pub fn is_ready(pod: &Pod) -> bool {
+    pod.metadata.deletion_timestamp.is_none()
+        && pod
+            .status
+            .as_ref()
+            .and_then(|status| status.conditions.as_ref())
+            .is_some_and(|conditions| conditions.iter().any(|c| c.type_ == "Ready" && c.status == "True"))
+}
+
+/// Environment variable and volume of the admin token, and of the metrics token.
+pub(crate) const ADMIN_TOKEN: (&str, &str) = ("GARAGE_ADMIN_TOKEN", "admin-token");
+pub(crate) const METRICS_TOKEN: (&str, &str) = ("GARAGE_METRICS_TOKEN", "metrics-token");
+
+/// The Secret and key that hold the token which a running Pod takes: what its environment names, on older
+/// Pods its volume.
+pub(crate) fn token_key(pod: &Pod, (variable, volume): (&str, &str)) -> Option<(String, String)> {
+    let spec = pod.spec.as_ref()?;
+    let container = spec.containers.iter().find(|container| container.name == "garage")?;
+    let from_env = container.env.iter().flatten().find(|env| env.name == variable).and_then(|env| {
+        let key = env.value_from.as_ref()?.secret_key_ref.as_ref()?;
+        Some((key.name.clone(), key.key.clone()))
+    });
+    from_env.or_else(|| {
+        let source = spec.volumes.iter().flatten().find(|v| v.name == volume)?.secret.as_ref()?;
+        Some((source.secret_name.clone()?, source.items.as_ref()?.first()?.key.clone()))
+    })
 }

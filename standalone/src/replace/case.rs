@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_crds::ids::NodeId;
 use holdfast_reconciler::garage::TableSizes;
-use holdfast_reconciler::observe::{Core, judge};
+use holdfast_reconciler::observe::{Core, evaluate};
 use serde::{Deserialize, Serialize};
 
 use crate::evidence::Record;
@@ -89,7 +89,7 @@ pub(super) fn classify(
     // An identity that only an older layout version still has.
     let tracked = core.history.trackers.iter().flat_map(|trackers| trackers.keys().copied());
     let removed: Vec<NodeId> =
-        tracked.filter(|id| !roles.contains_key(id) && !judge::is_up(core, *id)).collect();
+        tracked.filter(|id| !roles.contains_key(id) && !evaluate::is_up(core, *id)).collect();
     // A role that was added in the same version starts without data. Otherwise a node was removed, and this one took nothing over.
     let is_new = look.backlogs.get(&node).is_some_and(|own| own.refs_synced >= own.sizes.block_refs / 2);
     match (&removed[..], named) {
@@ -119,11 +119,11 @@ pub(super) fn classify(
 
 /// The one storage node that does not answer. Its peers may still count it as up, which the preconditions wait for.
 fn gone(node: NodeId, look: &Look, core: &Core) -> Result<NodeId, Failure> {
-    let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
+    let storage: BTreeSet<NodeId> = evaluate::storage_nodes(core).collect();
     let answers =
         |id: &NodeId| look.met.contains_key(id) || look.garage.workers.get(id).is_some_and(Result::is_ok);
     let silent: Vec<NodeId> = storage.iter().copied().filter(|id| !answers(id)).collect();
-    let down: Vec<NodeId> = silent.iter().copied().filter(|id| !judge::is_up(core, *id)).collect();
+    let down: Vec<NodeId> = silent.iter().copied().filter(|id| !evaluate::is_up(core, *id)).collect();
     let why = match if down.is_empty() { &silent[..] } else { &down[..] } {
         [old] => return Ok(*old),
         [] => format!(

@@ -16,7 +16,7 @@ use holdfast_crds::conditions::FullyReplicatedReason;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::Time;
 use holdfast_reconciler::maintenance::refill::swap::Intent;
-use holdfast_reconciler::observe::{Core, judge};
+use holdfast_reconciler::observe::{Core, evaluate};
 use holdfast_reconciler::proof::{Settings, Timings};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -211,7 +211,7 @@ impl<'a> Job<'a> {
         if let Some(intent) = &saved.swap {
             let old = intent.replacement.old_node_id;
             // The old disk or a third one may have taken the place of the new one, while no layout was applied.
-            let is_void = core.layout.roles.contains_key(&old) && judge::settled(core).is_ok();
+            let is_void = core.layout.roles.contains_key(&old) && evaluate::settled(core).is_ok();
             if !is_here && is_void {
                 return Ok(None);
             }
@@ -273,8 +273,8 @@ impl<'a> Job<'a> {
             }
             Case::Running | Case::Restarted | Case::Emptied => {
                 // The node itself may have started a moment ago, and its peers reconnect within 30 s.
-                let down = judge::storage_nodes(core)
-                    .find(|id| !judge::is_up(core, *id) && !look.met.contains_key(id));
+                let down = evaluate::storage_nodes(core)
+                    .find(|id| !evaluate::is_up(core, *id) && !look.met.contains_key(id));
                 if let Some(id) = down {
                     let way_on = causes::down(&self.session.access, look, core, id);
                     return refused(format!(

@@ -9,7 +9,7 @@ use holdfast_crds::status::Time;
 use holdfast_reconciler::act::{Endpoints, Outcome};
 use holdfast_reconciler::maintenance::refill::swap::{Intent, Stage, Swap};
 use holdfast_reconciler::maintenance::refill::{NewProcess, Waits};
-use holdfast_reconciler::observe::{Role, judge};
+use holdfast_reconciler::observe::{Role, evaluate};
 use jiff::Timestamp;
 
 use super::{Job, Replacing, Target, text};
@@ -31,7 +31,8 @@ impl Patience {
         let is_incomplete = seen.garage.core.as_ref().map_or(true, |core| {
             let views = seen.garage.peer_views.iter().flatten();
             let heard: Vec<NodeId> = views.filter(|(_, view)| view.is_ok()).map(|(id, _)| *id).collect();
-            judge::storage_nodes(core).any(|id| id != old && judge::is_up(core, id) && !heard.contains(&id))
+            evaluate::storage_nodes(core)
+                .any(|id| id != old && evaluate::is_up(core, id) && !heard.contains(&id))
         });
         let seconds = match reason {
             // Peers count a machine that lost power as up for more than a minute (G1).
@@ -108,7 +109,7 @@ impl Job<'_> {
     async fn connect(&mut self, seen: &Look) {
         let (Ok(core), Some(new)) = (&seen.garage.core, seen.met.get(&self.target.node)) else { return };
         let http = seen.http(&self.session.http);
-        let living = || judge::storage_nodes(core).filter(|id| judge::is_up(core, *id));
+        let living = || evaluate::storage_nodes(core).filter(|id| evaluate::is_up(core, *id));
         let peers: Vec<(NodeId, SocketAddr)> =
             living().filter_map(|id| Some((id, core.nodes.get(&id)?.addr?))).collect();
         let mut connected = http.client(&new.endpoint).connect(&peers).await.unwrap_or_default();

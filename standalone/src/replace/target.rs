@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use futures::future::join_all;
 use holdfast_crds::ids::NodeId;
 use holdfast_reconciler::garage::{Error, Http, TableSizes};
-use holdfast_reconciler::observe::{Layout, judge};
+use holdfast_reconciler::observe::{Layout, evaluate};
 
 use super::text;
 use crate::access::{Access, Address, Token};
@@ -54,7 +54,8 @@ pub(super) async fn find(
         cluster = Some(survey(&http, &mut around, Needs::Plan).await?);
     }
     let core = cluster.as_ref().and_then(|look| look.garage.core.as_ref().ok());
-    let is_any_down = core.is_some_and(|core| judge::storage_nodes(core).any(|id| !judge::is_up(core, id)));
+    let is_any_down =
+        core.is_some_and(|core| evaluate::storage_nodes(core).any(|id| !evaluate::is_up(core, id)));
     let met = match answer {
         Ok(met) => met,
         // A process that accepts connections is no reason to replace a disk.

@@ -2,7 +2,7 @@
 
 use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::NodeId;
-use holdfast_reconciler::observe::{Core, Role, judge};
+use holdfast_reconciler::observe::{Core, Role, evaluate};
 
 use super::case::Case;
 use super::target::Target;
@@ -36,7 +36,7 @@ pub(super) fn nobody(address: &Address, why: &str, core: Option<&Core>, factor: 
             bring_back(address)
         );
     };
-    let down: Vec<NodeId> = judge::storage_nodes(core).filter(|id| !judge::is_up(core, *id)).collect();
+    let down: Vec<NodeId> = evaluate::storage_nodes(core).filter(|id| !evaluate::is_up(core, *id)).collect();
     let state = match down[..] {
         _ if factor == Some(1) => return format!("{head}. {ONLY_COPY}"),
         [] => {

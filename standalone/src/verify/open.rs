@@ -8,7 +8,7 @@ use holdfast_crds::names::{annotation, tag};
 use holdfast_crds::status::Time;
 use holdfast_reconciler::clock::Clock;
 use holdfast_reconciler::garage::Http;
-use holdfast_reconciler::observe::{Core, GarageView, Partition, judge};
+use holdfast_reconciler::observe::{Core, GarageView, Partition, evaluate};
 use holdfast_reconciler::proof::{self, Settings};
 use jiff::Timestamp;
 
@@ -34,7 +34,7 @@ pub(super) async fn open(
 ) -> Result<Session, Failure> {
     let look = survey(http, access, Needs::Repair).await?;
     let core = reached(access, &look)?;
-    let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
+    let storage: Vec<NodeId> = evaluate::storage_nodes(core).collect();
     if let Some(why) = nothing_to_prove(&storage) {
         return Err(Failure::with(code::NOTHING, why.to_owned()));
     }
@@ -49,7 +49,7 @@ pub(super) async fn open(
     let refused = |code, why: &str| Failure::with(code, format!("{why}; no repair was started"));
     refuse_closed(access, &look, core, None, None).map_err(|failure| refused(failure.code, &failure.what))?;
     let swapping = session.record.replacing.as_ref().filter(|replacing| replacing.changes_layout());
-    if let Some(replacing) = swapping.filter(|_| judge::settled(core).is_err()) {
+    if let Some(replacing) = swapping.filter(|_| evaluate::settled(core).is_err()) {
         return Err(refused(code::ACT, &replacing.unfinished()));
     }
     let is_new = !continues(args, &session.record);
@@ -93,8 +93,9 @@ pub(crate) fn refuse_closed(
     also: Option<NodeId>,
     spared: Option<NodeId>,
 ) -> Result<(), Failure> {
-    let mut closed =
-        judge::storage_nodes(core).chain(also).filter(|id| look.closed.contains(id) && Some(*id) != spared);
+    let mut closed = evaluate::storage_nodes(core)
+        .chain(also)
+        .filter(|id| look.closed.contains(id) && Some(*id) != spared);
     let Some((id, met)) = closed.find_map(|id| look.met.get_key_value(&id)) else { return Ok(()) };
     Err(Failure::with(
         code::ACT,
@@ -105,8 +106,8 @@ pub(crate) fn refuse_closed(
 /// The storage nodes other than `except` that are up and were not queried, with the causes.
 pub(crate) fn unasked(access: &Access, look: &Look, core: &Core, except: Option<NodeId>) -> Option<String> {
     let is_unasked =
-        |id: &NodeId| Some(*id) != except && judge::is_up(core, *id) && !look.met.contains_key(id);
-    let mut all: Vec<String> = judge::storage_nodes(core)
+        |id: &NodeId| Some(*id) != except && evaluate::is_up(core, *id) && !look.met.contains_key(id);
+    let mut all: Vec<String> = evaluate::storage_nodes(core)
         .filter(is_unasked)
         .map(|id| {
             format!(
@@ -177,7 +178,7 @@ fn operator_of(tags: &[String]) -> Option<(&str, &str)> {
 
 /// A listed address without a node, or a storage node that is down.
 fn absent(look: &Look, core: &Core, access: &Access) -> Option<String> {
-    let down = judge::storage_nodes(core).find(|id| !judge::is_up(core, *id));
+    let down = evaluate::storage_nodes(core).find(|id| !evaluate::is_up(core, *id));
     if let Some((at, why)) = causes::silent(access, look).first() {
         let is_silent =
             look.nobody.first().is_some_and(|(_, why)| matches!(why, Nobody::NoSuchName | Nobody::Silent(_)));

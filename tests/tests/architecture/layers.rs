@@ -15,7 +15,8 @@ const LAYERS: [(&str, &[&str]); 5] = [
             "proof",
             "last_check",
             "disruption",
-            "cluster_facts",
+            "operations",
+            "proof_input",
             "node_names",
             "status",
             "maintenance",
@@ -94,12 +95,15 @@ fn holds_and_replacements_name_no_particular_backend() {
 }
 
 #[test]
-fn the_modules_of_a_controller_of_maintenance_and_of_certs_form_no_cycle() {
+fn the_modules_of_a_controller_of_maintenance_of_site_and_of_certs_form_no_cycle() {
     let reconciler = Imports::of("reconciler");
     let in_controllers = reconciler.0.keys().filter(|module| module.len() == 3 && module[0] == "controllers");
     let controllers: BTreeSet<_> = in_controllers.map(|module| module[..2].join("::")).collect();
     assert!(controllers.contains("controllers::cluster"));
-    for parent in controllers.iter().map(String::as_str).chain(["maintenance"]) {
+    let in_site = reconciler.0.keys().filter(|module| module.len() == 3 && module[0] == "site");
+    let site: BTreeSet<_> = in_site.map(|module| module[..2].join("::")).collect();
+    assert!(site.contains("site::members"));
+    for parent in controllers.iter().chain(&site).map(String::as_str).chain(["maintenance", "site"]) {
         assert_eq!(in_cycles(reconciler.among_children_of(parent)), BTreeMap::new(), "in {parent}");
     }
     assert_eq!(in_cycles(Imports::of("certs").among_children_of("")), BTreeMap::new(), "in certs");
@@ -113,5 +117,23 @@ fn the_plugin_does_not_use_the_standalone_commands() {
     assert!(files.len() > 5);
     for file in files {
         assert!(!std::fs::read_to_string(&file).unwrap().contains("holdfast_alone"), "{}", file.display());
+    }
+}
+
+/// `site` re-exports them, where they would bypass the check for cycles.
+#[test]
+fn the_modules_of_site_do_not_use_its_old_paths() {
+    let imports = Imports::of("reconciler");
+    let children = imports.among_children_of("site");
+    let is_old = |path: &[String]| match path {
+        [site, name, ..] => {
+            site == "site" && name.starts_with(char::is_lowercase) && !children.contains_key(name.as_str())
+        }
+        _ => false,
+    };
+    for (module, paths) in
+        imports.0.iter().filter(|(module, _)| module.first().is_some_and(|first| first == "site"))
+    {
+        assert_eq!(paths.iter().find(|path| is_old(path)), None, "in {}", module.join("::"));
     }
 }

@@ -17,13 +17,13 @@ use serde_json::{Map, Value, json};
 use super::volumes;
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
 use crate::observe::KubernetesView;
-use crate::site::condition::Problem;
-use crate::site::model::Site;
-use crate::site::objects::is_ours;
-use crate::site::record::Record;
+use crate::site::desired::model::Site;
+use crate::site::members::record::Record;
+use crate::site::members::removed;
+use crate::site::members::startup::waits;
+use crate::site::problem::Problem;
 use crate::site::render::labels;
-use crate::site::start::waits;
-use crate::site::{owners, removed};
+use crate::site::resources::owners::{self, is_ours};
 
 /// The most members of a default group.
 pub(super) const LIMIT: usize = 50;

@@ -14,10 +14,10 @@ use serde_json::json;
 
 use super::{switch, volumes};
 use crate::observe::KubernetesView;
-use crate::site::condition::Problem;
-use crate::site::model::{OnClaims, Site};
-use crate::site::record::Record;
-use crate::site::scheduling::{self, Rules, typed};
+use crate::site::desired::model::{OnClaims, Site};
+use crate::site::members::record::Record;
+use crate::site::members::scheduling::{self, Rules, typed};
+use crate::site::problem::Problem;
 
 /// Applies all guards to the members of a site.
 pub(crate) fn keep(

@@ -10,7 +10,7 @@ use holdfast_crds::names::label;
 use kube::ResourceExt as _;
 
 use crate::observe::KubernetesView;
-use crate::site::condition::Problem;
+use crate::site::problem::Problem;
 
 /// The number of GarageNodes that describe members on claims.
 fn written(view: &KubernetesView) -> usize {

@@ -5,15 +5,21 @@ use holdfast_crds::names::{annotation, label};
 use serde_json::{Map, Value, json};
 
 use crate::act::{Kind, Object};
-use crate::site::model::{OnClaims, Site};
-use crate::site::render::config::{self, PoolConfig};
+use crate::site::desired::model::{OnClaims, Site};
+use crate::site::render::config::{self, MemberConfig};
+use crate::site::render::pod::{self, Mounted};
 use crate::site::render::toml::quoted;
-use crate::site::render::{garage_toml, labels, pod};
-use crate::site::secrets::{Mounted, Ready};
-use crate::site::snapshot_default::INTERVAL;
+use crate::site::render::{garage_toml, labels};
+use crate::site::resources::secrets::Ready;
+use crate::site::updates::snapshot_default::INTERVAL;
 
 /// The member's garage.toml.
-pub(super) fn configuration(site: &Site, member: &OnClaims, volumes: &Volumes, ready: &Ready) -> PoolConfig {
+pub(super) fn configuration(
+    site: &Site,
+    member: &OnClaims,
+    volumes: &Volumes,
+    ready: &Ready,
+) -> MemberConfig {
     let mut input = site.toml.clone();
     // A member with its own interval has the same file with and without the default.
     if site.has_default_snapshots && member.own_settings.iter().any(|(key, _)| *key == INTERVAL) {
@@ -57,7 +63,7 @@ pub(super) struct Workload<'a> {
     pub(super) site: &'a Site,
     pub(super) member: &'a OnClaims,
     pub(super) volumes: &'a Volumes,
-    pub(super) config: &'a PoolConfig,
+    pub(super) config: &'a MemberConfig,
     pub(super) secrets: &'a Mounted,
     /// Whether its Pod avoids the Nodes of the other members, unless the user has rules for that.
     pub(super) spreads: bool,

@@ -21,7 +21,8 @@ use super::workloads::{RETENTION, patch};
 use super::{group, volumes};
 use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::observe::KubernetesView;
-use crate::site::{adoption, removed};
+use crate::site::members::removed;
+use crate::site::updates::adoption;
 
 /// Releases the claims of a live site, and keeps its finalizer in step with its policy.
 pub(crate) fn plan(view: &KubernetesView) -> Vec<Action> {

@@ -15,13 +15,15 @@ use serde_json::{Map, Value, json};
 
 use super::{switch, volumes, workloads};
 use crate::observe::{KubernetesView, Role};
-use crate::site::condition::Problem;
-use crate::site::member::{self, Member, Process, Recorded, Roster};
-use crate::site::model::{OnClaims, Site};
-use crate::site::record::Record;
+use crate::site::desired::model::{OnClaims, Site};
+use crate::site::members::identity;
+use crate::site::members::member::{self, Member, Process, Recorded, Roster};
+use crate::site::members::record::Record;
+use crate::site::members::startup::{self, NotRunning, waits};
+use crate::site::problem::Problem;
+use crate::site::recovery;
 use crate::site::recovery::Lineage;
-use crate::site::start::{self, NotRunning, waits};
-use crate::site::{Input, identity, pods};
+use crate::site::{Input, pods};
 
 /// The key in [`KubernetesView::refused_pods`] for a StatefulSet.
 pub(crate) fn refusal_key(name: &str) -> String {
@@ -94,7 +96,7 @@ fn describe<'a>(
         mounts: spec.mounts(),
         own_status: own_status(view, record, pod),
         obstacle: None,
-        skipped: record.is_suspended() || record.other_hand().is_some(),
+        skipped: record.is_suspended() || record.external_operation().is_some(),
         held: input.held == Some(&spec.pair),
         replacing: false,
     }
@@ -152,7 +154,7 @@ fn known(
             Lineage::read(&site.id, input).identity_of(&spec.pair, core)
         };
         let inferred =
-            identity::by_tags(site, input, zone, &[format!("{}-0", spec.name())]).or_else(in_ledger);
+            recovery::by_tags(site, input, zone, &[format!("{}-0", spec.name())]).or_else(in_ledger);
         all.extend(inferred.filter(is_here).map(|id| ("layout role", id)));
     }
     all
@@ -218,7 +220,7 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
     let pair = &spec.pair;
     let cordoned = member.node_name().filter(|_| member.is_cordoned()).map(str::to_owned);
     let mut after_grace = |since: Option<Timestamp>, before: Problem, after: Problem| {
-        member.wake_after = start::grace_left(since, now);
+        member.wake_after = startup::grace_left(since, now);
         if member.wake_after.is_some() { before } else { after }
     };
     let unavailable =
@@ -227,9 +229,9 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
         _ if member.held => {
             let ended =
                 view.cluster.service().is_some_and(|service| service.phase == ServicePhase::OutOfService);
-            Some(start::held(pair, ended))
+            Some(startup::held(pair, ended))
         }
-        (Some(pod), Some(process)) => start::unidentified(pair, pod, process),
+        (Some(pod), Some(process)) => startup::unidentified(pair, pod, process),
         (None, _) => {
             Some(match (view.refused_pods.get(&refusal_key(spec.name())), unusable_claim(spec, view)) {
                 (Some(why), _) => {
@@ -250,7 +252,7 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
         }
         (Some(pod), None) => Some(match pods::node_name(pod) {
             None => {
-                let says = start::scheduler_says(pod);
+                let says = startup::scheduler_says(pod);
                 // A claim that waits for its first Pod cannot bind while the Node of the member's other volumes is cordoned.
                 let next = cordoned.as_ref().map_or_else(String::new, |node| {
                     format!(". Its Node is cordoned: unless the member is meant to move, run `kubectl uncordon {node}`")
@@ -266,7 +268,7 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
                     None => unscheduled,
                 }
             }
-            Some(node) => match start::not_running(pair, node, pod) {
+            Some(node) => match startup::not_running(pair, node, pod) {
                 NotRunning::Known(problem) => problem,
                 NotRunning::Mounting { problem, since } => {
                     let hint = format!(

@@ -9,10 +9,10 @@ use kube::ResourceExt as _;
 use serde_json::Value;
 
 use crate::observe::KubernetesView;
-use crate::site::condition::Problem;
-use crate::site::model::{OnClaims, Site};
+use crate::site::desired::model::{OnClaims, Site};
+use crate::site::members::startup::waits;
+use crate::site::problem::Problem;
 use crate::site::recovery;
-use crate::site::start::waits;
 
 /// The kind and name of the backup that a claim starts from.
 pub(super) fn of(claim: &PersistentVolumeClaim) -> Option<(&str, &str)> {

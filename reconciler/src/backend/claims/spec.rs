@@ -11,10 +11,11 @@ use kube::ResourceExt as _;
 use serde_json::Value;
 
 use crate::observe::KubernetesView;
-use crate::site::condition::Problem;
-use crate::site::model::{Launch, OnClaims, PodTemplate, Settings, Site};
+use crate::site::desired::model::{Launch, OnClaims, PodTemplate, Settings, Site};
+use crate::site::desired::spec;
+use crate::site::members::identity;
+use crate::site::problem::Problem;
 use crate::site::render::toml::quoted;
-use crate::site::{identity, spec};
 
 /// Keys of a GarageNode's `storage` that override a line of garage.toml.
 const SETTINGS: [(&str, &str); 4] = [

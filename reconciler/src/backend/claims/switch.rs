@@ -8,7 +8,7 @@ use kube::ResourceExt as _;
 use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::backend::{Pins, Words, Write};
 use crate::observe::KubernetesView;
-use crate::site::record::Record;
+use crate::site::members::record::Record;
 
 /// The replicas of a member that is in service.
 pub(crate) const RUNNING: i32 = 1;

@@ -15,10 +15,10 @@ use serde_json::json;
 use super::{render, source};
 use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::observe::KubernetesView;
-use crate::site::condition::{Condition, Problem};
-use crate::site::model::{OnClaims, Site};
-use crate::site::record::Record;
-use crate::site::{Expansion, Input, PoolStep};
+use crate::site::desired::model::{OnClaims, Site};
+use crate::site::members::record::Record;
+use crate::site::problem::{Condition, Problem};
+use crate::site::{Expansion, Input, SitePlan};
 
 /// How long after a refused expansion the operator tries again.
 const RETRY: SignedDuration = SignedDuration::from_mins(10);
@@ -187,7 +187,7 @@ pub(super) fn plan(
     member: &OnClaims,
     input: &Input<'_>,
     now: Timestamp,
-    step: &mut PoolStep,
+    step: &mut SitePlan,
     problems: &mut Vec<Problem>,
 ) {
     for volume in member.volumes.iter().flat_map(Volumes::all) {

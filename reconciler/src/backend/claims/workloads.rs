@@ -15,14 +15,17 @@ use super::switch::{self, RUNNING};
 use super::{retention, source, volumes};
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
 use crate::observe::KubernetesView;
-use crate::site::compare::same_map;
-use crate::site::condition::Problem;
-use crate::site::member::{Member, Roster};
-use crate::site::model::{OnClaims, Site};
-use crate::site::objects::{create_config, merge, stripped};
-use crate::site::record::Record;
-use crate::site::secrets::Ready;
-use crate::site::{Input, PoolStep, image, template};
+use crate::site::desired::compare::same_map;
+use crate::site::desired::model::{OnClaims, Site};
+use crate::site::desired::template;
+use crate::site::members::member::{Member, Roster};
+use crate::site::members::record::Record;
+use crate::site::pods;
+use crate::site::problem::Problem;
+use crate::site::resources::objects::{create_config, merge};
+use crate::site::resources::owners::stripped;
+use crate::site::resources::secrets::Ready;
+use crate::site::{Input, SitePlan};
 
 pub(super) const RETENTION: &str = "persistentVolumeClaimRetentionPolicy";
 
@@ -43,7 +46,7 @@ impl Planner<'_> {
     pub(crate) fn plan(
         &self,
         current: &mut BTreeSet<String>,
-        step: &mut PoolStep,
+        step: &mut SitePlan,
         problems: &mut Vec<Problem>,
     ) -> bool {
         let mut rolled_out = true;
@@ -63,7 +66,7 @@ impl Planner<'_> {
         spec: &OnClaims,
         member: &Member<'_>,
         current: &mut BTreeSet<String>,
-        step: &mut PoolStep,
+        step: &mut SitePlan,
         problems: &mut Vec<Problem>,
     ) -> bool {
         let found = self.view().stateful_sets.get(spec.name()).map(AsRef::as_ref);
@@ -201,7 +204,7 @@ impl Planner<'_> {
 
 /// Whether Garage was started in the member's Pod.
 fn has_run(member: &Member<'_>) -> bool {
-    member.pod.and_then(image::garage_status).is_some_and(image::was_started)
+    member.pod.and_then(pods::garage_status).is_some_and(pods::was_started)
 }
 
 /// Whether another object controls the StatefulSet. One without a controller is adopted.

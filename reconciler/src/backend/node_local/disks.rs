@@ -10,9 +10,9 @@ use holdfast_crds::names::{self, DiskLayout, annotation::workload};
 use kube::ResourceExt as _;
 
 use crate::observe::KubernetesView;
-use crate::site::condition::Problem;
-use crate::site::model::Site;
-use crate::site::record::Record;
+use crate::site::desired::model::Site;
+use crate::site::members::record::Record;
+use crate::site::problem::Problem;
 
 /// Leaves each pool whose spec would move its members to other disks as it runs, and says what the spec would do.
 pub fn keep(

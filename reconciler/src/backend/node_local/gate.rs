@@ -10,11 +10,13 @@ use serde_json::json;
 
 use super::membership::{Member, Members};
 use crate::act::{Action, PatchBuilder};
-use crate::site::condition::Problem;
-use crate::site::model::Site;
+use crate::site::desired::model::Site;
+use crate::site::pods;
+use crate::site::pods::{self, is_pool_pod, pod_patch};
 pub use crate::site::pods::{is_gated, target_node};
-use crate::site::pods::{is_pool_pod, pod_patch};
-use crate::site::{Input, PoolStep, image, pods, running, upgrade};
+use crate::site::problem::Problem;
+use crate::site::updates::{image, running_config, upgrade};
+use crate::site::{Input, SitePlan};
 
 /// Whether the Pod's controller is exactly this DaemonSet.
 pub fn is_owned_by(pod: &Pod, daemon_set: &DaemonSet) -> bool {
@@ -36,7 +38,7 @@ pub fn plan(
     site: &Site,
     members: &Members<'_>,
     input: &Input<'_>,
-    step: &mut PoolStep,
+    step: &mut SitePlan,
     problems: &mut Vec<Problem>,
 ) {
     let kubernetes = &input.observation.kubernetes;
@@ -74,7 +76,7 @@ pub fn plan(
                 step.actions.push(pods::delete(pod));
             } else if may_run(site, member, pod)
                 && !upgrade::is_unwanted(&member.pool.image, member.pool.newest.as_ref(), pod)
-                && running::fits(site, pod, kubernetes)
+                && running_config::fits(site, pod, kubernetes)
             {
                 step.actions.push(release(pod));
             }
@@ -92,7 +94,7 @@ pub fn is_from_template(member: &Member<'_>, pod: &Pod) -> bool {
 /// Whether it has an older Garage than the one that wrote the disk: its template was changed by another hand, or is being
 /// replaced in this very pass.
 fn starts_older(member: &Member<'_>, pod: &Pod) -> bool {
-    let image = pod.spec.as_ref().and_then(image::of_garage);
+    let image = pod.spec.as_ref().and_then(pods::garage_image);
     image.zip(member.pool.newest.as_ref()).is_some_and(|(image, newest)| image::is_before(image, newest))
 }
 
@@ -110,7 +112,7 @@ fn may_run(site: &Site, member: &Member<'_>, pod: &Pod) -> bool {
         && pod.annotations().get(annotation::workload::ACTIVATION_VALUE).map(String::as_str)
             == member.token.as_deref()
         && pod.metadata.deletion_timestamp.is_none()
-        && member.record.is_none_or(|record| record.other_hand().is_none())
+        && member.record.is_none_or(|record| record.external_operation().is_none())
 }
 
 fn release(pod: &Pod) -> Action {

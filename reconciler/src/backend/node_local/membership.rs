@@ -15,14 +15,14 @@ use kube::core::{Selector, SelectorExt};
 
 use super::{gate, records, unscheduled};
 use crate::act::{Action, PatchBuilder, Target};
-use crate::site::condition::Problem;
-pub use crate::site::member::Process;
-use crate::site::member::{self, Recorded, list};
-use crate::site::model::{Pool, Site};
+use crate::site::desired::model::{Pool, Site};
+pub use crate::site::members::member::Process;
+use crate::site::members::member::{self, Recorded, list};
+use crate::site::members::record::Record;
+use crate::site::members::{identity, removed};
 pub use crate::site::pods::is_pool_pod;
-use crate::site::record::Record;
-use crate::site::removed;
-use crate::site::{Input, PoolStep, identity};
+use crate::site::problem::Problem;
+use crate::site::{Input, SitePlan};
 
 /// Most Nodes that the pools of a cluster may select.
 pub const MEMBER_LIMIT: usize = 255;
@@ -179,8 +179,8 @@ impl<'a> Members<'a> {
                 }
                 let mut member =
                     Member::read(site, input, records.get(&pair), pair.clone(), pool, node, problems);
-                member.skipped |=
-                    several || member.record.is_some_and(|r| r.is_suspended() || r.other_hand().is_some());
+                member.skipped |= several
+                    || member.record.is_some_and(|r| r.is_suspended() || r.external_operation().is_some());
                 // It came back while its role goes to another one: it starts as a new member when that is done.
                 member.skipped |= succession.as_ref().is_some_and(|(gone, _)| *gone == pair);
                 if member.other_claims(site, problems) {
@@ -349,8 +349,8 @@ impl<'a> Members<'a> {
         &self,
         site: &Site,
         input: &Input<'_>,
-        no_other_hand: bool,
-        step: &mut PoolStep,
+        no_external_operation: bool,
+        step: &mut SitePlan,
         problems: &mut Vec<Problem>,
     ) {
         if self.stopped {
@@ -362,7 +362,7 @@ impl<'a> Members<'a> {
             }
             // Also during a replacement: a Pod that is deleted meanwhile, or a Node that is made anew, must not leave
             // the site for good with a node less.
-            if no_other_hand {
+            if no_external_operation {
                 step.actions.extend(member.activate(site, input));
             }
             // A refill moves the pins itself, but a GarageNode that was deleted meanwhile is made again here.

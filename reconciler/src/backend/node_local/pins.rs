@@ -8,8 +8,8 @@ use kube::ResourceExt as _;
 use super::membership::Member;
 use crate::act::{Kind, PatchBuilder, Target};
 use crate::backend::{Pins, Write};
-use crate::site::model::Site;
-use crate::site::record::Record;
+use crate::site::desired::model::Site;
+use crate::site::members::record::Record;
 
 /// Whether the HostPath claim on the member's Node covers the pool's directories.
 pub(crate) fn covers_directories(member: &Member<'_>) -> bool {

@@ -15,10 +15,10 @@ use serde_json::json;
 
 use super::unscheduled;
 use crate::observe::KubernetesView;
-use crate::site::condition::Problem;
-use crate::site::model::{Pool, Site};
-use crate::site::record::Record;
-use crate::site::scheduling::{self, typed};
+use crate::site::desired::model::{Pool, Site};
+use crate::site::members::record::Record;
+use crate::site::members::scheduling::{self, typed};
+use crate::site::problem::Problem;
 
 /// The parts of a Pod template that decide which Nodes get a Pod.
 struct Rules {

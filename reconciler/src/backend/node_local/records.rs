@@ -7,10 +7,13 @@ use serde_json::{Map, Value, json};
 use super::membership::Member;
 use crate::act::{Action, Kind, Object};
 use crate::observe::Role;
-use crate::site::model::Site;
-use crate::site::record::Record;
+use crate::site::Input;
+use crate::site::desired::model::Site;
+use crate::site::members::identity;
+use crate::site::members::record::Record;
+use crate::site::recovery;
 use crate::site::render::labels;
-use crate::site::{Input, identity, owners};
+use crate::site::resources::owners;
 
 /// Everything that says which identity the pair has, and what says so (N9).
 pub fn known(site: &Site, member: &Member<'_>, input: &Input<'_>) -> Vec<(&'static str, NodeId)> {
@@ -35,7 +38,7 @@ fn role_of_pair(site: &Site, member: &Member<'_>, input: &Input<'_>) -> Option<N
     let Pair { pool, node } = &member.pair;
     let tags = [format!("{}{pool}", tag::NODE_LOCAL_POOL), format!("{}{node}", tag::KUBERNETES_NODE)];
     let reported = member.process.as_ref().and_then(|process| process.id);
-    let tagged = identity::by_tags(site, input, zone(site, member).as_deref(), &tags);
+    let tagged = recovery::by_tags(site, input, zone(site, member).as_deref(), &tags);
     tagged.filter(|id| !identity::is_elsewhere(*id, reported, input))
 }
 

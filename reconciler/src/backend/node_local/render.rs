@@ -4,17 +4,16 @@ use holdfast_crds::names::{self, SCHEDULING_GATE, annotation};
 use serde_json::{Map, Value, json};
 
 use crate::act::{Kind, Object};
-use crate::site::model::{Pool, Site};
-use crate::site::render::config::PoolConfig;
+use crate::site::desired::model::{Pool, Site};
+use crate::site::render::config::MemberConfig;
 use crate::site::render::labels;
-use crate::site::render::pod::{self, Parts, Volumes};
-use crate::site::secrets::Mounted;
+use crate::site::render::pod::{self, Mounted, Parts, Volumes};
 
 /// Where the marker of volume `V` is mounted: `<this>/V`.
 pub const MARKERS: &str = "/var/run/garage-volume-markers";
 
 /// Renders a pool's DaemonSet with this activation token.
-pub fn daemon_set(site: &Site, pool: &Pool, config: &PoolConfig, secrets: &Mounted, token: &str) -> Object {
+pub fn daemon_set(site: &Site, pool: &Pool, config: &MemberConfig, secrets: &Mounted, token: &str) -> Object {
     let id = &site.id;
     let activation_label = id.activation_label(&pool.name);
     let labels = labels::pool(id, &pool.name);
@@ -44,7 +43,7 @@ pub fn daemon_set(site: &Site, pool: &Pool, config: &PoolConfig, secrets: &Mount
 fn template(
     site: &Site,
     pool: &Pool,
-    config: &PoolConfig,
+    config: &MemberConfig,
     secrets: &Mounted,
     activation_label: &str,
     token: &str,
@@ -69,7 +68,7 @@ fn template(
     template
 }
 
-fn volumes(pool: &Pool, config: &PoolConfig, secrets: &Mounted) -> Volumes {
+fn volumes(pool: &Pool, config: &MemberConfig, secrets: &Mounted) -> Volumes {
     let mut volumes = Volumes::with_config(config);
     for volume in pool.volumes() {
         volumes.add(

@@ -10,9 +10,9 @@ use kube::ResourceExt as _;
 use super::membership::{Member, Members};
 use crate::act::{Action, Kind};
 use crate::observe::KubernetesView;
-use crate::site::model::Site;
-use crate::site::objects::stripped;
+use crate::site::desired::model::Site;
 use crate::site::pods::{is_pool_pod, target_node};
+use crate::site::resources::owners::stripped;
 
 /// Changes an annotation of each DaemonSet that counts fewer Nodes than are active. Any change makes Kubernetes count again.
 pub(crate) fn plan(site: &Site, members: &Members<'_>, view: &KubernetesView, actions: &mut Vec<Action>) {

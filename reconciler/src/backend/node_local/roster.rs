@@ -7,11 +7,12 @@ use kube::ResourceExt as _;
 
 use super::membership::{Member, Members};
 use super::{gate, records};
-use crate::site::condition::Problem;
-use crate::site::member::{self, Roster};
-use crate::site::model::Site;
-use crate::site::start::{self, NotRunning, waits};
-use crate::site::{identity, image, pods};
+use crate::site::desired::model::Site;
+use crate::site::members::identity;
+use crate::site::members::member::{self, Roster};
+use crate::site::members::startup::{self, NotRunning, waits};
+use crate::site::pods;
+use crate::site::problem::Problem;
 
 /// The pool members. Their identities have already been compared.
 pub(crate) fn roster<'a>(site: &Site, members: &Members<'a>, now: Timestamp) -> Roster<'a> {
@@ -95,7 +96,7 @@ fn lacks(
 ) -> Option<Problem> {
     let pair = &member.pair;
     if member.held {
-        return Some(start::held(pair, member.ended));
+        return Some(startup::held(pair, member.ended));
     }
     if member.token.is_none() {
         return Some(waits(format!("{pair} waits for its DaemonSet")));
@@ -114,17 +115,17 @@ fn lacks(
         return Some(waits(format!("Pod {name} of {pair} waits for its scheduling gate")));
     }
     if pods::node_name(pod).is_none() {
-        let why = start::scheduler_says(pod);
+        let why = startup::scheduler_says(pod);
         return Some(waits(format!("Pod {name} of {pair} is not scheduled on Node {}{why}", pair.node)));
     }
     if let Some(process) = &member.process {
-        return start::unidentified(pair, pod, process);
+        return startup::unidentified(pair, pod, process);
     }
-    Some(match start::not_running(pair, pair.node.as_str(), pod) {
+    Some(match startup::not_running(pair, pair.node.as_str(), pod) {
         NotRunning::Known(problem) => problem,
         NotRunning::Mounting { problem, .. } if member.pool.markers().is_empty() => problem,
         NotRunning::Mounting { problem, since } => {
-            *wake = start::grace_left(since, now);
+            *wake = startup::grace_left(since, now);
             if wake.is_some() { problem } else { marker_missing(member, pod) }
         }
     })
@@ -133,7 +134,7 @@ fn lacks(
 /// N7: the kubelet does not start a Pod whose marker file is missing.
 fn marker_missing(member: &Member<'_>, pod: &Pod) -> Problem {
     let (pair, markers) = (&member.pair, member.pool.markers());
-    let told = image::garage_status(pod)
+    let told = pods::garage_status(pod)
         .and_then(|container| container.state.as_ref()?.waiting.as_ref()?.message.clone())
         .unwrap_or_default();
     let named: Vec<&str> =

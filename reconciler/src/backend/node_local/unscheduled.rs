@@ -4,7 +4,7 @@ use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::{Node, Taint};
 use kube::ResourceExt as _;
 
-use crate::site::scheduling::bears;
+use crate::site::members::scheduling::bears;
 
 /// Taints that Kubernetes lets every Pod of a DaemonSet bear.
 const BORNE: [&str; 6] = [

@@ -14,13 +14,16 @@ use super::membership::{is_pool_pod, token_of};
 use super::{gate, render};
 use crate::act::{Action, Kind, Object};
 use crate::observe::KubernetesView;
-use crate::site::condition::Problem;
-use crate::site::model::{Pool, Site};
-use crate::site::objects::{create_config, is_ours, merge, stripped};
-use crate::site::render::config::PoolConfig;
-use crate::site::secrets::{Ready, pool_config};
-use crate::site::start::waits;
-use crate::site::{owners, pods, removed, template};
+use crate::site::desired::model::{Pool, Site};
+use crate::site::desired::template;
+use crate::site::members::removed;
+use crate::site::members::startup::waits;
+use crate::site::pods;
+use crate::site::problem::Problem;
+use crate::site::render::config::MemberConfig;
+use crate::site::resources::objects::{create_config, merge};
+use crate::site::resources::owners::{self, is_ours, stripped};
+use crate::site::resources::secrets::{Ready, pool_config};
 
 /// Plans the DaemonSets and their configuration. Adds the names of the configurations in use to `current`, and returns whether
 /// every Pod runs with its own.
@@ -87,7 +90,7 @@ fn awaits_activation(
 fn daemon_set(
     site: &Site,
     pool: &Pool,
-    config: &PoolConfig,
+    config: &MemberConfig,
     ready: &Ready,
     kubernetes: &KubernetesView,
     actions: &mut Vec<Action>,

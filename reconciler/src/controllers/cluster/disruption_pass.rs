@@ -5,7 +5,7 @@ use holdfast_crds::status::{NodeLocalService, Phase, Time};
 use jiff::Timestamp;
 
 use super::Error;
-use crate::disruption::{self, Condition, Step};
+use crate::disruption::{self, Condition, DisruptionDecision};
 use crate::observe::Observation;
 use crate::status::Parts;
 use crate::{proof, site};
@@ -16,10 +16,10 @@ pub(super) fn judge(
     site: &proof::Site,
     memory: &site::Memory,
     service: Option<&NodeLocalService>,
-    proof: &proof::Step,
+    proof: &proof::ProofDecision,
     settings: &proof::Settings,
     now: Timestamp,
-) -> Option<Step> {
+) -> Option<DisruptionDecision> {
     if !site.storage_tier {
         return None;
     }
@@ -53,7 +53,7 @@ pub(super) fn shared_machine(
 }
 
 /// Puts it into the pass's one status write.
-pub(super) fn add_to_status(step: Option<&Step>, parts: &mut Parts) -> Result<(), Error> {
+pub(super) fn add_to_status(step: Option<&DisruptionDecision>, parts: &mut Parts) -> Result<(), Error> {
     parts.remember("disruption", step.and_then(|step| step.record.as_ref())).map_err(Error::Status)?;
     parts.set_or_remove(ConditionType::DisruptionAllowed, step.map(|step| step.condition.clone()));
     Ok(())

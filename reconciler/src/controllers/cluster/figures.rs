@@ -13,7 +13,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeLabelSet};
 use prometheus_client::metrics::MetricType;
 
-use crate::observe::{GarageView, judge};
+use crate::observe::{GarageView, evaluate};
 use crate::status::Parts;
 
 /// Which site.
@@ -88,7 +88,7 @@ fn without_room(view: &GarageView) -> Option<i64> {
     let storage = core.layout.roles.iter().filter(|(_, role)| role.capacity.is_some_and(|c| c > 0));
     let full = storage
         .filter_map(|(id, _)| core.nodes.get(id))
-        .filter(|node| matches!(judge::room(node), judge::Room::None(_)))
+        .filter(|node| matches!(evaluate::room(node), evaluate::Room::None(_)))
         .count();
     i64::try_from(full).ok()
 }

@@ -8,7 +8,7 @@ use kube::api::{Api, DynamicObject};
 use super::read::Live;
 use super::{Error, READ_DEADLINE, Shared};
 use crate::act::{Action, Answer, Object, Outcome, Refusal, Target};
-use crate::site::monitoring::{self, Found, Step};
+use crate::site::resources::monitoring::{self, Found, MonitorPlan};
 use crate::status::Parts;
 
 /// While the spec is unchanged, the ServiceMonitor is read, or a refused write repeated, at most this often.
@@ -36,8 +36,8 @@ pub(super) async fn plan(
     let id = cluster.id().filter(|_| !cluster.spec.is_suspended())?;
     let is_reported = cluster.status.as_ref().is_some_and(|status| status.condition(kind.as_str()).is_some());
     let step = match monitoring::wanted(cluster, &id) {
-        _ if !shared.settings.pools.manage => Step::default(),
-        Ok(None) if !is_reported => Step::default(),
+        _ if !shared.settings.pools.manage => MonitorPlan::default(),
+        Ok(None) if !is_reported => MonitorPlan::default(),
         Err(why) => monitoring::failed(why),
         Ok(wanted) => {
             if memory.wanted != wanted {
@@ -53,10 +53,10 @@ pub(super) async fn plan(
             };
             match (&mut memory.settled, &step) {
                 // A refusal stays in the condition while the write is repeated.
-                (Some((_, refused)), Step { action: Some(_), .. })
+                (Some((_, refused)), MonitorPlan { action: Some(_), .. })
                     if refused.reason == MonitoringReason::ServiceMonitorFailed =>
                 {
-                    Step { condition: Some(refused.clone()), action: step.action.clone() }
+                    MonitorPlan { condition: Some(refused.clone()), action: step.action.clone() }
                 }
                 (settled, _) => {
                     let condition = step.condition.clone().filter(|_| step.action.is_none());

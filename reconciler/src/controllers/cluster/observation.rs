@@ -13,7 +13,7 @@ use crate::maintenance::{self, Pairs};
 use crate::observe::{
     Ask, GarageView, KubernetesView, Limits, NotObserved, Observation, observe_garage, worker_variables,
 };
-use crate::{cluster_facts, disruption, load, proof, site};
+use crate::{disruption, load, proof, proof_input, site};
 
 /// Reads everything; new processes are asked who they are.
 pub(super) async fn observe(
@@ -33,18 +33,18 @@ pub(super) async fn observe(
     let garage = match load::endpoints(&view, &memory.pool) {
         endpoints if endpoints.is_empty() => nothing_to_ask(&view),
         endpoints => {
-            let site = cluster_facts::for_proof(&view, &memory.pool);
+            let site = proof_input::for_proof(&view, &memory.pool);
             let previous = view.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
             let proving = proof::needs_peer_views(&site, previous);
             let serving =
                 maintenance::subject(&view.cluster).is_some() || maintenance::removal::is_active(&view);
             // One node's view hides a broken link between two others: a hold, a refill and whoever lets a machine go ask everybody.
-            let everybody = serving || disruption::is_judged(&view.cluster);
-            let refilling = shared.settings.pools.manage && site::speed::is_refilling(&view);
+            let everybody = serving || disruption::needs_peer_views(&view.cluster);
+            let refilling = shared.settings.pools.manage && site::runtime::speed::is_refilling(&view);
             let metrics = proof::needs_metrics(&site, previous) || everybody || refilling;
             // Whom clients are sent to is judged by its own view too.
             let unsure = shared.settings.pools.manage
-                && site::clients::is_unsure(&view, &memory.pool, Timestamp::now());
+                && site::resources::clients::is_unsure(&view, &memory.pool, Timestamp::now());
             let peer_views = proving || everybody || unsure;
             let settings = proof::Settings { timings: shared.timings() };
             // A disk is safe only while no other member lists a block that it lacks.
@@ -58,7 +58,7 @@ pub(super) async fn observe(
             let read = Box::pin(observe_garage(&shared.context.http, &endpoints, known, ask, &limits));
             let mut garage = read.await;
             if shared.settings.pools.manage {
-                let nodes = site::speed::needs_variables(&view, &garage);
+                let nodes = site::runtime::speed::needs_variables(&view, &garage);
                 garage.worker_variables =
                     worker_variables(&shared.context.http, &endpoints, &nodes, &limits).await;
             }

@@ -23,9 +23,9 @@ use crate::last_check::may_launch;
 use crate::node_names::Places;
 use crate::observe::{KubernetesView, Observation};
 use crate::requeue::{ACTIVE, AFTER_ACTION};
-use crate::site::eviction;
+use crate::site::resources::eviction;
 use crate::status::Parts;
-use crate::{cluster_facts, disruption, load, maintenance, operate, proof, rollout, site};
+use crate::{disruption, load, maintenance, operate, proof, proof_input, rollout, site};
 
 /// When the next pass is due.
 pub(super) enum Next {
@@ -110,7 +110,8 @@ pub(super) async fn run(
 fn report_unsupported(shared: &Shared, live: &Live, view: &KubernetesView, parts: &mut Parts) {
     let Some(nodes) = &view.garage_nodes else { return };
     let nodes = nodes.values().map(AsRef::as_ref);
-    let condition = shared.settings.pools.manage.then(|| site::unsupported::condition(&live.raw, nodes));
+    let condition =
+        shared.settings.pools.manage.then(|| site::report::unsupported::condition(&live.raw, nodes));
     parts.set_or_remove(ConditionType::UnsupportedFields, condition.flatten());
 }
 
@@ -141,15 +142,15 @@ async fn release_finalizers(shared: &Shared, live: &Live) -> Result<Next, Error>
 
 /// What a pass decided about one cluster.
 struct Decided {
-    pools: site::PoolStep,
-    proof: proof::Step,
+    pools: site::SitePlan,
+    proof: proof::ProofDecision,
     /// When a wait of the proof ends.
     proof_due: Option<Duration>,
     service: maintenance::ServiceStep,
     /// Whether the API server has judged what the service would write. Until then its record and its condition stay as they are.
-    is_judged: bool,
-    disruption: Option<disruption::Step>,
-    rollout: Option<rollout::Step>,
+    is_evaluated: bool,
+    disruption: Option<disruption::DisruptionDecision>,
+    rollout: Option<rollout::RolloutDecision>,
     removal: maintenance::removal::Outcome,
     /// All that is said of it, for the one write of a pass.
     parts: Parts,
@@ -178,7 +179,7 @@ async fn decide(
     let mut pools = operate::step(&input, now);
 
     let previous = live.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
-    let mut site = cluster_facts::for_proof(&observation.kubernetes, &memory.pool);
+    let mut site = proof_input::for_proof(&observation.kubernetes, &memory.pool);
     site.busy = memory.barred(now).or(site.busy);
     let settings = proof::Settings { timings: shared.timings() };
     let proof = proof::step(&site, &observation.garage, previous, Time::new(now), &settings);
@@ -194,15 +195,15 @@ async fn decide(
         dry_run: None,
     };
     let mut service = maintenance::step(&maintained, Time::new(now));
-    let mut is_judged = true;
+    let mut is_evaluated = true;
     if !service.checks.is_empty() {
         // Where nobody said no because an object changed since it was read, it is asked again.
         let judged = service_pass::check(shared, &service.checks).await?;
-        is_judged = judged.is_some();
+        is_evaluated = judged.is_some();
         service = maintenance::step(&maintenance::Input { dry_run: judged, ..maintained }, Time::new(now));
     }
 
-    let next_service = if is_judged { service.service.as_ref() } else { live.cluster.service() };
+    let next_service = if is_evaluated { service.service.as_ref() } else { live.cluster.service() };
     let restarted = live.cluster.renewed_member();
     let context =
         maintenance::removal::Context { service: next_service, restarted, timings: &settings.timings };
@@ -230,10 +231,12 @@ async fn decide(
         let is_busy = next_service.is_some_and(NodeLocalService::is_under_way)
             || removal.busy().is_some()
             || rollout.as_ref().is_some_and(|step| step.record.member.is_some());
-        let is_allowed = disruption.as_ref().is_some_and(disruption::Step::is_allowed);
+        let is_allowed = disruption.as_ref().is_some_and(disruption::DisruptionDecision::is_allowed);
         let state = eviction::State::of(observation, is_allowed);
         pools.actions.extend(guard.plan(&observation.kubernetes, state, is_busy));
-        let never = |step: &&mut disruption::Step| step.condition.reason == DisruptionReason::NoSpareNode;
+        let never = |step: &&mut disruption::DisruptionDecision| {
+            step.condition.reason == DisruptionReason::NoSpareNode
+        };
         if let Some(step) = disruption.as_mut().filter(never) {
             guard.note_blocked_drains(&mut step.condition.message);
         }
@@ -249,7 +252,7 @@ async fn decide(
     parts.pools(&pools);
     parts.set_or_remove(ConditionType::FullyReplicated, proof.condition.clone());
     parts.remember("redundancy", proof.redundancy.as_ref()).map_err(Error::Status)?;
-    if is_judged {
+    if is_evaluated {
         service_pass::add_to_status(&service, &mut parts)?;
     }
     disruption_pass::add_to_status(disruption.as_ref(), &mut parts)?;
@@ -261,7 +264,18 @@ async fn decide(
     parts.name_places(&places);
     memory.pool.seen.clone_from(&pools.seen);
     memory.pool.requests.clone_from(&pools.requests);
-    Ok(Decided { pools, proof, proof_due, service, is_judged, disruption, rollout, removal, parts, places })
+    Ok(Decided {
+        pools,
+        proof,
+        proof_due,
+        service,
+        is_evaluated,
+        disruption,
+        rollout,
+        removal,
+        parts,
+        places,
+    })
 }
 
 /// Does what was decided, after it was written, and says whether anything was done. Where a newer status was found instead of ours, only
@@ -275,7 +289,7 @@ async fn carry_out(
     memory: &mut Memory,
 ) -> Result<bool, Error> {
     let Decided { pools, proof, service, places, .. } = decided;
-    if decided.is_judged {
+    if decided.is_evaluated {
         service_pass::publish(shared, live, service, places).await?;
     }
     // A member's service goes first, while what this pass saw is young: `SkipDeadNodes` acknowledges for every node that is down when it
@@ -306,7 +320,7 @@ impl Decided {
         let verification = self.proof.redundancy.as_ref().and_then(|r| r.verification.as_ref());
         let proving = verification.is_some_and(|v| v.phase.is_active() || v.phase == Phase::Partial);
         let within = |time: Duration| Next::Active(self.proof_due.map_or(time, |due| due.min(time)));
-        if acted || !self.is_judged {
+        if acted || !self.is_evaluated {
             within(AFTER_ACTION)
         } else if let Some(after) = self.service.wake_after {
             within(after)
@@ -328,7 +342,7 @@ async fn act(
     shared: &Shared,
     observation: &Observation,
     live: &Live,
-    pools: &site::PoolStep,
+    pools: &site::SitePlan,
     launches: &[Action],
     redundancy: Option<&Redundancy>,
     memory: &mut Memory,

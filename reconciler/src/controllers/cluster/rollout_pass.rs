@@ -21,9 +21,9 @@ use crate::backend::claims::group;
 use crate::garage::Client;
 use crate::node_names::Places;
 use crate::observe::{self, KubernetesView, Observation};
-use crate::rollout::{self, Copied, Facts, First, NamedPod, Pending, PodName, Pools, Step};
+use crate::rollout::{self, Copied, Facts, First, NamedPod, Pending, PodName, Pools, RolloutDecision};
 use crate::status::Parts;
-use crate::{cluster_facts, disruption, load, maintenance, proof, site};
+use crate::{disruption, load, maintenance, operations, proof, site};
 
 /// Snapshot requests since this process leads, by run of the Garage process. Losing one costs another snapshot.
 #[derive(Debug, Clone, Default)]
@@ -67,7 +67,7 @@ const DEADLINE: Duration = Duration::from_secs(5);
 /// is asked.
 pub(super) async fn look(shared: &Shared, view: &KubernetesView, now: Timestamp) -> NamedPod {
     let record = view.cluster.status.as_ref().and_then(|status| status.member_rollout.as_ref());
-    let Some((record, pod)) = record.and_then(|record| Some((record, cluster_facts::named_by_roll(view)?)))
+    let Some((record, pod)) = record.and_then(|record| Some((record, operations::named_by_roll(view)?)))
     else {
         return NamedPod::Gone;
     };
@@ -88,7 +88,11 @@ pub(super) async fn look(shared: &Shared, view: &KubernetesView, now: Timestamp)
 }
 
 /// What a person asked for and what goes before a roll.
-fn first(cluster: &GarageCluster, service: Option<&NodeLocalService>, proof: &proof::Step) -> Option<First> {
+fn first(
+    cluster: &GarageCluster,
+    service: Option<&NodeLocalService>,
+    proof: &proof::ProofDecision,
+) -> Option<First> {
     if let Some(service) = service.filter(|service| service.is_under_way()) {
         let returns = !service.is_hold() || service.phase == ServicePhase::Restoring;
         return Some(First {
@@ -116,7 +120,7 @@ fn first(cluster: &GarageCluster, service: Option<&NodeLocalService>, proof: &pr
 fn shared_with(pools: &Pools, observation: &Observation) -> BTreeSet<NodeId> {
     let Ok(core) = &observation.garage.core else { return BTreeSet::new() };
     let own: BTreeSet<NodeId> = pools.members.iter().flatten().filter_map(|member| member.node).collect();
-    let all: BTreeSet<NodeId> = observe::judge::storage_nodes(core).collect();
+    let all: BTreeSet<NodeId> = observe::evaluate::storage_nodes(core).collect();
     if all.is_subset(&own) { BTreeSet::new() } else { all }
 }
 
@@ -125,11 +129,11 @@ pub(super) struct Input<'a> {
     /// What the pools tell; `None` where they are not run here.
     pub(super) pools: Option<&'a Pools>,
     /// Whether one more node may go.
-    pub(super) disruption: Option<&'a disruption::Step>,
+    pub(super) disruption: Option<&'a disruption::DisruptionDecision>,
     /// The hold or the replacement as this pass leaves it.
     pub(super) service: Option<&'a NodeLocalService>,
     /// What this pass decided about the proof.
-    pub(super) proof: &'a proof::Step,
+    pub(super) proof: &'a proof::ProofDecision,
     /// What [`look`] found.
     pub(super) named: NamedPod,
     /// Copies of metadata.
@@ -139,7 +143,7 @@ pub(super) struct Input<'a> {
 }
 
 /// Decides one pass; `None` where the pools are not run here.
-pub(super) fn judge(observation: &Observation, input: &Input<'_>, now: Timestamp) -> Option<Step> {
+pub(super) fn judge(observation: &Observation, input: &Input<'_>, now: Timestamp) -> Option<RolloutDecision> {
     let pools = input.pools?;
     if pools.members.is_some() {
         input.copies.retain(&pools.upgrade.pending);
@@ -199,7 +203,11 @@ fn after_upgrade(
 
 /// Puts it into the pass's one status write. Where the pools are another operator's, so is the condition, and what this product
 /// left of it goes.
-pub(super) fn add_to_status(live: &Live, step: Option<&Step>, parts: &mut Parts) -> Result<(), Error> {
+pub(super) fn add_to_status(
+    live: &Live,
+    step: Option<&RolloutDecision>,
+    parts: &mut Parts,
+) -> Result<(), Error> {
     parts.set_or_remove(ConditionType::OldTokenAccepted, step.and_then(|step| step.old_token.clone()));
     let Some(step) = step else {
         if !live.raw["status"]["memberRollout"].is_null() {
@@ -226,7 +234,7 @@ pub(super) fn add_to_status(live: &Live, step: Option<&Step>, parts: &mut Parts)
 pub(super) async fn act(
     shared: &Shared,
     live: &Live,
-    step: &Step,
+    step: &RolloutDecision,
     observation: &Observation,
     memory: &site::Memory,
     copies: &Copies,
@@ -263,12 +271,12 @@ pub(super) async fn act(
 }
 
 /// Whether the API server has what was decided.
-fn is_on_record(step: &Step, fresh: &Live) -> bool {
+fn is_on_record(step: &RolloutDecision, fresh: &Live) -> bool {
     fresh.cluster.status.as_ref().and_then(|status| status.member_rollout.as_ref()) == Some(&step.record)
 }
 
 /// An Event for each reason that is new, and for each member that is renewed.
-async fn publish(shared: &Shared, live: &Live, step: &Step, places: &Places) -> Result<(), Error> {
+async fn publish(shared: &Shared, live: &Live, step: &RolloutDecision, places: &Places) -> Result<(), Error> {
     let Condition { reason, message, .. } = &step.condition;
     let kind = ConditionType::StorageRolloutReady.as_str();
     let before = live.cluster.status.as_ref().and_then(|status| status.condition(kind));

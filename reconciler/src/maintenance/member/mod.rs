@@ -16,11 +16,11 @@ use crate::backend::node_local::membership::Members;
 use crate::maintenance::hold;
 use crate::observe::Observation;
 use crate::operate::Declared;
-use crate::site::condition::Problem;
-use crate::site::member::Roster;
-use crate::site::model::Site;
-use crate::site::record::Record;
-use crate::site::spec;
+use crate::site::desired::model::Site;
+use crate::site::desired::spec;
+use crate::site::members::member::Roster;
+use crate::site::members::record::Record;
+use crate::site::problem::Problem;
 use crate::{proof, site};
 
 pub use live::Pairs;
@@ -38,7 +38,7 @@ pub struct Input<'a> {
     /// The pools' settings.
     pub settings: &'a site::Settings,
     /// What this pass decided about the proof.
-    pub proof: &'a proof::Step,
+    pub proof: &'a proof::ProofDecision,
     /// What came of the step's [`ServiceStep::checks`](crate::maintenance::ServiceStep::checks), when it is asked again.
     pub dry_run: Option<Result<(), String>>,
 }

@@ -30,7 +30,7 @@ fn a_member_is_blocked_by_the_problem_of_its_own_node_whatever_the_messages_say(
         settings: &settings,
         entropy: &[0; 32],
     };
-    let records = crate::site::record::read_all(&observation.kubernetes).unwrap();
+    let records = crate::site::members::record::read_all(&observation.kubernetes).unwrap();
     let mut problems = Vec::new();
     let members = Members::read(&site, &input, &records, &mut problems);
     for node in &nodes[..2] {

@@ -8,13 +8,12 @@ use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::status::{NodeLocalService, Replacement, ServicePhase as Phase};
 
-use super::preconditions;
-use super::{Condition, Facts, RefillStep, reappeared};
+use super::{Condition, Facts, RefillStep, preconditions, reappeared};
 use crate::act::Action;
-use crate::observe::judge::MissedHow;
-use crate::observe::{Core, judge};
+use crate::observe::Core;
+use crate::observe::evaluate::{self, MissedHow};
 use crate::requeue::AT_ONCE;
-use crate::site::layout::unsettled;
+use crate::site::runtime::layout::unsettled;
 
 /// A skip that changed nothing yet is asked for again after this many seconds.
 const SKIP_AGAIN: i64 = 10;
@@ -136,11 +135,11 @@ fn seen_by_another(core: &Core, version: LayoutVersion) -> bool {
 fn nothing_was_begun(facts: &Facts<'_>, core: &Core, old: NodeId) -> bool {
     let answered = |id: NodeId| {
         let views = facts.garage.peer_views.as_ref();
-        judge::is_up(core, id) && views.is_some_and(|views| matches!(views.get(&id), Some(Ok(_))))
+        evaluate::is_up(core, id) && views.is_some_and(|views| matches!(views.get(&id), Some(Ok(_))))
     };
     core.layout.staged.is_empty()
         && core.layout.staged_parameters.is_none()
-        && judge::storage_nodes(core).filter(|id| *id != old).all(answered)
+        && evaluate::storage_nodes(core).filter(|id| *id != old).all(answered)
 }
 
 fn not_applied(
@@ -185,7 +184,7 @@ fn not_applied(
     let mut step = step_with(service, said);
     // The same node in every try, whoever answers this pass: a call without an answer may still run there, and one
     // node makes a version once, while two that have not heard of each other make it twice.
-    let at = judge::storage_nodes(core).find(|id| *id != intent.old_node_id);
+    let at = evaluate::storage_nodes(core).find(|id| *id != intent.old_node_id);
     step.actions.push(Action::UpdateLayout {
         at,
         base,
@@ -327,7 +326,7 @@ enum Blocked {
     /// Somebody is down, or does not see another: a person's turn.
     Down(String),
     /// All whose view is known see everybody; who gave none now is asked again. A Garage that computes a layout is silent too.
-    Unheard(judge::Missed),
+    Unheard(evaluate::Missed),
 }
 
 /// The only layout node of the live versions that is down, in the view of every living node, must be the
@@ -337,7 +336,7 @@ fn blocked(facts: &Facts<'_>, core: &Core, intent: &Replacement) -> Option<Block
     let trackers = core.history.trackers.iter().flat_map(|trackers| trackers.keys());
     let live: BTreeSet<NodeId> =
         core.layout.roles.keys().chain(trackers).copied().filter(|id| *id != old).collect();
-    if let Some(down) = live.iter().find(|id| !judge::is_up(core, **id)) {
+    if let Some(down) = live.iter().find(|id| !evaluate::is_up(core, **id)) {
         let is_new = intent.new_node_id == Some(*down);
         return Some(Blocked::Down(match facts.process.as_ref().map(|process| process.id) {
             Ok(third) if is_new && third != *down => format!(
@@ -353,11 +352,11 @@ fn blocked(facts: &Facts<'_>, core: &Core, intent: &Replacement) -> Option<Block
             _ => format!("node {} is down as well", down.short()),
         }));
     }
-    if judge::is_seen_up(facts.garage, core, old) {
+    if evaluate::is_seen_up(facts.garage, core, old) {
         return Some(Blocked::Down(format!("the replaced node {} is still seen as up", old.short())));
     }
-    let viewers = judge::storage_nodes(core);
-    let missed = judge::peers_missed(facts.garage.peer_views.as_ref(), viewers, &live);
+    let viewers = evaluate::storage_nodes(core);
+    let missed = evaluate::peers_missed(facts.garage.peer_views.as_ref(), viewers, &live);
     let unseen = missed.iter().find(|missed| !matches!(missed.how, MissedHow::NotAsked(_)));
     unseen.map_or_else(
         || missed.first().copied().map(Blocked::Unheard),

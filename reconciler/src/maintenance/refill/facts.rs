@@ -8,11 +8,11 @@ use kube::ResourceExt as _;
 
 use super::{Facts, Judged, NewProcess, Pins, Successor, Waits, successor};
 use crate::backend::{claims, node_local};
-use crate::cluster_facts;
 use crate::maintenance::member::{self, Input, Pairs, Seen};
-use crate::observe::judge;
-use crate::site::identity;
-use crate::site::member::Member;
+use crate::observe::evaluate;
+use crate::operations;
+use crate::site::members::identity;
+use crate::site::members::member::Member;
 
 /// Reads what a refill of a pair decides from. `allowed` is admission's verdict on what stands.
 pub fn read<'a>(
@@ -30,7 +30,7 @@ pub fn read<'a>(
         pair: pair.clone(),
         request,
         allowed,
-        free: cluster_facts::other_hands(kubernetes).map_or(Ok(()), |busy| Err(busy.what)),
+        free: operations::conflicting(kubernetes).map_or(Ok(()), |busy| Err(busy.what)),
         garage: &input.observation.garage,
         factor: 0,
         successor: None,
@@ -127,7 +127,7 @@ fn of_pair(
         let others = seen.members.all.values().filter(|other| other.pair != *who);
         facts.introduce_at = others
             .filter_map(|other| other.process.as_ref())
-            .find(|process| process.id.is_some_and(|id| judge::is_up(core, id)))
+            .find(|process| process.id.is_some_and(|id| evaluate::is_up(core, id)))
             .map(|process| process.admin);
     }
     let recorded = previous

@@ -9,8 +9,8 @@ use holdfast_crds::status::Replacement;
 
 use super::{Facts, Successor, Waits};
 use crate::act::is_exactly_staged;
-use crate::observe::{Core, GarageView, Role, StagedChange, judge};
-use crate::site::layout::unsettled;
+use crate::observe::{Core, GarageView, Role, StagedChange, evaluate};
+use crate::site::runtime::layout::unsettled;
 
 /// What frees a layout that holds both identities while the old one is dead.
 pub(super) const BOTH: &str = "it cannot settle automatically while the old identity is down: see 'Both identities are in the \
@@ -84,7 +84,7 @@ pub(super) fn judge(
     gateways(core)?;
     quorum(facts, core, old)?;
     // Only the replacement settles a version that the dead identity holds up.
-    if let Some(why) = unsettled(core).filter(|_| !judge::is_held_up_by(core, old)) {
+    if let Some(why) = unsettled(core).filter(|_| !evaluate::is_held_up_by(core, old)) {
         return Err((Reason::WaitingForLayout, why));
     }
     let changes = match facts.taken_over_by() {
@@ -130,10 +130,11 @@ pub(super) fn records_alone(facts: &Facts<'_>, old: NodeId) -> Option<Replacemen
     let new = facts.process.as_ref().ok()?.id;
     let has_role = |id| core.layout.roles.contains_key(&id);
     // A storage node that is down may be the one that had the role after the old one, by another hand.
-    let is_over = judge::settled(core).is_ok()
-        && judge::storage_nodes(core).next().is_some()
-        && judge::storage_nodes(core).all(|id| judge::is_up(core, id));
-    let alone = new != old && !has_role(old) && !has_role(new) && !judge::is_seen_up(facts.garage, core, old);
+    let is_over = evaluate::settled(core).is_ok()
+        && evaluate::storage_nodes(core).next().is_some()
+        && evaluate::storage_nodes(core).all(|id| evaluate::is_up(core, id));
+    let alone =
+        new != old && !has_role(old) && !has_role(new) && !evaluate::is_seen_up(facts.garage, core, old);
     (alone && is_over).then(|| swapped(old, new, None))
 }
 
@@ -202,7 +203,7 @@ fn old_role<'a>(
             facts.pair
         ));
     }
-    if judge::is_seen_up(facts.garage, core, old) {
+    if evaluate::is_seen_up(facts.garage, core, old) {
         return lacks(format!(
             "the old identity ({}) is still seen as up, and a running member is not replaced{}",
             old.short(),
@@ -245,7 +246,7 @@ fn new_process(
 
 /// At least `factor` storage roles, and all of them but the old one up.
 fn counts(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
-    let storage: BTreeSet<NodeId> = judge::storage_nodes(core).collect();
+    let storage: BTreeSet<NodeId> = evaluate::storage_nodes(core).collect();
     if storage.len() < facts.factor {
         return Err((
             Reason::WaitingForLayoutRoles,
@@ -257,7 +258,7 @@ fn counts(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
             ),
         ));
     }
-    if let Some(down) = storage.iter().find(|id| **id != old && !judge::is_up(core, **id)) {
+    if let Some(down) = storage.iter().find(|id| **id != old && !evaluate::is_up(core, **id)) {
         return Err((Reason::WaitingForQuorum, format!("storage node {} is down too", down.short())));
     }
     let up = usize::try_from(core.health.storage_nodes_up).unwrap_or(usize::MAX);
@@ -277,7 +278,7 @@ fn counts(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
 /// change that: with one down the new version would never settle.
 fn gateways(core: &Core) -> Result<(), Waits> {
     let mut gateways = core.layout.roles.iter().filter(|(_, role)| !role.is_storage());
-    gateways.find(|(id, _)| !judge::is_up(core, **id)).map_or(Ok(()), |(id, _)| {
+    gateways.find(|(id, _)| !evaluate::is_up(core, **id)).map_or(Ok(()), |(id, _)| {
         Err((
             Reason::WaitingForQuorum,
             format!(
@@ -291,10 +292,10 @@ fn gateways(core: &Core) -> Result<(), Waits> {
 
 /// Every living storage node sees every other, and every partition has its quorum in each of their views.
 fn quorum(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
-    let living: BTreeSet<NodeId> = judge::storage_nodes(core).filter(|id| *id != old).collect();
+    let living: BTreeSet<NodeId> = evaluate::storage_nodes(core).filter(|id| *id != old).collect();
     let lacks = |what: String| Err((Reason::WaitingForQuorum, what));
     let views = facts.garage.peer_views.as_ref();
-    if let Some(missed) = judge::peers_missed(views, living.iter().copied(), &living).first() {
+    if let Some(missed) = evaluate::peers_missed(views, living.iter().copied(), &living).first() {
         return lacks(missed.to_string());
     }
     let own = views.iter().flat_map(|views| living.iter().filter_map(|id| views.get(id)?.as_ref().ok()));
@@ -339,11 +340,11 @@ fn staging(core: &Core, ours: &[StagedChange]) -> Result<(), Waits> {
 /// Every living storage node sees the new identity up.
 fn peers(garage: &GarageView, core: &Core, old: NodeId, new: NodeId) -> Result<(), Waits> {
     let lacks = |what: String| Err((Reason::WaitingForPeers, what));
-    if !judge::is_up(core, new) {
+    if !evaluate::is_up(core, new) {
         return lacks(format!("its peers do not see the new node {} up", new.short()));
     }
-    let living = judge::storage_nodes(core).filter(|id| *id != old);
-    let missed = judge::peers_missed(garage.peer_views.as_ref(), living, &BTreeSet::from([new]));
+    let living = evaluate::storage_nodes(core).filter(|id| *id != old);
+    let missed = evaluate::peers_missed(garage.peer_views.as_ref(), living, &BTreeSet::from([new]));
     missed.first().map_or(Ok(()), |missed| lacks(missed.to_string()))
 }
 
@@ -360,12 +361,12 @@ fn room(core: &Core, new: NodeId, role: &Role, before: Option<u64>) -> Result<()
     let Some(state) = core.nodes.get(&new) else {
         return lacks(format!("the new node {} reports nothing about its disks", new.short()));
     };
-    match judge::room(state) {
-        judge::Room::Enough => {}
-        judge::Room::None(disk) => {
+    match evaluate::room(state) {
+        evaluate::Room::Enough => {}
+        evaluate::Room::None(disk) => {
             return lacks(format!("the new node {} has no free space in its {disk}", new.short()));
         }
-        judge::Room::Unknown(disk) => {
+        evaluate::Room::Unknown(disk) => {
             return lacks(format!(
                 "the new node {} does not report the free space in its {disk}",
                 new.short()
@@ -375,7 +376,7 @@ fn room(core: &Core, new: NodeId, role: &Role, before: Option<u64>) -> Result<()
     let total = state.data_partition.map_or(0, |partition| partition.total);
     let promised = role.capacity.unwrap_or(0);
     let wanted = before.map_or(promised, |before| before.min(promised));
-    if judge::is_clearly_smaller(total, wanted) {
+    if evaluate::is_clearly_smaller(total, wanted) {
         return lacks(format!(
             "the new data disk has {total} bytes, but about {wanted} are expected: is the correct disk \
              mounted?"

@@ -9,8 +9,8 @@ use super::{Successor, Waits};
 use crate::backend::node_local::membership::{Member, Members};
 use crate::backend::node_local::records;
 use crate::observe::Core;
-use crate::site::condition::Problem;
-use crate::site::model::Site;
+use crate::site::desired::model::Site;
+use crate::site::problem::Problem;
 
 /// The one member of the pool that has no role and is no other pair's. One whose process did not answer yet counts: it may be the
 /// one that is meant. `noted` is whom the last pass found.

@@ -8,7 +8,7 @@ use super::preconditions::{change, roles_are_owned};
 use super::{Condition, Facts, Step, Waits, enter, handover, is_lost};
 use crate::act::is_exactly_staged;
 use crate::observe::Core;
-use crate::site::layout::unsettled;
+use crate::site::runtime::layout::unsettled;
 
 /// D10: what a request that is gone leads to; `None` if the removal continues without it.
 pub(super) fn withdraw(facts: &Facts<'_>, removal: &Removal) -> Option<Step> {

@@ -9,9 +9,9 @@ use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
 use kube::ResourceExt as _;
 
 use super::{Facts, Judged, Proof, member};
-use crate::cluster_facts;
 use crate::maintenance::Input;
 use crate::observe::Observation;
+use crate::operations;
 use crate::proof::{self, Timings};
 
 /// What the other operations decided in this reconciliation, so that no two of them begin together.
@@ -47,7 +47,7 @@ pub(super) fn read<'a>(
     });
     let given_away = cluster.replaced_identities();
     let databases = input.proof.redundancy.iter().flat_map(|redundancy| &redundancy.databases);
-    let busy = cluster_facts::outside_hands(kubernetes).map(|busy| busy.what);
+    let busy = operations::conflicting_except_removal(kubernetes).map(|busy| busy.what);
     Facts {
         now,
         timings: context.timings,
@@ -75,7 +75,7 @@ pub(super) fn read<'a>(
 }
 
 impl Proof {
-    pub(super) fn of(step: &proof::Step) -> Self {
+    pub(super) fn of(step: &proof::ProofDecision) -> Self {
         use FullyReplicatedReason as Reason;
         let reason = step.condition.as_ref().map(|condition| condition.reason);
         let verification = step.redundancy.as_ref().and_then(|redundancy| redundancy.verification.as_ref());
@@ -106,7 +106,7 @@ fn allowed(input: &Input<'_>, current: &Removal, others: &[&GarageNode]) -> Judg
     if let Some(other) = removal::requests(cluster, rivals).first().and_then(|node| node.member()) {
         return Err(format!("the removal of {other} is requested too; withdraw all requests but one"));
     }
-    if let Some(busy) = cluster_facts::uncounted(cluster) {
+    if let Some(busy) = operations::unsupported_engine(cluster) {
         return Err(format!("the remaining nodes could not be proven, because {}", busy.what));
     }
     member::is_run_here(input, current)

@@ -10,9 +10,9 @@ use holdfast_crds::units::count;
 
 use super::preconditions::nodes_up;
 use super::{Facts, Step, Waits, enter, is_lost};
-use crate::observe::{Core, judge};
+use crate::observe::{Core, evaluate};
 use crate::proof::Workers;
-use crate::site::layout::unsettled;
+use crate::site::runtime::layout::unsettled;
 
 const VERIFYING: &str = "the remaining nodes are being proven; FullyReplicated shows the progress";
 
@@ -30,7 +30,7 @@ fn left(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<Left, Waits> {
     let list = facts.garage.workers.get(&id).and_then(|list| list.as_ref().ok()).ok_or_else(silent)?;
     let (workers, database) = Workers::read(list).zip(facts.garage.databases.get(&id)).ok_or_else(silent)?;
     // A damaged database reports empty tables (G18).
-    if judge::database_fault(facts.garage, core, id).is_some() {
+    if evaluate::database_fault(facts.garage, core, id).is_some() {
         return Err(waits(
             "its metadata database fails; repair it, or stop its machine and acknowledge the loss",
         ));
@@ -45,7 +45,7 @@ fn left(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<Left, Waits> {
     if list.iter().any(|worker| worker.name.ends_with(" sync") && worker.consecutive_errors > 0) {
         return Err(waits("it fails to send its tables to the other nodes"));
     }
-    let errors = judge::counted_errors(list).ok_or_else(silent)?;
+    let errors = evaluate::counted_errors(list).ok_or_else(silent)?;
     if errors > 0 {
         return Err(waits(&format!(
             "it failed to hand over {}, and Garage retries within an hour",

@@ -7,9 +7,9 @@ use holdfast_crds::removal::{Removal, RemovalPhase as Phase};
 use super::preconditions::{self, is_anything_staged};
 use super::{Facts, Step, Waits, enter, is_lost};
 use crate::act::Action;
-use crate::observe::{Core, judge};
+use crate::observe::{Core, evaluate};
 use crate::proof;
-use crate::site::layout::unsettled;
+use crate::site::runtime::layout::unsettled;
 
 /// A skip that has changed nothing is repeated after this many seconds.
 const SKIP_AGAIN: i64 = 10;
@@ -54,7 +54,7 @@ pub(super) fn apply(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeI
         return Err((Reason::Applying, "its clients are being sent to the other members".to_owned()));
     }
     // Always the same node: a call without an answer may still run there, and two nodes would make the version twice.
-    let at = judge::storage_nodes(core).find(|other| *other != id);
+    let at = evaluate::storage_nodes(core).find(|other| *other != id);
     let staged = preconditions::change(id);
     Ok(Step::keep(removal, Reason::Applying, APPLYING).with([
         Action::UpdateLayout { at, base: version, changes: staged.clone(), staged: staged.clone() },

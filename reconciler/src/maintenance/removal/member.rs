@@ -18,7 +18,8 @@ use crate::backend::claims::{group, opt_in, retention, switch};
 use crate::maintenance::Input;
 use crate::maintenance::member::{Seen, with_site};
 use crate::observe::KubernetesView;
-use crate::site::{self, clients};
+use crate::site;
+use crate::site::resources::clients;
 
 /// The identity on record.
 pub(super) fn identity(node: &GarageNode) -> Option<NodeId> {
@@ -129,7 +130,9 @@ pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode
 
 /// The identities that the processes of a member report.
 fn reported(input: &Input<'_>, pair: &Pair) -> Vec<NodeId> {
-    let runs = pods(&input.observation.kubernetes, pair).into_iter().filter_map(site::identity::incarnation);
+    let runs = pods(&input.observation.kubernetes, pair)
+        .into_iter()
+        .filter_map(site::members::identity::incarnation);
     runs.filter_map(|run| input.memory.identities.get(&run).copied()).collect()
 }
 
@@ -157,7 +160,9 @@ pub(super) fn stop_again(input: &Input<'_>, pair: &Pair) -> Vec<Action> {
         Some(name) => {
             let set = kubernetes.stateful_sets.get(name).filter(|set| switch::replicas(set) != 0);
             let stop = set.map(|set| switch::stop(&id.namespace, name, &set.uid().unwrap_or_default()));
-            let adopt = || site::owners::adopt_stateful_set(&id, kubernetes.stateful_sets.get(name)?, own?);
+            let adopt = || {
+                site::resources::owners::adopt_stateful_set(&id, kubernetes.stateful_sets.get(name)?, own?)
+            };
             stop.or_else(adopt).into_iter().chain(retention::release(kubernetes, name)).collect()
         }
         None => in_a_pool(kubernetes, pair, &id).1,

@@ -34,7 +34,7 @@ pub(crate) use facts::Context;
 pub(crate) use record::{Outcome, is_active, plan};
 
 use crate::act::Action;
-use crate::observe::{Core, GarageView, judge};
+use crate::observe::{Core, GarageView, evaluate};
 use crate::proof::Timings;
 
 /// `MemberRemoved`.
@@ -182,7 +182,7 @@ fn advance(facts: &Facts<'_>, removal: &Removal) -> Result<Step, Waits> {
 
 /// D7: whether the member is down and its loss is acknowledged. An acknowledged member that runs hands over its data like any other.
 fn is_lost(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<bool, Waits> {
-    if judge::is_seen_up(facts.garage, core, id) {
+    if evaluate::is_seen_up(facts.garage, core, id) {
         return Ok(false);
     }
     let reason = if removal.phase == Phase::Waiting { Reason::Refused } else { Reason::MemberDown };

@@ -11,8 +11,8 @@ use holdfast_crds::units::count;
 
 use super::{Facts, Judged, Waits, is_lost};
 use crate::act::is_exactly_staged;
-use crate::observe::{Core, StagedChange, judge};
-use crate::site::layout::unsettled;
+use crate::observe::{Core, StagedChange, evaluate};
+use crate::site::runtime::layout::unsettled;
 
 /// The one change of the new layout version.
 pub(super) fn change(id: NodeId) -> Vec<StagedChange> {
@@ -23,7 +23,7 @@ pub(super) fn check(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeI
     facts.allowed.clone().map_err(|why| (Reason::Refused, why))?;
     facts.idle.clone().map_err(|why| (Reason::WaitingForOtherOperation, why))?;
     // No member gets a role while this one is down, so waiting for that would never end.
-    let is_up = judge::is_seen_up(facts.garage, core, id);
+    let is_up = evaluate::is_seen_up(facts.garage, core, id);
     if let Some(other) = facts.others.iter().find(|other| is_up && !core.layout.roles.contains_key(other)) {
         return Err((Reason::WaitingForLayout, format!("node {} has yet to get its role", other.short())));
     }
@@ -43,7 +43,7 @@ pub(super) fn check(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeI
     }
     nothing_is_missing(facts, core, id)?;
     // A role that is already gone may have left a version that only this removal can settle.
-    let is_kept_by_it = !core.layout.roles.contains_key(&id) || lost && judge::is_held_up_by(core, id);
+    let is_kept_by_it = !core.layout.roles.contains_key(&id) || lost && evaluate::is_held_up_by(core, id);
     if let Some(why) = unsettled(core).filter(|_| !is_kept_by_it) {
         return Err((Reason::WaitingForLayout, why));
     }
@@ -63,7 +63,7 @@ pub(super) fn roles_are_owned(facts: &Facts<'_>, core: &Core, own: Option<NodeId
             id.short()
         ));
     }
-    let unowned = judge::storage_nodes(core).find(|id| Some(*id) != own && !facts.others.contains(id));
+    let unowned = evaluate::storage_nodes(core).find(|id| Some(*id) != own && !facts.others.contains(id));
     unowned.map_or(Ok(()), |id| {
         Err(format!(
             "no other member records storage node {}, so it may run on this disk; see NodeLocalPoolsReady",
@@ -82,8 +82,9 @@ pub(super) fn nodes_up(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(),
     let tracked = core.history.trackers.iter().flat_map(|trackers| trackers.keys());
     let others: BTreeSet<NodeId> =
         core.layout.roles.keys().chain(tracked).copied().filter(|other| *other != id).collect();
-    let is_there =
-        |id: NodeId| judge::is_up(core, id) && judge::is_heard(facts.garage, core, id, judge::SILENT_AFTER);
+    let is_there = |id: NodeId| {
+        evaluate::is_up(core, id) && evaluate::is_heard(facts.garage, core, id, evaluate::SILENT_AFTER)
+    };
     if let Some(down) = others.iter().find(|other| !is_there(**other)) {
         return Err((Reason::WaitingForNodes, format!("node {} is down", down.short())));
     }
@@ -96,8 +97,8 @@ fn seen_by_the_rest(
     id: NodeId,
     nodes: &BTreeSet<NodeId>,
 ) -> Result<(), Waits> {
-    let viewers = judge::storage_nodes(core).filter(|other| *other != id);
-    let missed = judge::peers_missed(facts.garage.peer_views.as_ref(), viewers, nodes);
+    let viewers = evaluate::storage_nodes(core).filter(|other| *other != id);
+    let missed = evaluate::peers_missed(facts.garage.peer_views.as_ref(), viewers, nodes);
     missed.first().map_or(Ok(()), |missed| Err((Reason::WaitingForNodes, missed.to_string())))
 }
 
@@ -108,11 +109,11 @@ fn rest_suffices(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits
         Some(Holder { name, zone: role.zone.clone(), capacity: role.capacity?, disk })
     };
     let Some(leaving) = holder(id) else { return Ok(()) };
-    let rest: Vec<NodeId> = judge::storage_nodes(core).filter(|other| *other != id).collect();
+    let rest: Vec<NodeId> = evaluate::storage_nodes(core).filter(|other| *other != id).collect();
     let holders: Vec<Holder> = rest.iter().copied().filter_map(holder).collect();
     fit::check(facts.factor, facts.min_zones, &leaving, &holders).map_err(|why| (Reason::Refused, why))?;
     for other in rest {
-        if let Some(judge::Room::None(disk)) = core.nodes.get(&other).map(judge::room) {
+        if let Some(evaluate::Room::None(disk)) = core.nodes.get(&other).map(evaluate::room) {
             return Err((
                 Reason::Refused,
                 format!("node {} has no free space in its {disk}; free some", other.short()),
@@ -123,13 +124,13 @@ fn rest_suffices(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits
 }
 
 fn can_hand_over(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits> {
-    if facts.suspects.contains(&id) || judge::database_fault(facts.garage, core, id).is_some() {
+    if facts.suspects.contains(&id) || evaluate::database_fault(facts.garage, core, id).is_some() {
         let why = "its metadata database fails or may be lost, so it cannot hand over its data; repair it, or stop its machine and \
                    acknowledge the loss";
         return Err((Reason::Refused, why.to_owned()));
     }
     // Garage counts a machine without power as up for over a minute.
-    if !judge::is_heard(facts.garage, core, id, judge::SILENT_AFTER) {
+    if !evaluate::is_heard(facts.garage, core, id, evaluate::SILENT_AFTER) {
         return Err((
             Reason::WaitingForNodes,
             "it has stopped answering, and must run to hand over its data".to_owned(),
@@ -140,7 +141,7 @@ fn can_hand_over(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits
 
 /// The member's disk may have the last copy of what another node lacks.
 fn nothing_is_missing(facts: &Facts<'_>, core: &Core, id: NodeId) -> Result<(), Waits> {
-    for other in judge::storage_nodes(core).filter(|other| *other != id) {
+    for other in evaluate::storage_nodes(core).filter(|other| *other != id) {
         let lacks = |what: &str| Err((Reason::WaitingForNodes, format!("node {} {what}", other.short())));
         if facts.suspects.contains(&other) {
             return lacks("may have lost its metadata; see FullyReplicated");

@@ -12,9 +12,9 @@ use kube::ResourceExt as _;
 
 use super::{Condition, Context, Proof, end, facts, member};
 use crate::act::Action;
-use crate::cluster_facts;
 use crate::maintenance::Input;
 use crate::observe::{KubernetesView, Observation, ZoneRedundancy};
+use crate::operations;
 use crate::proof::Busy;
 
 /// What [`plan`] decided.
@@ -35,7 +35,7 @@ impl Outcome {
 
     /// The removal, if it keeps every other operation waiting.
     pub(crate) fn busy(&self) -> Option<Busy> {
-        self.current().and_then(cluster_facts::of_removal)
+        self.current().and_then(operations::of_removal)
     }
 
     /// Whether a removal is requested or in progress.

@@ -283,14 +283,14 @@ impl World {
 
     // ---- what the reconciler does
 
-    fn proof(&self) -> proof::Step {
+    fn proof(&self) -> proof::ProofDecision {
         let verification =
             Verification { layout_version: self.proven.map(LayoutVersion), ..Verification::default() };
         let condition = match self.proven {
             Some(_) => Condition::yes(FullyReplicatedReason::Verified, String::new()),
             None => Condition::unknown(FullyReplicatedReason::NotVerified, String::new()),
         };
-        proof::Step {
+        proof::ProofDecision {
             redundancy: Some(Redundancy {
                 verification: Some(verification),
                 databases: self.databases.clone(),

@@ -71,7 +71,7 @@ async fn a_pass_makes_five_calls_at_three_nodes_and_at_thirty() {
         assert_eq!(core.answering, Some(node(1)));
         assert_eq!(core.nodes.len(), usize::from(nodes));
         assert!((1..=nodes).all(|n| told(&view, n)));
-        assert_eq!(judge::settled(core), Ok(()));
+        assert_eq!(evaluate::settled(core), Ok(()));
     }
 }
 
@@ -92,8 +92,8 @@ async fn a_node_without_a_role_tells_its_room_itself_until_its_peers_have_heard_
             fakes[0].edit("GetClusterLayout", |layout| layout["roles"].as_array_mut().unwrap().truncate(2));
         }
         let view = observe(&fakes.each_ref(), Some(1), Ask { peer_views: true, ..Ask::default() }).await;
-        let room = judge::room(&view.core.unwrap().nodes[&node(3)]);
-        assert_eq!(room == judge::Room::Enough, known, "{answers} {has_role} {is_up}");
+        let room = evaluate::room(&view.core.unwrap().nodes[&node(3)]);
+        assert_eq!(room == evaluate::Room::Enough, known, "{answers} {has_role} {is_up}");
         assert_eq!(fakes[2].requests(), ["GET /v2/GetClusterStatus"], "it costs no call");
     }
 }
@@ -214,7 +214,7 @@ async fn a_node_that_is_up_and_does_not_answer_is_told_as_silent() {
         v["success"].as_object_mut().unwrap().remove(&node(2).to_string());
     });
     let view = observe(&[&fake], Some(1), Ask { block_errors: true, ..Ask::default() }).await;
-    assert!(judge::is_up(view.core.as_ref().unwrap(), node(3)));
+    assert!(evaluate::is_up(view.core.as_ref().unwrap(), node(3)));
     assert!(told(&view, 1));
     assert_eq!(view.block_errors[&node(2)], Err(Silence::Missing));
     assert_eq!(view.workers[&node(3)], Err(Silence::NotConnected));
@@ -333,7 +333,7 @@ async fn an_endpoint_without_any_layout_is_believed_only_when_no_other_knows_one
     let view = observe(&[&blank], None, Ask::default()).await;
     let core = view.core.unwrap();
     assert_eq!(core.layout.version, LayoutVersion(0));
-    assert!(!judge::is_healthy(&core.health), "2.0.0 calls a node without layout healthy");
+    assert!(!evaluate::is_healthy(&core.health), "2.0.0 calls a node without layout healthy");
 }
 
 /// The first one has lost its links, and its Admin API answers.
@@ -394,8 +394,8 @@ async fn a_broken_link_between_two_others_shows_in_their_own_views() {
     let fakes: Vec<&Fake> = fakes.iter().collect();
     let view = observe(&fakes, Some(1), Ask { peer_views: true, ..Ask::default() }).await;
     let all: BTreeSet<NodeId> = (1..=3).map(node).collect();
-    assert!(judge::is_healthy(&view.core.as_ref().unwrap().health));
-    let missed = judge::peers_missed(view.peer_views.as_ref(), all.iter().copied(), &all);
+    assert!(evaluate::is_healthy(&view.core.as_ref().unwrap().health));
+    let missed = evaluate::peers_missed(view.peer_views.as_ref(), all.iter().copied(), &all);
     let texts: Vec<String> = missed.iter().map(ToString::to_string).collect();
     assert_eq!(
         texts,
@@ -407,7 +407,7 @@ async fn a_broken_link_between_two_others_shows_in_their_own_views() {
     assert_eq!(view.calls, 9);
     // A pass that did not ask knows nobody's view.
     let view = observe(&fakes, Some(1), Ask::default()).await;
-    assert_eq!(judge::peers_missed(view.peer_views.as_ref(), all.iter().copied(), &all).len(), 3);
+    assert_eq!(evaluate::peers_missed(view.peer_views.as_ref(), all.iter().copied(), &all).len(), 3);
 }
 
 #[tokio::test]
@@ -416,7 +416,7 @@ async fn a_node_that_sees_everybody_up_is_not_asked_for_the_sites_health() {
     let fakes: Vec<&Fake> = fakes.iter().collect();
     let view = observe(&fakes, Some(1), Ask { peer_views: true, ..Ask::default() }).await;
     let all: BTreeSet<NodeId> = (1..=3).map(node).collect();
-    assert_eq!(judge::all_healthy(view.peer_views.as_ref(), &all, &all), Ok(()));
+    assert_eq!(evaluate::all_healthy(view.peer_views.as_ref(), &all, &all), Ok(()));
     assert_eq!(view.calls, 7);
 }
 
@@ -434,7 +434,7 @@ fn garage_calls_a_site_whole_whenever_its_list_shows_every_node_up() {
             let said = crate::garage::wire::health(&body("GetClusterHealth")).unwrap();
             let Some(follows) = health_of_all_up(layout, &nodes) else { continue };
             assert_eq!(follows, said, "{version} {moment}");
-            assert!(judge::is_healthy(&follows));
+            assert!(evaluate::is_healthy(&follows));
             judged += 1;
         }
     }

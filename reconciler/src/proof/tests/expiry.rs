@@ -64,8 +64,8 @@ fn a_proof_whose_scans_take_days_finishes() {
 
 #[test]
 fn a_proof_that_waits_for_weeks_launches_nothing_meanwhile_and_then_scans_again() {
-    type Step = fn(&mut World);
-    let waits: [(Step, Step); 2] = [
+    type Change = fn(&mut World);
+    let waits: [(Change, Change); 2] = [
         (|w| w.garage.kill(2), |w| w.garage.start(2, true)),
         (|w| w.garage.layout.staged = true, |w| w.garage.layout.staged = false),
     ];

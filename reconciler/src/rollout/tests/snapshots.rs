@@ -5,7 +5,7 @@ use rstest::rstest;
 
 use super::{Phase, Site, at, ends, member};
 use crate::garage::{Error, Silence, Snapshot};
-use crate::rollout::{Copied, Pending, Space, Step};
+use crate::rollout::{Copied, Pending, RolloutDecision, Space};
 
 const IMAGE: &str = "dxflrs/garage:v2.6.0";
 const HOUR: i64 = 3600;
@@ -44,7 +44,7 @@ impl Site {
     }
 
     /// One reconcile, in which Garage takes a requested snapshot at once.
-    fn answered(&mut self) -> Step {
+    fn answered(&mut self) -> RolloutDecision {
         let step = self.pass();
         if let Some((run, _)) = &step.copy {
             self.copies.insert(run.clone(), Copied::Made { at: at(self.now) });

@@ -20,9 +20,11 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::facts::is_about_members;
 use self::facts::{Fact, Statement};
 pub(crate) use self::saved::has_pool_disks;
-use super::condition::Problem;
-use super::member::Roster;
-use super::{Input, PoolStep, identity, pods};
+use super::desired::model::Site;
+use super::members::identity;
+use super::members::member::Roster;
+use super::problem::Problem;
+use super::{Input, SitePlan, pods};
 use crate::garage::ledger::{Entry, Stored};
 use crate::observe::{Core, KubernetesView, Role};
 
@@ -212,7 +214,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// Adds what the status lacks to it. Once it lacks nothing, brings both copies up to date.
-    pub(crate) fn plan(self, members: &Roster<'_>, input: &Input<'_>, step: &mut PoolStep) {
+    pub(crate) fn plan(self, members: &Roster<'_>, input: &Input<'_>, step: &mut SitePlan) {
         let (cluster, view) = (self.lineage.cluster, &input.observation.kubernetes);
         if !self.lacking.is_empty() {
             step.recovered = self.lacking;
@@ -320,4 +322,19 @@ fn unwritten(lineage: &Lineage<'_>, past: &Past, members: &Roster<'_>, core: &Co
         }
     }
     all.iter().map(|fact| fact.entry(lineage.cluster)).collect()
+}
+
+/// The identity whose role is this site's and has all of `tags`: what is left when every record of a member is gone.
+pub(crate) fn by_tags(site: &Site, input: &Input<'_>, zone: Option<&str>, tags: &[String]) -> Option<NodeId> {
+    let core = input.observation.garage.core.as_ref().ok()?;
+    let lineage = Lineage::read(&site.id, input);
+    let is_ours = |role: &Role| {
+        if role.tags.iter().any(|have| have.starts_with(tag::CLUSTER_UID)) {
+            lineage.has(role)
+        } else {
+            role.tags.contains(&site.id.cluster_tag()) && Some(role.zone.as_str()) == zone
+        }
+    };
+    let mut roles = core.layout.roles.iter();
+    roles.find(|(_, role)| is_ours(role) && tags.iter().all(|tag| role.tags.contains(tag))).map(|(id, _)| *id)
 }

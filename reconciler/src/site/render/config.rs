@@ -5,14 +5,15 @@ use serde_json::{Map, Value, json};
 
 use super::labels;
 use crate::act::{Kind, Object};
-use crate::site::model::Pool;
+pub use crate::compat::items::PoolConfig;
+use crate::site::desired::model::Pool;
 
 /// The key in the object, and the file's name in the Pod.
 pub const KEY: &str = "garage.toml";
 
 /// A pool's configuration: its text and what is computed from it.
 #[derive(Debug, Clone, PartialEq)]
-pub struct PoolConfig {
+pub struct MemberConfig {
     /// Name of the object; content-addressed.
     pub name: String,
     /// SHA-256 of the text (or an HMAC, with a Consul token).
@@ -24,14 +25,14 @@ pub struct PoolConfig {
 }
 
 /// Renders a pool's configuration. `token_key` is the RPC secret when the text holds a Consul token.
-pub fn pool(id: &ClusterId, pool: &Pool, text: &str, token_key: Option<&[u8; 32]>) -> PoolConfig {
+pub fn pool(id: &ClusterId, pool: &Pool, text: &str, token_key: Option<&[u8; 32]>) -> MemberConfig {
     let hash = hash(text, token_key);
     let name = names::pool_config_name(&id.name, &pool.name, &hash, &pool.disks);
     let mut labels = labels::cluster(id);
     labels.insert(names::label::NODE_LOCAL_POOL.into(), pool.name.as_str().into());
     let base = names::pool_config_base_name(&id.name, &pool.name);
     let object = object(id, &name, &labels, &base, Some(&pool.disks), text, token_key.is_some());
-    PoolConfig { name, hash, sensitive: token_key.is_some(), object }
+    MemberConfig { name, hash, sensitive: token_key.is_some(), object }
 }
 
 /// The ConfigMap that no pool uses and that is always written.
@@ -47,7 +48,7 @@ pub(crate) fn of_claims(
     own: Option<(&str, &str)>,
     text: &str,
     token_key: Option<&[u8; 32]>,
-) -> PoolConfig {
+) -> MemberConfig {
     let mut hash = hash(text, token_key);
     let object = match own {
         None => shared(id, text, token_key),
@@ -59,7 +60,7 @@ pub(crate) fn of_claims(
     };
     // The Pods of a StatefulSet carry the short form.
     hash.truncate(16);
-    PoolConfig { name: object.target().name, hash, sensitive: token_key.is_some(), object }
+    MemberConfig { name: object.target().name, hash, sensitive: token_key.is_some(), object }
 }
 
 fn hash(text: &str, token_key: Option<&[u8; 32]>) -> String {

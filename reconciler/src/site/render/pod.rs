@@ -4,10 +4,35 @@ use holdfast_crds::claims::METADATA_MOUNT;
 use holdfast_crds::names::{annotation, h16};
 use serde_json::{Map, Value, json};
 
-use super::config::{KEY, PoolConfig};
+use super::config::{KEY, MemberConfig};
 use super::labels;
-use crate::site::model::{Launch, PodTemplate, Site};
-use crate::site::secrets::Mounted;
+use crate::site::desired::model::{Launch, PodTemplate, Site};
+
+/// One file of a Secret in a Pod.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SecretFile {
+    /// Name of the volume.
+    pub volume: &'static str,
+    /// Directory in the Pod.
+    pub mount: &'static str,
+    /// Name of the Secret.
+    pub secret: String,
+    /// Key in it.
+    pub key: &'static str,
+    /// File name in the directory.
+    pub path: &'static str,
+    /// Mode.
+    pub mode: u32,
+    /// Environment variable that carries it too.
+    pub env: Option<&'static str>,
+}
+
+/// What the Pods mount.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Mounted {
+    /// In the order of the volumes and of the environment.
+    pub files: Vec<SecretFile>,
+}
 
 /// Environment variables that a user cannot set; their `_FILE` forms neither.
 pub const RESERVED_ENV: [&str; 8] = [
@@ -36,7 +61,7 @@ pub(crate) struct Parts<'a> {
     /// The user's Pod fields.
     pub(crate) template: &'a PodTemplate,
     /// Its garage.toml.
-    pub(crate) config: &'a PoolConfig,
+    pub(crate) config: &'a MemberConfig,
     /// Its Secrets.
     pub(crate) secrets: &'a Mounted,
     /// Its volumes, starting with [`Volumes::with_config`].
@@ -235,7 +260,7 @@ pub(crate) struct Volumes {
 
 impl Volumes {
     /// Only the volume with garage.toml.
-    pub(crate) fn with_config(config: &PoolConfig) -> Self {
+    pub(crate) fn with_config(config: &MemberConfig) -> Self {
         let items = json!([{ "key": KEY, "path": KEY }]);
         let source = if config.sensitive {
             json!({ "secret": { "secretName": config.name, "items": items } })

@@ -5,8 +5,19 @@ use serde_json::{Map, Value, json};
 
 use super::labels;
 use crate::act::{Kind, Object};
-use crate::site::clients::{SERVES, Selection};
-use crate::site::model::Site;
+use crate::site::desired::model::Site;
+
+/// Value of the label of Pods that clients are sent to.
+pub const SERVES: &str = "true";
+
+/// How the client Service selects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Selection {
+    /// By the label too. While no Pod has it, as in a new site and after an upgrade, every Pod is an endpoint.
+    pub by_label: bool,
+    /// Also Pods that Kubernetes does not call ready: the last endpoint stays.
+    pub not_ready: bool,
+}
 
 fn port(name: &str, port: u16) -> Value {
     json!({ "name": name, "port": port, "targetPort": port, "protocol": "TCP" })

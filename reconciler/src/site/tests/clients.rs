@@ -11,8 +11,8 @@ use super::world::{World, id, now};
 use crate::act::Kind;
 use crate::observe::{GarageView, Observation, PeerView, Silence};
 use crate::operate::step;
-use crate::site::clients::{Seen, is_unsure};
-use crate::site::{Input, PoolStep};
+use crate::site::resources::clients::{Seen, is_unsure};
+use crate::site::{Input, SitePlan};
 use crate::testing::sim::observe::{ReadFault, observe};
 use crate::testing::sim::{Garage, GarageVersion};
 
@@ -33,7 +33,7 @@ impl Site {
         Self { world, seen: Seen::new(), at: now() }
     }
 
-    fn plan(&self, observation: &Observation) -> PoolStep {
+    fn plan(&self, observation: &Observation) -> SitePlan {
         let mut memory = self.world.memory(observation);
         memory.seen = self.seen.clone();
         let input = Input {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::world::{NAME, World};
 use crate::act::{Action, Kind};
 use crate::disruption::needs_every_node;
-use crate::site::running::acknowledges_one_copy;
+use crate::site::updates::running_config::acknowledges_one_copy;
 
 const SET: &str = "site-a-storage-fast";
 

@@ -38,7 +38,7 @@ fn layout_writes(world: &World) -> usize {
 fn nothing_of_this_acts_where_pools_are_not_managed() {
     let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
     world.settings.manage = false;
-    assert_eq!(world.plan(), crate::site::PoolStep::default());
+    assert_eq!(world.plan(), crate::site::SitePlan::default());
 }
 
 /// `FullyReplicated` informs, and never gates `Ready`.
@@ -128,7 +128,7 @@ fn a_suspended_member_is_left_alone_by_the_pools_and_by_all_else() {
         world.edit(Kind::GarageNode, name, |n| {
             n["metadata"]["annotations"]["garage.rajsingh.info/operator-suspended"] = value.into();
         });
-        let hands = crate::cluster_facts::other_hands(&world.observe().kubernetes);
+        let hands = crate::operations::conflicting(&world.observe().kubernetes);
         assert_eq!(hands.is_some_and(|busy| busy.what.contains("is suspended")), suspended, "{value:?}");
         let pools = world.plan().condition.unwrap();
         assert_eq!(pools.reason == PoolsReason::Suspended, suspended, "{value:?}: {}", pools.message);

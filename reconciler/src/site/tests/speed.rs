@@ -13,7 +13,7 @@ use super::world::{World, id, now};
 use crate::act::{Action, Kind};
 use crate::observe::{BlockError, BlockErrors, Observation, Requests, Silence};
 use crate::operate::step;
-use crate::site::{Input, PoolStep};
+use crate::site::{Input, SitePlan};
 
 const MEMBER: u8 = 0x33;
 
@@ -209,7 +209,7 @@ impl Watched {
         settings(&self.world)
     }
 
-    fn plan(&self, observation: &Observation) -> PoolStep {
+    fn plan(&self, observation: &Observation) -> SitePlan {
         let mut memory = self.world.memory(observation);
         memory.requests.clone_from(&self.before);
         let settings = &self.world.settings;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::world::{NAME, World, now};
 use crate::act::Kind;
-use crate::rollout::{self, Facts, First, NamedPod, Pools, Step};
+use crate::rollout::{self, Facts, First, NamedPod, Pools, RolloutDecision};
 
 const NODES: [&str; 3] = ["kn-1", "kn-2", "kn-3"];
 const SOURCE: &str = "site-a-admin";
@@ -54,7 +54,7 @@ impl Site {
         self.record.as_mut().unwrap().settled_tokens = None;
     }
 
-    fn decide(&self, pools: &Pools) -> Step {
+    fn decide(&self, pools: &Pools) -> RolloutDecision {
         let named = self.record.as_ref().and_then(|record| record.member.as_ref());
         let is_leaving = named.is_some_and(|named| named.phase == RenewalPhase::Leaving);
         let facts = Facts {
@@ -73,7 +73,7 @@ impl Site {
         rollout::step(&facts, self.record.as_ref())
     }
 
-    fn reconcile(&mut self) -> Step {
+    fn reconcile(&mut self) -> RolloutDecision {
         let step = self.decide(&self.world.plan().rolling.unwrap());
         self.record = Some(step.record.clone());
         if let Some(pod) = &step.delete {

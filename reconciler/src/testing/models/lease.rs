@@ -86,7 +86,7 @@ impl Write {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Step {
+enum Activity {
     Sleeping(Duration),
     Reading { before: Duration },
     Writing { before: Duration, write: Write, answer: Option<Option<Stored>> },
@@ -104,14 +104,14 @@ struct Process {
     /// As `Leadership::until`.
     until: u64,
     leads: bool,
-    step: Step,
+    step: Activity,
     /// When a write of the reconciler began that is still under way.
     work: Option<Duration>,
 }
 
 impl Process {
     fn new(me: &str, clock: Duration) -> Self {
-        let step = Step::Sleeping(Duration::ZERO);
+        let step = Activity::Sleeping(Duration::ZERO);
         let me = me.to_owned();
         Self { me, clock, paused: false, seen: None, until: 0, leads: false, step, work: None }
     }
@@ -208,9 +208,9 @@ impl Election {
         process.step = if process.leads && is_lost(seen, &process.me, now, process.until, &TIMING) {
             process.until = 0;
             process.work = None;
-            Step::Ended
+            Activity::Ended
         } else {
-            Step::Sleeping(now + TIMING.retry)
+            Activity::Sleeping(now + TIMING.retry)
         };
     }
 
@@ -226,7 +226,7 @@ impl Election {
                 for action in [Action::Stores(at), Action::Answers(at), Action::GivesBack(at)] {
                     state = self.next_state(&state, action).unwrap_or(state);
                 }
-                if state.processes[at].step == Step::Ended {
+                if state.processes[at].step == Activity::Ended {
                     // Kubernetes starts another.
                     state.processes[at] = Process::new(&format!("later-{at}"), state.now);
                 }
@@ -265,16 +265,16 @@ impl Model for Election {
                 continue;
             }
             match &state.processes[at].step {
-                Step::Sleeping(until) if *until <= state.processes[at].clock => {
+                Activity::Sleeping(until) if *until <= state.processes[at].clock => {
                     actions.push(Action::Look(at));
                 }
-                Step::Reading { .. } => {
+                Activity::Reading { .. } => {
                     actions.push(Action::ReadAnswers(at));
                     if may_fail {
                         actions.push(Action::ReadFails(at));
                     }
                 }
-                Step::Writing { answer: None, .. } => {
+                Activity::Writing { answer: None, .. } => {
                     actions.push(Action::Stores(at));
                     if may_fail {
                         actions.push(Action::LostBefore(at));
@@ -283,13 +283,13 @@ impl Model for Election {
                         }
                     }
                 }
-                Step::Writing { .. } => {
+                Activity::Writing { .. } => {
                     actions.push(Action::Answers(at));
                     if may_fail {
                         actions.push(Action::LostAfter(at));
                     }
                 }
-                Step::GivingBack => actions.push(Action::GivesBack(at)),
+                Activity::GivingBack => actions.push(Action::GivesBack(at)),
                 _ => {}
             }
             if state.processes[at].work.is_some() {
@@ -297,7 +297,7 @@ impl Model for Election {
             } else {
                 actions.push(Action::BeginsWork(at));
             }
-            if may_fail && state.processes[at].step != Step::Ended {
+            if may_fail && state.processes[at].step != Activity::Ended {
                 actions.extend([Action::Killed(at), Action::Stopped(at), Action::Paused(at)]);
             }
         }
@@ -319,10 +319,10 @@ impl Model for Election {
             }
             Action::Look(at) => {
                 let process = &mut state.processes[at];
-                if !matches!(process.step, Step::Sleeping(until) if until <= process.clock) {
+                if !matches!(process.step, Activity::Sleeping(until) if until <= process.clock) {
                     return None;
                 }
-                process.step = Step::Reading { before: process.clock };
+                process.step = Activity::Reading { before: process.clock };
             }
             Action::ReadFails(at) => {
                 state.faults -= 1;
@@ -331,7 +331,7 @@ impl Model for Election {
             Action::ReadAnswers(at) => {
                 let current = state.lease.as_ref().map(Stored::lease);
                 let process = &mut state.processes[at];
-                let Step::Reading { before } = process.step else { return None };
+                let Activity::Reading { before } = process.step else { return None };
                 let now = process.clock;
                 process.seen =
                     current.as_ref().map(|lease| observe(lease, process.seen.as_ref(), now, &TIMING));
@@ -344,20 +344,20 @@ impl Model for Election {
                 } else {
                     let lease =
                         claimed("lease", &process.me, current.as_ref(), &TIMING, Timestamp::UNIX_EPOCH);
-                    process.step = Step::Writing { before, write: Write::of(&lease), answer: None };
+                    process.step = Activity::Writing { before, write: Write::of(&lease), answer: None };
                 }
             }
             Action::Stores(at) => {
-                let Step::Writing { write, answer: None, .. } = state.processes[at].step.clone() else {
+                let Activity::Writing { write, answer: None, .. } = state.processes[at].step.clone() else {
                     return None;
                 };
                 let stored = self.store(&mut state, &write);
-                let Step::Writing { answer, .. } = &mut state.processes[at].step else { return None };
+                let Activity::Writing { answer, .. } = &mut state.processes[at].step else { return None };
                 *answer = Some(stored);
             }
             Action::Answers(at) => {
                 let process = &mut state.processes[at];
-                let Step::Writing { before, answer: Some(answer), .. } = process.step.clone() else {
+                let Activity::Writing { before, answer: Some(answer), .. } = process.step.clone() else {
                     return None;
                 };
                 let now = process.clock;
@@ -367,7 +367,7 @@ impl Model for Election {
                         process.seen = Some(observe(&stored.lease(), process.seen.as_ref(), now, &TIMING));
                         let before = if self.bug == Bug::CountsFromTheAnswer { now } else { before };
                         process.until = holds_until(before, &TIMING).unwrap();
-                        process.step = Step::Sleeping(now + TIMING.retry);
+                        process.step = Activity::Sleeping(now + TIMING.retry);
                         if !std::mem::replace(&mut process.leads, true) {
                             state.takeovers += 1;
                         }
@@ -379,7 +379,7 @@ impl Model for Election {
                 self.missed(&mut state.processes[at]);
             }
             Action::Late(at) => {
-                let Step::Writing { write, .. } = state.processes[at].step.clone() else { return None };
+                let Activity::Writing { write, .. } = state.processes[at].step.clone() else { return None };
                 state.faults -= 1;
                 state.late = Some(write);
                 self.missed(&mut state.processes[at]);
@@ -416,17 +416,17 @@ impl Model for Election {
                 }
                 let held = process.seen.as_ref().and_then(|seen| seen.holder.as_deref())
                     == Some(process.me.as_str());
-                process.step = if held { Step::GivingBack } else { Step::Ended };
+                process.step = if held { Activity::GivingBack } else { Activity::Ended };
             }
             Action::GivesBack(at) => {
-                if state.processes[at].step != Step::GivingBack {
+                if state.processes[at].step != Activity::GivingBack {
                     return None;
                 }
                 let lease = state.lease.as_ref().map(Stored::lease);
                 if let Some(lease) = lease.and_then(|lease| released(lease, &state.processes[at].me)) {
                     self.store(&mut state, &Write::of(&lease));
                 }
-                state.processes[at].step = Step::Ended;
+                state.processes[at].step = Activity::Ended;
             }
         }
         Some(state)
@@ -452,7 +452,7 @@ impl Model for Election {
                 state.takeovers == 2 && state.faults > 0 && state.now == s(3)
             }),
             Property::sometimes("a lease that was given back is taken at once", |_, state: &State| {
-                state.processes[0].step == Step::Ended && state.takeovers == 2 && state.now <= s(1)
+                state.processes[0].step == Activity::Ended && state.takeovers == 2 && state.now <= s(1)
             }),
         ]
     }

@@ -119,7 +119,7 @@ impl World {
         Some((member, has(&self.seen), has(&self.members)))
     }
 
-    /// As `cluster_facts` tells it.
+    /// As `operations` tells it.
     fn is_deleting(&self) -> bool {
         self.named().is_some_and(|(member, is_cached, _)| match member.phase {
             Phase::Leaving => false,

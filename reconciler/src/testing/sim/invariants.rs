@@ -8,7 +8,7 @@ use super::observe::endpoint;
 use super::world::World;
 use crate::act::{Action, RepairKind};
 use crate::observe::GarageView;
-use crate::proof::Step;
+use crate::proof::ProofDecision;
 
 /// What was broken. Each is one family of invariants.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub enum Broken {
 }
 
 /// After a decision, before anything is written.
-pub fn check_step(w: &World, view: &GarageView, step: &Step) -> Result<(), Broken> {
+pub fn check_step(w: &World, view: &GarageView, step: &ProofDecision) -> Result<(), Broken> {
     let is_true = step.condition.as_ref().is_some_and(|c| c.status == ConditionStatus::True);
     if is_true {
         for (x, node) in w.garage.nodes.iter().enumerate().filter(|(_, n)| n.storage && !n.remote) {

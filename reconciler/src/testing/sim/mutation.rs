@@ -7,7 +7,7 @@ use holdfast_crds::status::{Phase, Redundancy};
 use super::world::{World, time};
 use crate::act::{Action, RepairKind};
 use crate::observe::{GarageView, WorkerState};
-use crate::proof::{Settings, Site, Step};
+use crate::proof::{ProofDecision, Settings, Site};
 
 /// A bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -249,7 +249,7 @@ impl Mutation {
     }
 
     /// What the bug returns.
-    pub(super) fn corrupt(self, step: &mut Step, previous: Option<&Redundancy>, world: &World) {
+    pub(super) fn corrupt(self, step: &mut ProofDecision, previous: Option<&Redundancy>, world: &World) {
         if let (Self::ForgetDatabases, Some(redundancy)) = (self, &mut step.redundancy) {
             redundancy.databases.clear();
         }

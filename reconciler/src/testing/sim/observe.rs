@@ -11,7 +11,7 @@ use super::rng::Rng;
 use crate::observe::{
     BlockError, BlockErrors, Core, Database, GarageView, Health, History, HistoryStatus, HistoryVersion,
     Layout, LayoutParameters, NodeState, NotObserved, Partition, PeerView, Role, Silence, TableSizes,
-    Tracker, Worker, WorkerState, ZoneRedundancy, judge,
+    Tracker, Worker, WorkerState, ZoneRedundancy, evaluate,
 };
 
 const TERABYTE: u64 = 1 << 40;
@@ -139,7 +139,8 @@ pub(crate) fn database(node: &Node) -> Database {
 /// As the product spares a node the list of its blocks in error where its workers count none.
 pub fn spare_lists(view: &mut GarageView) {
     for (id, errors) in &mut view.block_errors {
-        let counted = view.workers.get(id).and_then(|workers| judge::counted_errors(workers.as_ref().ok()?));
+        let counted =
+            view.workers.get(id).and_then(|workers| evaluate::counted_errors(workers.as_ref().ok()?));
         if errors.is_ok() && counted == Some(0) {
             *errors = Ok(BlockErrors::counted(0));
         }

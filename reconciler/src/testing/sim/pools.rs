@@ -19,7 +19,9 @@ use crate::observe::{
     Worker, WorkerState, ZoneRedundancy,
 };
 use crate::operate::step;
-use crate::site::{Input, Memory, PoolStep, Settings, identity, recovery, speed};
+use crate::site::members::identity;
+use crate::site::runtime::speed;
+use crate::site::{Input, Memory, Settings, SitePlan, recovery};
 use crate::status::{Parts, plan as plan_status};
 
 pub const NAMESPACE: &str = "objects";
@@ -382,12 +384,12 @@ impl World {
     }
 
     /// One pass, with everything forgotten before it.
-    pub fn plan(&self) -> PoolStep {
+    pub fn plan(&self) -> SitePlan {
         self.plan_on(&self.observe())
     }
 
     /// The same on an observation that a test changed.
-    pub fn plan_on(&self, observation: &Observation) -> PoolStep {
+    pub fn plan_on(&self, observation: &Observation) -> SitePlan {
         let memory = self.memory(observation);
         let mut entropy = [0u8; 32];
         for (index, byte) in entropy.iter_mut().enumerate() {
@@ -406,7 +408,7 @@ impl World {
     }
 
     /// Writes the status as the shell would; whether it wrote.
-    pub fn write_status(&mut self, step: &PoolStep) -> bool {
+    pub fn write_status(&mut self, step: &SitePlan) -> bool {
         let mut parts = Parts::default();
         parts.pools(step);
         let typed: Arc<holdfast_crds::v1beta2::GarageCluster> =

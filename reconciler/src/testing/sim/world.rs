@@ -12,7 +12,7 @@ use super::observe::{ReadFault, observe, spare_lists};
 use crate::act::{Action, RepairKind};
 use crate::clock::TOLERANCE;
 use crate::proof::{
-    self, LaunchOutcome, Member, Merged, PodFacts, PreviousCondition, Settings, Site, SiteRole, Step,
+    self, LaunchOutcome, Member, Merged, PodFacts, PreviousCondition, ProofDecision, Settings, Site, SiteRole,
 };
 
 /// What happens to a status write.
@@ -192,7 +192,7 @@ impl World {
     }
 
     /// One pass: read, decide, write, launch, write. Returns what was broken.
-    pub fn pass(&mut self, fault: PassFault) -> Result<Step, Broken> {
+    pub fn pass(&mut self, fault: PassFault) -> Result<ProofDecision, Broken> {
         self.passes += 1;
         self.silent = match fault.read {
             ReadFault::Silent(x) => Some(x),
@@ -342,7 +342,7 @@ impl World {
     }
 
     /// A calm pass.
-    pub fn calm(&mut self) -> Result<Step, Broken> {
+    pub fn calm(&mut self) -> Result<ProofDecision, Broken> {
         self.pass(PassFault::default())
     }
 

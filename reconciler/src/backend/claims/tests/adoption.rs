@@ -11,7 +11,8 @@ use super::{NODES, objects, said};
 use crate::act::{Action, Kind};
 use crate::observe::Role;
 use crate::operate::step;
-use crate::site::{Input, adoption};
+use crate::site::Input;
+use crate::site::updates::adoption;
 use crate::testing::sim::pools::{World, now};
 
 const SITE: &str = include_str!("../../../../../tests/fixtures/migration/site.yaml");

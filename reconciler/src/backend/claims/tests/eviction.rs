@@ -8,7 +8,7 @@ use kube::core::{Selector, SelectorExt as _};
 use serde_json::json;
 
 use super::*;
-use crate::site::eviction::State;
+use crate::site::resources::eviction::State;
 
 /// The number of Pods that could be evicted next, as the eviction API decides it.
 fn evictable(world: &World) -> usize {
@@ -118,7 +118,7 @@ fn pods_without_their_label_close_the_budget() {
     let mut world = with_budget(json!({}));
     reconcile(&mut world, State::Whole, false);
     for pod in world.kubernetes().pods {
-        world.perform(&crate::site::eviction::unlabel(&pod).unwrap());
+        world.perform(&crate::site::resources::eviction::unlabel(&pod).unwrap());
     }
     assert_eq!(evictable(&world), 0);
 }

@@ -7,7 +7,8 @@ use super::{FIRST, NODES, edit, objects, said};
 use crate::act::Kind;
 use crate::observe::{Partition, Worker, WorkerState};
 use crate::operate::step;
-use crate::site::{Input, Memory, identity};
+use crate::site::members::identity;
+use crate::site::{Input, Memory};
 use crate::testing::sim::pools::{NAME, World, now};
 
 const FIELD: &str = "metadataAutoSnapshotInterval";

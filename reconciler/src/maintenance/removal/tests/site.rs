@@ -11,7 +11,7 @@ use super::world::at;
 use crate::act::Kind;
 use crate::maintenance::Input;
 use crate::testing::sim::pools::{NAME, World, id};
-use crate::{cluster_facts, proof};
+use crate::{operations, proof, proof_input};
 
 const FOURTH: &str = "site-a-node-local-fast-kn-4";
 
@@ -39,7 +39,7 @@ fn with_input<T>(world: &World, decide: impl FnOnce(&Input<'_>) -> T) -> T {
         started_at: Some(at(0)),
         ..Verification::default()
     };
-    let proof = proof::Step {
+    let proof = proof::ProofDecision {
         redundancy: Some(Redundancy { verification: Some(verification), ..Redundancy::default() }),
         condition: Some(proof::Condition::yes(FullyReplicatedReason::Verified, String::new())),
         actions: Vec::new(),
@@ -67,7 +67,7 @@ fn drain(world: &mut World, name: &str, value: &str) {
 }
 
 fn is_anothers(world: &World) -> bool {
-    cluster_facts::outside_hands(&world.kubernetes()).is_some()
+    operations::conflicting_except_removal(&world.kubernetes()).is_some()
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn a_member_that_is_being_removed_keeps_running_and_gets_no_role() {
     world.settle();
     assert_eq!((world.running().len(), world.layout.roles.len()), (4, 3));
     assert!(world.plan().condition.unwrap().is_true());
-    assert!(cluster_facts::other_hands(&world.kubernetes()).is_some());
+    assert!(operations::conflicting(&world.kubernetes()).is_some());
 }
 
 #[rstest]
@@ -255,7 +255,7 @@ fn only_when_scaled_decides_about_the_claims_of_a_removed_member(
 #[case("Moving", false)]
 fn the_database_record_is_wanted_until_the_layout_has_settled(#[case] phase: &str, #[case] is_kept: bool) {
     let world = without_its_role(phase);
-    let site = cluster_facts::for_proof(&world.kubernetes(), &world.memory(&world.observe()));
+    let site = proof_input::for_proof(&world.kubernetes(), &world.memory(&world.observe()));
     assert_eq!(site.leaving, is_kept.then_some(world.disks["kn-4"].id));
 }
 

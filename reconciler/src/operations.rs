@@ -1,0 +1,192 @@
+//! Finds the operations in progress on a cluster, for which proofs and maintenance must wait. Pure.
+
+use std::sync::Arc;
+
+use holdfast_crds::names::HostPathClaim;
+use holdfast_crds::removal::{self, Removal};
+use holdfast_crds::rollout::RenewalPhase;
+use holdfast_crds::spec;
+use holdfast_crds::status::{NodeLocalService, ServicePhase};
+use holdfast_crds::v1beta2::GarageCluster;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+
+use crate::observe::KubernetesView;
+use crate::proof::Busy;
+
+/// Another hand, or a service of ours; or what no proof can end with.
+pub(crate) fn blocking_proof(view: &KubernetesView) -> Option<Busy> {
+    let moving = || under_removal(&view.cluster).filter(|busy| busy.moves_data);
+    conflicting_except_removal(view)
+        .or_else(moving)
+        .or_else(|| under_maintenance(&view.cluster))
+        .or_else(|| unsupported_engine(&view.cluster))
+}
+
+fn under_removal(cluster: &GarageCluster) -> Option<Busy> {
+    cluster.removal_under_way().and_then(of_removal)
+}
+
+/// A removal, if it keeps every other operation waiting.
+pub(crate) fn of_removal(removal: &Removal) -> Option<Busy> {
+    let what = format!("{} is being removed", removal.member);
+    removal.phase.is_exclusive().then(|| Busy { what, moves_data: removal.phase.moves_data() })
+}
+
+/// What is taken out of a queue in Fjall goes on counting, so that one which ever had something never reads empty.
+pub(crate) fn unsupported_engine(cluster: &GarageCluster) -> Option<Busy> {
+    let engine = cluster.spec.database.as_ref()?.engine?;
+    let what = "spec.database.engine is fjall, with which Garage does not report when its queues are empty: \
+         convert the nodes to lmdb or sqlite";
+    (engine == spec::DatabaseEngine::Fjall).then(|| Busy { what: what.to_owned(), moves_data: false })
+}
+
+/// The hold that has taken its member away, or brings it back. While its activation is only being removed, nobody has touched it.
+pub(crate) fn active_hold(cluster: &GarageCluster) -> Option<&NodeLocalService> {
+    cluster.service().filter(|service| {
+        service.is_hold() && service.is_under_way() && service.phase != ServicePhase::Deactivating
+    })
+}
+
+/// Its process was seen to end: the others can be proven without it.
+pub(crate) fn is_out(service: &NodeLocalService) -> bool {
+    service.phase == ServicePhase::OutOfService && service.garage_node_id.is_some()
+}
+
+/// A hold or a replacement of ours that is under way, or a replacement that is asked for.
+fn under_maintenance(cluster: &GarageCluster) -> Option<Busy> {
+    let service = cluster.service().filter(|service| !(service.is_hold() && is_out(service)))?;
+    let pair = service.member();
+    let (what, moves_data) = if service.is_hold() {
+        (format!("{pair} is held out of service"), false)
+    } else if service.phase == ServicePhase::Waiting {
+        // Somebody says that this member's disk is gone: nothing is True over that until it is settled or withdrawn.
+        return Some(Busy {
+            what: format!("a replacement of the identity of {pair} is pending"),
+            moves_data: false,
+        });
+    } else {
+        (format!("the identity of {pair} is being replaced"), true)
+    };
+    service.is_under_way().then_some(Busy { what, moves_data })
+}
+
+/// Who else has a member or the layout in hand, the first of them, in words that do not change.
+pub fn conflicting(view: &KubernetesView) -> Option<Busy> {
+    conflicting_except_removal(view).or_else(|| under_removal(&view.cluster))
+}
+
+/// As [`conflicting`], apart from this operator's own removal.
+pub(crate) fn conflicting_except_removal(view: &KubernetesView) -> Option<Busy> {
+    let cluster = &view.cluster;
+    let stays = |what: String| Busy { what, moves_data: false };
+    if cluster.spec.is_suspended() {
+        return Some(stays("maintenance.suspended is set".to_owned()));
+    }
+    if let Some(renewed) = restarting_member(view) {
+        return Some(stays(format!("a rollout is restarting {renewed}")));
+    }
+    if let Some(what) = cluster.layout_in_other_hands() {
+        let moves_data = what != "status.storageRollout";
+        return Some(Busy {
+            what: format!("another operator is working on the layout ({what})"),
+            moves_data,
+        });
+    }
+    for node in view.garage_nodes.iter().flat_map(|nodes| nodes.values()) {
+        if let Some(what) = node.in_other_hands().filter(|_| !removal::is_ours(cluster, node)) {
+            return Some(stays(format!("GarageNode {} has the {what}", node.name_any())));
+        }
+        if node.is_suspended() {
+            return Some(stays(format!("GarageNode {} is suspended", node.name_any())));
+        }
+    }
+    let id = cluster.id()?;
+    let claims: Vec<_> = cluster
+        .spec
+        .node_local_pools()
+        .iter()
+        .map(|pool| (pool, id.host_path_claim_annotation(&pool.name)))
+        .collect();
+    for node in view.nodes.values() {
+        for (pool, annotation) in &claims {
+            let claim = node.annotations().get(annotation).map(|text| HostPathClaim::parse(text));
+            if let Some(Ok(claim)) = claim
+                && claim.retiring
+            {
+                return Some(stays(format!(
+                    "the HostPath claim of {}/{} is retiring",
+                    pool.name,
+                    node.name_any()
+                )));
+            }
+        }
+    }
+    None
+}
+
+/// The member whose Pod a roll deletes at this moment, or has deleted while the cache still shows it. Before, nothing was done to it,
+/// and afterwards it is seen to be away.
+fn restarting_member(view: &KubernetesView) -> Option<String> {
+    let member = view.cluster.renewed_member()?;
+    let is_deleted = match member.phase {
+        RenewalPhase::Leaving => false,
+        RenewalPhase::Deleting => true,
+        RenewalPhase::Returning => named_by_roll(view).is_some(),
+    };
+    is_deleted.then(|| member.member())
+}
+
+/// The Pod that `status.memberRollout` names, as long as nobody is seen to have deleted it.
+pub fn named_by_roll(view: &KubernetesView) -> Option<&Arc<Pod>> {
+    let uid = view.cluster.renewed_member()?.pod_uid.as_str();
+    let stands = |pod: &&Arc<Pod>| {
+        pod.metadata.uid.as_deref() == Some(uid) && pod.metadata.deletion_timestamp.is_none()
+    };
+    view.pods.iter().find(stands)
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::fixtures::kubernetes::{read, view};
+
+    #[test]
+    fn nobody_else_begins_while_a_roll_deletes_a_pod_or_the_cache_still_shows_it() {
+        let mut view = view("0a".repeat(32).parse().unwrap());
+        for (phase, is_cached, is_busy) in [
+            ("Leaving", true, false),
+            ("Deleting", true, true),
+            ("Deleting", false, true),
+            ("Returning", true, true),
+            ("Returning", false, false),
+        ] {
+            let mut cluster = serde_json::to_value(&*view.cluster).unwrap();
+            let uid = if is_cached { "of-the-pod" } else { "of-another" };
+            cluster["status"] = json!({"memberRollout": {
+                "settledGeneration": 1, "observedGeneration": 2,
+                "member": {
+                    "pool": "fast", "kubernetesNode": "kn-1", "podUid": uid, "phase": phase,
+                    "since": "2026-01-01T00:00:00Z",
+                },
+            }});
+            view.cluster = read(cluster);
+            let what = is_busy.then_some("a rollout is restarting fast/kn-1");
+            assert_eq!(conflicting(&view).map(|busy| busy.what).as_deref(), what, "{phase} {is_cached}");
+        }
+    }
+
+    #[test]
+    fn a_proof_that_cannot_end_with_the_metadata_engine_says_so() {
+        let mut view = view("0a".repeat(32).parse().unwrap());
+        for (engine, told) in [("lmdb", false), ("sqlite", false), ("fjall", true)] {
+            let mut cluster = serde_json::to_value(&*view.cluster).unwrap();
+            cluster["spec"]["database"] = json!({"engine": engine});
+            view.cluster = read(cluster);
+            assert_eq!(blocking_proof(&view).is_some(), told, "{engine}");
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Collects what the proof needs to know about a cluster. Pure.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use holdfast_crds::conditions::ConditionType;
+use holdfast_crds::ids::{NodeId, Pair, RequestToken};
+use holdfast_crds::names::annotation;
+use holdfast_crds::removal::{Removal, RemovalPhase};
+use holdfast_crds::spec;
+use holdfast_crds::status::Time;
+use holdfast_crds::v1beta2::GarageCluster;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+
+use crate::observe::KubernetesView;
+use crate::observe::kubernetes::started_at;
+use crate::operations::{active_hold, blocking_proof, is_out};
+use crate::proof::{Member, PodFacts, PreviousCondition, Site, SiteRole};
+use crate::site::members::identity;
+use crate::site::{self, pods};
+
+/// What the proof needs to know of this cluster.
+pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
+    let cluster = &view.cluster;
+    let spec = &cluster.spec;
+    let running = cluster.status.as_ref().and_then(|status| status.running_config.as_ref());
+    Site {
+        namespace: cluster.namespace().unwrap_or_default(),
+        name: cluster.name_any(),
+        uid: cluster.metadata.uid.clone().unwrap_or_default(),
+        storage_tier: spec.storage.is_some() && spec.connect_to.is_none(),
+        site_role: match spec.site_role() {
+            None => SiteRole::Unset,
+            Some(spec::SiteRole::Writer) => SiteRole::Writer,
+            Some(spec::SiteRole::Follower) => SiteRole::Follower,
+        },
+        remote_clusters: !spec.remote_clusters.is_empty(),
+        on_topology_change: spec.verifies_on_topology_change(),
+        token: cluster
+            .annotation(annotation::cluster::VERIFY_REDUNDANCY)
+            .and_then(|value| RequestToken::parse(value).ok().flatten())
+            .map(|token| token.to_string()),
+        needed_since: cluster.removal_under_way().and_then(Removal::needed_proof),
+        leaving: cluster
+            .removal()
+            .filter(|it| {
+                matches!(it.phase, RemovalPhase::Applying | RemovalPhase::Settling | RemovalPhase::Withdrawn)
+            })
+            .and_then(|it| it.node_id),
+        accepted_loss: cluster.annotation(annotation::cluster::ACCEPT_METADATA_LOSS).map(str::to_owned),
+        replication_factor: usize::try_from(
+            running.map_or(spec.replication_factor().into(), |config| config.replication_factor),
+        )
+        .ok(),
+        rpc_timeout: spec
+            .network
+            .as_ref()
+            .filter(|n| n.rpc_timeout.is_some())
+            .and_then(|n| n.effective_rpc_timeout().ok()),
+        members: view.garage_nodes.as_ref().map(|nodes| {
+            nodes
+                .values()
+                .map(|node| Member {
+                    id: node.node_id(),
+                    external: node.spec.external.is_some(),
+                    gateway: node.spec.gateway.unwrap_or(false),
+                })
+                .collect()
+        }),
+        pods: pods(view, memory),
+        busy: blocking_proof(view),
+        serviced: active_hold(cluster).and_then(|service| service.garage_node_id),
+        is_out: active_hold(cluster).is_some_and(is_out),
+        clock: view.clock,
+        alone: false,
+        condition: previous(cluster),
+    }
+}
+
+/// The running Pod of each identity: the one whose process answered with it, else the one in its member's place. Where
+/// another identity runs now, or a process that did not answer yet, that is another run than the one which was proven
+/// then, long before Garage's peers miss the one that is gone.
+fn pods(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId, PodFacts> {
+    let answered = |pod: &Arc<Pod>| {
+        let run = identity::incarnation(pod)?;
+        Some((*memory.identities.get(&run)?, running(pod)?))
+    };
+    let mut pods: BTreeMap<NodeId, PodFacts> = view.pods.iter().filter_map(answered).collect();
+    for node in
+        view.garage_nodes.iter().flat_map(|nodes| nodes.values()).filter(|node| node.spec.external.is_none())
+    {
+        let (Some(id), Some(pair)) = (node.node_id(), node.member()) else { continue };
+        if pods.contains_key(&id) {
+            continue;
+        }
+        let in_place = view.pods.iter().filter(|pod| is_in_place(pod, &pair)).find_map(|pod| running(pod));
+        pods.extend(in_place.map(|facts| (id, facts)));
+    }
+    pods
+}
+
+/// The run of a Pod's `garage` process.
+fn running(pod: &Pod) -> Option<PodFacts> {
+    let run = identity::incarnation(pod)?;
+    let started_at = Some(Time::new(started_at(pod)?));
+    Some(PodFacts { uid: run.pod_uid, restarts: run.restarts, started_at })
+}
+
+fn is_in_place(pod: &Pod, pair: &Pair) -> bool {
+    pods::node_name(pod).is_some() && pods::member_of(pod).as_ref() == Some(pair)
+}
+
+/// The condition that the proof wrote last. Under `StatusPruned`, `NotVerified` comes from the controller instead.
+fn previous(cluster: &GarageCluster) -> Option<PreviousCondition> {
+    let status = cluster.status.as_ref()?;
+    let condition = status.condition(ConditionType::FullyReplicated.as_str())?;
+    if condition.reason == holdfast_crds::conditions::FullyReplicatedReason::NotVerified.as_str()
+        && status.condition(ConditionType::StatusPruned.as_str()).is_some()
+    {
+        return None;
+    }
+    Some(PreviousCondition {
+        status: condition.status.clone(),
+        reason: condition.reason.clone(),
+        message: condition.message.clone(),
+        since: Some(Time::new(condition.last_transition_time.0)),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::testing::fixtures::kubernetes::{read, view};
+
+    #[test]
+    fn the_message_about_a_pruned_status_is_not_carried_over_as_that_of_the_proof() {
+        let condition = |kind: &str, reason: &str| {
+            json!({
+                "type": kind, "status": "Unknown", "reason": reason, "message": "any",
+                "lastTransitionTime": "2026-01-01T00:00:00Z",
+            })
+        };
+        let previous_of = |conditions: Value| {
+            previous(&read::<GarageCluster>(json!({
+                "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
+                "metadata": {"name": "site"}, "spec": {"storage": {}}, "status": {"conditions": conditions},
+            })))
+        };
+        let proof = condition("FullyReplicated", "NotVerified");
+        assert!(previous_of(json!([proof])).is_some());
+        assert!(previous_of(json!([proof, condition("StatusPruned", "FieldNotStored")])).is_none());
+    }
+
+    #[test]
+    fn an_identity_whose_place_runs_another_one_or_does_not_say_has_the_run_of_that_place() {
+        let [old, new] = ["0a", "0b"].map(|half| half.repeat(32).parse::<NodeId>().unwrap());
+        let view = view(old);
+        let run = identity::incarnation(&view.pods[0]).unwrap();
+        let mut memory = site::Memory::default();
+        let facts =
+            |memory: &site::Memory| pods(&view, memory).get(&old).cloned().map(|p| (p.uid, p.restarts));
+        let place = Some(("of-the-pod".to_owned(), 1));
+        assert_eq!(facts(&memory), place, "nobody was asked yet");
+        memory.identities.insert(run, new);
+        assert_eq!(facts(&memory), place, "metadata was lost");
+        assert!(pods(&view, &memory).contains_key(&new));
+    }
+
+    #[test]
+    fn a_replacement_that_is_only_asked_for_pauses_a_proof_like_one_that_runs_and_a_requested_hold_does_not()
+    {
+        let id = "0a".repeat(32).parse::<NodeId>().unwrap();
+        let mut view = view(id);
+        for (operation, phase, what) in [
+            ("ReplaceIdentity", "Waiting", Some("a replacement of the identity of fast/kn-1 is pending")),
+            ("ReplaceIdentity", "Applying", Some("the identity of fast/kn-1 is being replaced")),
+            ("ReplaceIdentity", "Completed", None),
+            ("OutOfService", "Waiting", None),
+            ("OutOfService", "Terminating", Some("fast/kn-1 is held out of service")),
+            // The others can be proven meanwhile.
+            ("OutOfService", "OutOfService", None),
+        ] {
+            let mut cluster = serde_json::to_value(&*view.cluster).unwrap();
+            cluster["status"] = json!({"nodeLocalService": {
+                "pool": "fast", "kubernetesNode": "kn-1", "operation": operation, "phase": phase, "garageNodeId": id,
+            }});
+            view.cluster = read(cluster);
+            let facts = for_proof(&view, &site::Memory::default());
+            let held = operation == "OutOfService" && phase != "Waiting";
+            assert_eq!((facts.serviced, facts.is_out), (held.then_some(id), phase == "OutOfService"));
+            assert_eq!(blocking_proof(&view).map(|busy| busy.what).as_deref(), what, "{operation} {phase}");
+        }
+    }
+
+    #[test]
+    fn a_pod_in_another_place_says_nothing_of_an_identity() {
+        let id = "0a".repeat(32).parse::<NodeId>().unwrap();
+        let mut view = view(id);
+        let mut pod = (*view.pods[0]).clone();
+        pod.spec.as_mut().unwrap().node_name = Some("kn-2".to_owned());
+        view.pods = vec![Arc::new(pod)];
+        assert_eq!(pods(&view, &site::Memory::default()), BTreeMap::new());
+    }
+}

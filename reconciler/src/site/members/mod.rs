@@ -1,0 +1,11 @@
+//! The members of a site: their records, identities and processes, and whether they would start again.
+
+pub mod identity;
+pub(crate) mod last_run;
+pub(crate) mod member;
+pub mod record;
+pub(crate) mod removed;
+pub(crate) mod restart;
+pub(crate) mod scheduling;
+pub(crate) mod startup;
+pub(super) mod template_scope;

@@ -1,0 +1,131 @@
+//! The members that the operator does not run because they were removed, although the spec may describe them (D11).
+
+use std::collections::BTreeSet;
+
+use holdfast_crds::claims::Volumes;
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::names::label;
+use holdfast_crds::removal::{RemovalPhase, RemovedMember};
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+
+use super::member::list;
+use crate::observe::KubernetesView;
+use crate::site::pods;
+use crate::site::problem::{Condition, Problem};
+
+fn removed(view: &KubernetesView) -> &[RemovedMember] {
+    view.cluster.member_removal().map_or(&[], |record| &record.removed)
+}
+
+/// The claims that a removed member left behind. A new member of the same name would start on them.
+fn old_claims(view: &KubernetesView, member: &RemovedMember) -> Vec<String> {
+    let claims = view.claims.values().filter(|claim| {
+        member.node_id.is_some()
+            && claim.labels().get(label::NODE) == Some(&member.member)
+            && claim.creation_timestamp().is_none_or(|created| created.0 <= member.stopped_at.timestamp())
+    });
+    claims.map(|claim| claim.name_any()).collect()
+}
+
+/// The members that are not run.
+pub(crate) fn excluded(view: &KubernetesView) -> BTreeSet<Pair> {
+    let with_claims = removed(view).iter().filter(|member| !old_claims(view, member).is_empty());
+    with_claims.filter_map(RemovedMember::pair).chain(view.cluster.excluded_members()).collect()
+}
+
+/// Another member that names this claim.
+fn other_user<'v>(view: &'v KubernetesView, member: &str, claim: &str) -> Option<&'v str> {
+    let mut others =
+        view.garage_nodes.iter().flat_map(|nodes| nodes.iter()).filter(|(name, _)| *name != member);
+    let user = others.find(|(name, node)| {
+        Volumes::of_node(node.spec.storage.as_ref())
+            .is_ok_and(|it| it.all().any(|one| one.claim_name(name) == claim))
+    });
+    user.map(|(name, _)| name.as_str())
+}
+
+/// What keeps a member that was asked for again from starting.
+pub(crate) fn in_the_way(view: &KubernetesView, name: &str) -> Option<Problem> {
+    let last =
+        removed(view).iter().rfind(|member| member.member == name).filter(|member| !member.excluded)?;
+    let claims = Some(old_claims(view, last)).filter(|claims| !claims.is_empty())?;
+    if let Some((claim, user)) = claims.iter().find_map(|claim| Some((claim, other_user(view, name, claim)?)))
+    {
+        let message = format!(
+            "{name} is not started on the claims of the removed member of that name. Do not delete them: {user} uses {claim}. Hold \
+             {user} and name another claim in its existingClaim, or lower spec.storage.replicas again"
+        );
+        return Some(Problem::new(PoolsReason::RemovalNotManaged, message));
+    }
+    let message = format!(
+        "{name} is not started on the claims of the removed member of that name, whose data is outdated: run `kubectl delete pvc \
+         -n {} {}`",
+        view.cluster.namespace().unwrap_or_default(),
+        claims.join(" ")
+    );
+    Some(Problem::new(PoolsReason::RemovalNotManaged, message))
+}
+
+/// Whether this member is being removed, so that it is meant to have no role.
+pub(crate) fn is_leaving(view: &KubernetesView, member: &Pair) -> bool {
+    view.cluster.removal_under_way().is_some_and(|removal| removal.pair().as_ref() == Some(member))
+}
+
+/// The identity whose removal was withdrawn, until it has its role again.
+pub(crate) fn withdrawn(view: &KubernetesView) -> Option<NodeId> {
+    view.cluster.removal().filter(|it| it.phase == RemovalPhase::Withdrawn)?.node_id
+}
+
+/// Whether this Pod belongs to the member that is being removed.
+pub(crate) fn is_pod_leaving(view: &KubernetesView, pod: &Pod) -> bool {
+    view.cluster.removal_under_way().is_some()
+        && pods::member_of(pod).is_some_and(|member| is_leaving(view, &member))
+}
+
+/// Names the removed members that the spec still describes.
+pub(crate) fn note(condition: &mut Condition, view: &KubernetesView) {
+    let described = removed(view).iter().filter(|member| member.excluded).filter_map(RemovedMember::pair);
+    let described: BTreeSet<Pair> = described.collect();
+    if condition.is_true() && !described.is_empty() {
+        let who = list(&described, "was", "were");
+        condition.message = format!(
+            "{}; {who} removed and will not be started (see 'Remove a member' in the manual)",
+            condition.message
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use serde_json::json;
+
+    use super::*;
+    use crate::act::Kind;
+    use crate::testing::sim::pools::{NAME, NAMESPACE, World, id};
+
+    #[test]
+    fn an_old_claim_that_another_member_uses_is_not_offered_for_deletion() {
+        let (removed, claim) = ("site-a-storage-3", "data-site-a-storage-3-0");
+        let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3"]);
+        world.settle();
+        world.edit(Kind::GarageCluster, NAME, |cluster| {
+            cluster["status"]["memberRemoval"] = json!({"acceptsRequests": true,
+                "removed": [{"member": removed, "nodeId": id(0x44), "stoppedAt": "2100-01-01T00:00:00Z", "excluded": false}]});
+        });
+        let metadata = json!({"name": claim, "namespace": NAMESPACE, "labels": {label::NODE: removed}});
+        world.put(
+            Kind::PersistentVolumeClaim,
+            json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata}),
+        );
+        let said = |world: &World| in_the_way(&world.kubernetes(), removed).unwrap().message;
+        assert!(said(&world).contains("kubectl delete pvc"), "{}", said(&world));
+        world.edit(Kind::GarageNode, "site-a-storage-1", |node| {
+            node["spec"]["storage"]["data"] = json!({"existingClaim": claim});
+        });
+        let said = said(&world);
+        assert!(!said.contains("kubectl delete") && said.contains("site-a-storage-1 uses"), "{said}");
+    }
+}

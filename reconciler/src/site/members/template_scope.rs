@@ -1,0 +1,105 @@
+//! The members that share one Pod template: a pool, or a single member on claims. The guards on the image work on these.
+
+use std::fmt;
+
+use holdfast_crds::ids::{Pair, PoolName};
+use holdfast_crds::names::{self, label};
+use k8s_openapi::api::core::v1::{Pod, PodSpec};
+use kube::ResourceExt as _;
+
+use crate::garage::Version;
+use crate::observe::KubernetesView;
+use crate::site::desired::model::{AskedImage, Site};
+use crate::site::pods;
+
+/// The members that share one Pod template.
+pub(crate) enum Scope {
+    Pool(PoolName),
+    Member(Pair),
+}
+
+impl Scope {
+    pub(crate) fn of(member: &Pair) -> Self {
+        match member.garage_node() {
+            Some(_) => Self::Member(member.clone()),
+            None => Self::Pool(member.pool.clone()),
+        }
+    }
+
+    pub(crate) fn has(&self, member: &Pair) -> bool {
+        match self {
+            Self::Pool(pool) => member.pool == *pool,
+            Self::Member(pair) => member == pair,
+        }
+    }
+
+    pub(crate) fn owns(&self, pod: &Pod) -> bool {
+        match self {
+            Self::Pool(pool) => {
+                pod.labels().get(label::NODE_LOCAL_POOL).is_some_and(|name| name == pool.as_str())
+            }
+            Self::Member(pair) => pods::garage_node(pod) == pair.garage_node(),
+        }
+    }
+
+    /// The template as it is stored.
+    pub(crate) fn template<'a>(&self, view: &'a KubernetesView) -> Option<&'a PodSpec> {
+        match self {
+            Self::Pool(pool) => {
+                let name = names::daemon_set_name(view.cluster.metadata.name.as_ref()?, pool);
+                view.daemon_sets.get(&name)?.spec.as_ref()?.template.spec.as_ref()
+            }
+            Self::Member(pair) => {
+                view.stateful_sets.get(pair.garage_node()?)?.spec.as_ref()?.template.spec.as_ref()
+            }
+        }
+    }
+
+    /// The template whose image counts as the running one. A new member on claims starts with that of its peers.
+    pub(crate) fn template_to_follow<'a>(&self, view: &'a KubernetesView) -> Option<&'a PodSpec> {
+        let of_peer =
+            || view.stateful_sets.values().find_map(|set| set.spec.as_ref()?.template.spec.as_ref());
+        self.template(view).or_else(|| of_peer().filter(|_| matches!(self, Self::Member(_))))
+    }
+}
+
+impl fmt::Display for Scope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Pool(pool) => write!(f, "Pool {pool}"),
+            Self::Member(pair) => write!(f, "Member {pair}"),
+        }
+    }
+}
+
+/// The image of one scope, while it is being chosen.
+pub(crate) struct Choice<'a> {
+    pub(crate) scope: Scope,
+    pub(crate) asked: &'a AskedImage,
+    pub(crate) image: &'a mut String,
+    pub(crate) withheld_image: &'a mut Option<String>,
+    pub(crate) newest: &'a mut Option<Version>,
+    /// Its workload stays as it is, whatever the spec says.
+    pub(crate) stays: bool,
+}
+
+/// Every scope of a site.
+pub(crate) fn choices(site: &mut Site) -> impl Iterator<Item = Choice<'_>> {
+    let asked = &site.image;
+    let pools = site.pools.iter_mut().map(move |pool| Choice {
+        scope: Scope::Pool(pool.name.clone()),
+        asked,
+        image: &mut pool.image,
+        withheld_image: &mut pool.withheld_image,
+        newest: &mut pool.newest,
+        stays: pool.stays,
+    });
+    pools.chain(site.claims.iter_mut().map(|member| Choice {
+        scope: Scope::Member(member.pair.clone()),
+        asked: &member.asked_image,
+        image: &mut member.image,
+        withheld_image: &mut member.withheld_image,
+        newest: &mut member.newest,
+        stays: member.volumes.is_none(),
+    }))
+}

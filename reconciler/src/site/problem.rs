@@ -1,0 +1,30 @@
+//! A problem that a planner reports in the condition `NodeLocalPoolsReady` (N17).
+
+use holdfast_crds::conditions::{self, PoolsReason};
+use holdfast_crds::ids::KubernetesNodeName;
+
+/// Something that keeps the pools from being ready.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Problem {
+    /// Its reason.
+    pub reason: PoolsReason,
+    /// What the administrator reads: the fact and the next step. No code may inspect it.
+    pub message: String,
+    /// The Node whose members this problem blocks, if it concerns the selection or the records of one Node.
+    pub node: Option<KubernetesNodeName>,
+}
+
+impl Problem {
+    /// A problem.
+    pub const fn new(reason: PoolsReason, message: String) -> Self {
+        Self { reason, message, node: None }
+    }
+
+    /// A problem that blocks the members on one Node.
+    pub(crate) fn on_node(node: &KubernetesNodeName, reason: PoolsReason, message: String) -> Self {
+        Self { reason, message, node: Some(node.clone()) }
+    }
+}
+
+/// `NodeLocalPoolsReady`.
+pub type Condition = conditions::Condition<PoolsReason>;

@@ -1,0 +1,278 @@
+//! The condition `NodeLocalPoolsReady` (N17).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::ids::Pair;
+use holdfast_crds::names::{ONE_SHOT, PREFIX, annotation};
+use jiff::SignedDuration;
+
+use crate::observe::{GarageView, evaluate};
+use crate::site::desired::spec::ClusterView;
+use crate::site::members::member::{Member, Roster, list};
+use crate::site::members::record::Record;
+use crate::site::problem::{Condition, Problem};
+use crate::site::runtime::connect::Apart;
+use crate::site::{Input, pods};
+
+/// Most problems that one message names.
+const NAMED: usize = 4;
+
+/// Which reason is shown first.
+const ORDER: &[PoolsReason] = &[
+    PoolsReason::Suspended,
+    PoolsReason::MemberFails,
+    PoolsReason::ConfigurationInvalid,
+    PoolsReason::IdentityCollision,
+    PoolsReason::RecordDamaged,
+    PoolsReason::UnsafeChange,
+    PoolsReason::MemberLimitExceeded,
+    PoolsReason::SelectorConflict,
+    PoolsReason::HostPathConflict,
+    PoolsReason::NotManaged,
+    PoolsReason::RemovalNotManaged,
+    PoolsReason::NoNodesSelected,
+    PoolsReason::NodeNotReady,
+    PoolsReason::Stopping,
+    PoolsReason::OutOfService,
+    PoolsReason::WaitingForReplacement,
+    PoolsReason::MarkerMissing,
+    PoolsReason::VolumeUnavailable,
+    PoolsReason::PodRefused,
+    PoolsReason::WaitingForPreviousNodeLocalPoolPod,
+    PoolsReason::WaitingForMembers,
+    PoolsReason::WaitingForLayoutSync,
+    PoolsReason::NotObserved,
+];
+
+/// The condition from everything that was found: the first reason in the order above, and the
+/// messages of all.
+pub fn from_problems(mut problems: Vec<Problem>, members: usize) -> Condition {
+    let rank = |problem: &Problem| ORDER.iter().position(|r| *r == problem.reason).unwrap_or(ORDER.len());
+    problems.sort_by_key(rank);
+    problems.dedup();
+    let Some(first) = problems.first() else {
+        let message = match members {
+            1 => "the one selected member is active, connected and in the layout".to_owned(),
+            _ => format!("all {members} selected members are active, connected and in the layout"),
+        };
+        return Condition::yes(PoolsReason::Converged, message);
+    };
+    let reason = first.reason;
+    let mut message =
+        problems.iter().take(NAMED).map(|problem| problem.message.as_str()).collect::<Vec<_>>().join("; ");
+    if problems.len() > NAMED {
+        let _ = write!(message, "; and {} more", problems.len() - NAMED);
+    }
+    match reason {
+        PoolsReason::NotObserved => Condition::unknown(reason, message),
+        _ => Condition::no(reason, message),
+    }
+}
+
+/// Adds how many members run an older template: with `OnDelete` a Pod takes the new one when it is
+/// deleted, which is left to a person.
+pub(crate) fn note_outdated(condition: &mut Condition, members: &Roster<'_>) {
+    let outdated = members
+        .all
+        .values()
+        .filter(|member| member.pod.is_some_and(|pod| !pods::is_gated(pod) && !member.is_current))
+        .count();
+    if condition.reason == PoolsReason::Converged && outdated > 0 {
+        let runs = if outdated == 1 { "runs" } else { "run" };
+        let _ = write!(
+            condition.message,
+            "; {outdated} of them {runs} an older configuration: see StorageRolloutReady for when they get \
+             the new one"
+        );
+    }
+}
+
+/// Names members whose data disk is clearly smaller than they promise: Garage shares data out by the promise.
+pub(crate) fn note_small(condition: &mut Condition, members: &Roster<'_>, garage: &GarageView) {
+    let Ok(core) = &garage.core else { return };
+    let is_small = |member: &&Member<'_>| {
+        let state = member.identity().and_then(|id| core.nodes.get(&id));
+        let disk = state.and_then(|state| state.data_partition);
+        disk.is_some_and(|disk| evaluate::is_clearly_smaller(disk.total, member.capacity))
+    };
+    let small = members.all.values().filter(is_small).take(NAMED);
+    let small: BTreeSet<Pair> = small.map(|member| member.pair.clone()).collect();
+    if condition.reason == PoolsReason::Converged && !small.is_empty() {
+        let (whose, how) = if small.iter().all(|pair| pair.fixed_node().is_some()) {
+            ("the pool's", "")
+        } else {
+            ("its", ", in the default group with spec.storage.capacityReservePercent")
+        };
+        let _ = write!(
+            condition.message,
+            "; {} a data disk that is clearly smaller than {whose} capacity: lower the capacity to the \
+             size that df shows{how}",
+            list(&small, "has", "have")
+        );
+    }
+}
+
+/// Names members that do not see each other, although the node that was asked first sees both.
+pub(crate) fn note_apart(condition: &mut Condition, apart: &[Apart<'_>]) {
+    if condition.reason == PoolsReason::Converged
+        && let Some((viewer, unseen)) = apart.first()
+    {
+        let unseen: BTreeSet<Pair> = unseen.iter().map(|member| member.pair.clone()).collect();
+        let _ = write!(
+            condition.message,
+            "; {} does not see {} up yet, and the operator is telling it where to find {}",
+            viewer.pair,
+            list(&unseen, "", "").trim_end(),
+            if unseen.len() == 1 { "it" } else { "them" },
+        );
+    }
+}
+
+/// Answers requests that another operator would act on.
+pub fn note_ignored(condition: &mut Condition, annotations: &BTreeMap<String, String>) {
+    let asked = ONE_SHOT.into_iter().filter(|name| annotations.contains_key(&format!("{PREFIX}{name}")));
+    let asked: Vec<&str> = asked.take(NAMED).collect();
+    if condition.reason == PoolsReason::Converged && !asked.is_empty() {
+        let _ = write!(
+            condition.message,
+            "; this operator ignores the annotation {}: run the equivalent Garage command, and remove the \
+             annotation",
+            asked.join(", ")
+        );
+    }
+}
+
+/// Whether a person must act before anything goes on.
+pub const fn is_failure(reason: PoolsReason) -> bool {
+    matches!(
+        reason,
+        PoolsReason::ConfigurationInvalid
+            | PoolsReason::IdentityCollision
+            | PoolsReason::RecordDamaged
+            | PoolsReason::MemberLimitExceeded
+            | PoolsReason::SelectorConflict
+            | PoolsReason::HostPathConflict
+    )
+}
+
+/// The other ways in which a member or the layout is in somebody's hands. While there is one, no Node is
+/// activated and no layout is written (N4).
+pub(crate) fn external_operations(cluster: &ClusterView, records: &BTreeMap<Pair, Record>) -> Vec<Problem> {
+    let mut hands: Vec<Problem> = cluster
+        .other_operations()
+        .into_iter()
+        .map(|what| {
+            Problem::new(
+                PoolsReason::WaitingForLayoutSync,
+                format!(
+                    "{what} belongs to another operator: members and the layout are not changed until it \
+                     is gone"
+                ),
+            )
+        })
+        .collect();
+    for (pair, record) in records {
+        if let Some(what) = record.external_operation() {
+            hands.push(Problem::new(
+                PoolsReason::RemovalNotManaged,
+                format!(
+                    "GarageNode {} ({pair}) has the annotation {what}, which another operator must handle",
+                    record.name
+                ),
+            ));
+        }
+    }
+    hands
+}
+
+/// Names every member that is not there yet. Answers when time alone will change what is said.
+pub(crate) fn waiting(
+    members: &Roster<'_>,
+    input: &Input<'_>,
+    problems: &mut Vec<Problem>,
+) -> Option<SignedDuration> {
+    let mut wake = None;
+    let mut silent = false;
+    // MemberRemoved reports on the member that is being removed.
+    let stays = |member: &&Member<'_>| {
+        !crate::site::members::removed::is_leaving(&input.observation.kubernetes, &member.pair)
+    };
+    for member in members.all.values().filter(stays) {
+        if member.record.is_some_and(Record::is_suspended) {
+            problems.push(Problem::new(
+                PoolsReason::Suspended,
+                format!(
+                    "{} is suspended: the operator changes nothing and launches no repair there",
+                    member.pair
+                ),
+            ));
+            continue;
+        }
+        if let Some(problem) = different_identity(member, input) {
+            problems.push(problem);
+        } else if let Some(problem) = member.hindrance() {
+            wake = wake.into_iter().chain(member.wake_after).min();
+            problems.push(problem);
+        } else {
+            match &input.observation.garage.core {
+                Err(_) => {
+                    silent = true;
+                    problems.extend(member.machine_down());
+                }
+                Ok(core) => {
+                    let Some(id) = member.identity() else { continue };
+                    let what = if !core.nodes.get(&id).is_some_and(|node| node.is_up) {
+                        "is not connected to its peers"
+                    } else if !core.layout.roles.contains_key(&id) {
+                        "is not in the layout"
+                    } else {
+                        // Garage counts a machine without power as up for over a minute.
+                        let is_heard =
+                            evaluate::is_heard(&input.observation.garage, core, id, evaluate::SILENT_AFTER);
+                        problems.extend(member.machine_down().filter(|_| !is_heard));
+                        continue;
+                    };
+                    problems.push(member.machine_down().unwrap_or_else(|| {
+                        Problem::new(
+                            PoolsReason::WaitingForMembers,
+                            format!("{} ({}) {what}", member.pair, id.short()),
+                        )
+                    }));
+                }
+            }
+        }
+    }
+    if silent && let Err(error) = &input.observation.garage.core {
+        problems.push(Problem::new(
+            PoolsReason::NotObserved,
+            format!("Garage Admin API did not answer ({})", error.what),
+        ));
+    }
+    wake
+}
+
+/// A process under another identity than recorded (N10): nothing is inferred from it.
+fn different_identity(member: &Member<'_>, input: &Input<'_>) -> Option<Problem> {
+    let (recorded, actual) = member.other_identity()?;
+    if crate::site::members::identity::replacement(input).is_some_and(|(pair, ..)| pair == member.pair) {
+        return Some(Problem::new(
+            PoolsReason::WaitingForReplacement,
+            format!("the identity of {} is being replaced", member.pair),
+        ));
+    }
+    Some(Problem::new(
+        PoolsReason::WaitingForReplacement,
+        format!(
+            "{} reports an identity ({}) that differs from its recorded one ({}), so it is kept out of the \
+             layout. If you wiped or replaced its disk on purpose, set the annotation {}={}/{recorded}. \
+             Otherwise, put the correct disk back",
+            member.pair,
+            actual.short(),
+            recorded.short(),
+            annotation::cluster::REPLACE_IDENTITY,
+            member.pair,
+        ),
+    ))
+}

@@ -1,0 +1,7 @@
+//! The conditions and status fields of the GarageCluster and its GarageNodes.
+
+pub mod condition;
+pub(crate) mod node_status;
+pub(crate) mod snapshot_status;
+pub mod status;
+pub(crate) mod unsupported;

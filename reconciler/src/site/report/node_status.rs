@@ -1,0 +1,196 @@
+//! The status of each member's GarageNode, written only when something changed.
+
+use std::collections::BTreeMap;
+
+use holdfast_crds::conditions::{Condition, ConditionType, NodeReadyReason};
+use holdfast_crds::ids::Pair;
+use holdfast_crds::names::annotation;
+use holdfast_crds::node::Refill;
+use jiff::Timestamp;
+use serde_json::{Map, Value, json};
+
+use super::snapshot_status;
+use super::status::{seconds, whole};
+use crate::act::{Action, Kind, Target};
+use crate::garage::Version;
+use crate::observe::Partition;
+use crate::site::Input;
+use crate::site::desired::model::Site;
+use crate::site::members::member::{Member, Roster};
+use crate::site::members::record::Record;
+use crate::site::updates::image;
+use crate::status_merge::{merge_conditions, replacing};
+
+/// Plans at most one write for each GarageNode.
+pub(crate) fn plan(
+    site: &Site,
+    members: &Roster<'_>,
+    input: &Input<'_>,
+    refills: &BTreeMap<Pair, Option<Refill>>,
+    now: Timestamp,
+    actions: &mut Vec<Action>,
+) {
+    if members.stopped {
+        return;
+    }
+    for member in members.all.values() {
+        let Some(record) = member.record.filter(|record| !record.is_deleted() && !record.is_suspended())
+        else {
+            continue;
+        };
+        let mut wanted = fill(member, record, input, now);
+        if let Some(refill) = refills.get(&member.pair) {
+            wanted.insert("refill".into(), replacing(&record.value["status"]["refill"], &json!(refill)));
+        }
+        let changed = difference(&record.value["status"], wanted);
+        if !changed.is_empty() {
+            actions.push(Action::MergeStatus {
+                target: Target::namespaced(Kind::GarageNode, &site.id.namespace, &record.name),
+                resource_version: record.resource_version().to_owned(),
+                status: Value::Object(changed),
+            });
+        }
+    }
+}
+
+fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp) -> Map<String, Value> {
+    let core = input.observation.garage.core.as_ref().ok();
+    let mut status = Map::new();
+    // A contradicting identity changes nothing here; a refill writes it itself, last.
+    let refilling =
+        crate::site::members::identity::replacement(input).is_some_and(|(pair, ..)| pair == member.pair);
+    let id = if refilling { None } else { member.identity() };
+    if let Some(id) = id
+        && record.node_id() != Some(id)
+        && record.pin().is_none_or(|pin| pin == id)
+    {
+        status.insert("nodeId".into(), id.to_string().into());
+    }
+    // A GarageNode that was deleted and made again: what its Node still records, or no replacement could name the
+    // identity that is to go.
+    let is_pinned = member.pair.garage_node().is_some() || record.pin() == member.recorded;
+    // N123: an empty disk can report its identity before the other members show whose role it lacks.
+    let is_superseded = record.node_id().is_some() && !record.in_layout() && record.pin().is_none();
+    if !refilling && id.is_none() && (record.node_id().is_none() && is_pinned || is_superseded) {
+        status.extend(member.recorded.map(|id| ("nodeId".to_owned(), id.to_string().into())));
+        if member.recorded.is_some_and(|inferred| Some(inferred) != record.node_id()) {
+            status.insert("observedPodUid".into(), Value::Null);
+        }
+    }
+    let is_misplaced = |inferred| crate::site::members::identity::is_elsewhere(inferred, None, input);
+    if id.or(member.recorded).is_none()
+        && !record.was_observed()
+        && record.node_id().is_some_and(is_misplaced)
+    {
+        status.insert("nodeId".into(), Value::Null);
+    }
+    if let Some(pod) = id.and(member.pod) {
+        status.insert("observedPodUid".into(), pod.metadata.uid.clone().unwrap_or_default().into());
+    }
+    status.extend(member.own_status.clone());
+    if let Some(generation) = record.value["metadata"]["generation"].as_i64() {
+        status.insert("observedGeneration".into(), generation.into());
+    }
+    // Also of one that ended before it could tell its peers.
+    let newest = member.pod.and_then(image::started).max(record.newest_version());
+    let told = |newest: Version| ("newestVersion".to_owned(), newest.to_string().into());
+    status.extend(newest.clone().map(told));
+    let Some(core) = core else { return status };
+    let (stored, snapshots) =
+        (&record.value["status"]["snapshots"], json!(snapshot_status::observe(member, input.observation)));
+    if *stored != snapshots {
+        status.insert("snapshots".into(), replacing(stored, &snapshots));
+    }
+    let shown = id.or_else(|| record.node_id());
+    let node = shown.and_then(|id| core.nodes.get(&id));
+    let role = shown.and_then(|id| core.layout.roles.get(&id));
+    let connected = id.is_some() && node.is_some_and(|node| node.is_up);
+    status.insert("inLayout".into(), role.is_some().into());
+    status.insert("connected".into(), connected.into());
+    status.insert("layoutVersion".into(), core.layout.version.0.into());
+    if let Some(role) = role {
+        status.insert("zone".into(), role.zone.clone().into());
+        status.insert("tags".into(), json!(role.tags));
+    }
+    if let Some(process) = member.process.as_ref().filter(|_| id.is_some()) {
+        status.insert("address".into(), process.rpc.to_string().into());
+    }
+    if let Some(node) = node {
+        if let Some(hostname) = &node.hostname {
+            status.insert("hostname".into(), hostname.clone().into());
+        }
+        if let Some(version) = &node.version {
+            status.insert("version".into(), version.clone().into());
+            status.extend(Version::parse(version).max(newest).map(told));
+        }
+        for (key, partition) in
+            [("dataPartition", node.data_partition), ("metadataPartition", node.metadata_partition)]
+        {
+            if let Some(partition) = partition {
+                status.insert(key.into(), room(partition, &record.value["status"][key]));
+            }
+        }
+        // Written once, when the connection goes: a time that moves with every pass would be a write each.
+        let just_gone =
+            record.value["status"]["connected"] == true || record.value["status"]["lastSeen"].is_null();
+        if !connected
+            && just_gone
+            && let Some(ago) = node.last_seen_secs_ago
+        {
+            status.insert("lastSeen".into(), whole(now - seconds(ago)).into());
+        }
+    }
+    let ready = readiness(member, connected, role.is_some()).written();
+    status.insert("phase".into(), if ready.is_true() { "Ready" } else { "Pending" }.into());
+    let conditions = merge_conditions(
+        &record.value["status"]["conditions"],
+        &[(ConditionType::Ready.as_str(), &ready)],
+        &[],
+        record.value["metadata"]["generation"].as_i64(),
+        now,
+    );
+    status.insert("conditions".into(), conditions);
+    status
+}
+
+fn readiness(member: &Member<'_>, connected: bool, in_layout: bool) -> Condition<NodeReadyReason> {
+    if let Some((recorded, actual)) = member.other_identity() {
+        return Condition::no(
+            NodeReadyReason::ReconcileFailed,
+            format!(
+                "the process reports an identity ({}) that differs from this member's recorded one ({}). \
+                 If you wiped or replaced its disk on purpose, set the annotation {}={}/{recorded} on the \
+                 GarageCluster",
+                actual.short(),
+                recorded.short(),
+                annotation::cluster::REPLACE_IDENTITY,
+                member.pair,
+            ),
+        );
+    }
+    if !connected {
+        let message = "Garage does not see this node up".to_owned();
+        return Condition::no(NodeReadyReason::NodeDisconnected, message);
+    }
+    if !in_layout {
+        return Condition::no(NodeReadyReason::NotInLayout, "this node has no role in the layout".to_owned());
+    }
+    Condition::yes(NodeReadyReason::NodeReady, "connected and in the layout".to_owned())
+}
+
+/// A file system's room. The bytes available move all the time; they are rewritten when the percentage
+/// or the size changes.
+fn room(partition: Partition, before: &Value) -> Value {
+    let used = partition.total.saturating_sub(partition.available);
+    let percent = used.saturating_mul(100).checked_div(partition.total).unwrap_or(0);
+    let total = partition.total.to_string();
+    if before["usedPercent"].as_u64() == Some(percent) && before["total"].as_str() == Some(&total) {
+        return before.clone();
+    }
+    json!({ "available": partition.available.to_string(), "total": total, "usedPercent": percent })
+}
+
+/// The entries of `wanted` that differ from what is there.
+fn difference(have: &Value, wanted: Map<String, Value>) -> Map<String, Value> {
+    wanted.into_iter().filter(|(key, value)| have[key] != *value).collect()
+}

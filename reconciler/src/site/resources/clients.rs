@@ -1,0 +1,222 @@
+//! Decides which members the site's client Service routes to (N20).
+//!
+//! The Pods of serving members have a label that the Service selects. Kubernetes does the rest, even while the operator
+//! is down: a Pod that terminates or dies leaves the Service, and a recreated Pod starts without the label.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::names::label;
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+
+use crate::act::{Action, PatchBuilder};
+use crate::observe::{Core, GarageView, KubernetesView, evaluate};
+use crate::site::members::identity;
+use crate::site::members::member::{Member, Roster};
+use crate::site::pods::{self, is_ready};
+use crate::site::problem::Problem;
+use crate::site::render::services::{SERVES, Selection};
+use crate::site::{Incarnation, Input, Memory, SitePlan};
+
+/// How long a member has to fail before it counts: a process that ends answers with errors for a moment.
+const FAILS: SignedDuration = SignedDuration::from_secs(5);
+/// How long a member is connected before clients are sent to it. It reads keys, buckets and their permissions from its own
+/// tables, and its peers fill these every 10 s.
+const FILLED: SignedDuration = SignedDuration::from_secs(15);
+/// A live node is heard at least every 16 s. One that is not is looked at again soon, so that clients leave it when Garage
+/// calls it down and not a minute later.
+const HEARD_WITHIN: u64 = 20;
+const SOON: SignedDuration = SignedDuration::from_secs(5);
+
+/// What each run of a process was seen to do in every pass since when.
+pub type Seen = BTreeMap<Incarnation, Streak>;
+
+/// What a run does, and since when it does so.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Streak {
+    /// It serves; else it fails its clients.
+    pub serves: bool,
+    /// Since when.
+    pub since: Timestamp,
+}
+
+/// How the client Service selects among the Pods as they are.
+pub fn selection(kubernetes: &KubernetesView) -> Selection {
+    let sent_to: Vec<&Pod> = kubernetes.pods.iter().map(|pod| &**pod).filter(|pod| is_sent_to(pod)).collect();
+    Selection { by_label: !sent_to.is_empty(), not_ready: !sent_to.into_iter().any(is_ready) }
+}
+
+/// Whether clients are sent to the Pod.
+pub fn is_sent_to(pod: &Pod) -> bool {
+    pod.metadata.deletion_timestamp.is_none() && pod.labels().contains_key(label::API_SERVING)
+}
+
+/// Whether clients are sent to a member and can be sent to another one.
+pub fn can_leave(kubernetes: &KubernetesView, pair: &Pair) -> bool {
+    let (own, others): (Vec<&Pod>, Vec<&Pod>) = kubernetes
+        .pods
+        .iter()
+        .map(|pod| &**pod)
+        .filter(|pod| is_sent_to(pod))
+        .partition(|pod| pods::member_of(pod).as_ref() == Some(pair));
+    !own.is_empty() && !others.is_empty()
+}
+
+/// Whether a node with a role is not known to serve, so that each is asked for its own view.
+pub fn is_unsure(kubernetes: &KubernetesView, memory: &Memory, now: Timestamp) -> bool {
+    let nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    let with_role: BTreeSet<NodeId> = nodes
+        .filter(|node| node.status.as_ref().is_some_and(|status| status.in_layout))
+        .filter_map(|node| node.node_id())
+        .collect();
+    kubernetes.pods.iter().filter_map(|pod| identity::incarnation(pod)).any(|run| {
+        memory.identities.get(&run).is_some_and(|id| with_role.contains(id))
+            && memory
+                .seen
+                .get(&run)
+                .is_none_or(|seen| !seen.serves || now.duration_since(seen.since) < FILLED)
+    })
+}
+
+/// What a pass knows of a Pod.
+enum Judged {
+    /// It serves.
+    Serves(Incarnation),
+    /// It answers its clients with errors, for this reason.
+    Fails(Incarnation, String),
+    /// It does not serve, as another part of the condition says.
+    Away,
+    /// Not known: nothing is changed.
+    Unknown,
+}
+
+/// Puts the label on the Pods that serve and takes it off those that do not.
+pub(crate) fn plan(
+    members: &Roster<'_>,
+    input: &Input<'_>,
+    now: Timestamp,
+    step: &mut SitePlan,
+    problems: &mut Vec<Problem>,
+) {
+    if members.stopped {
+        return;
+    }
+    let own: BTreeMap<_, &Member<'_>> =
+        members.all.values().filter_map(|member| Some((&member.pod?.metadata.uid, member))).collect();
+    let (mut stays, mut leave) = (false, Vec::new());
+    for pod in input.observation.kubernetes.pods.iter().map(|pod| &**pod).filter(|pod| is_of_storage(pod)) {
+        let judged = match own.get(&pod.metadata.uid) {
+            _ if crate::site::members::removed::is_pod_leaving(&input.observation.kubernetes, pod) => {
+                Judged::Away
+            }
+            Some(member) if member.is_left_alone() => Judged::Unknown,
+            Some(member) if member.held || is_renewed(input, pod) => Judged::Away,
+            _ => judge(pod, input),
+        };
+        let mut lasts = |run: Incarnation, serves: bool| {
+            let before = input.memory.seen.get(&run).filter(|seen| seen.serves == serves);
+            let since = before.map_or(now, |seen| seen.since);
+            step.seen.insert(run, Streak { serves, since });
+            now.duration_since(since)
+        };
+        match judged {
+            Judged::Unknown => stays |= is_sent_to(pod),
+            Judged::Away => leave.extend(is_sent_to(pod).then_some(pod)),
+            Judged::Serves(run) => {
+                let unheard = is_unheard(input, &run);
+                let rest = FILLED - lasts(run, true);
+                if rest.is_positive() {
+                    step.wake_within(rest);
+                } else if !is_sent_to(pod) {
+                    step.actions.push(send(pod, true));
+                }
+                if unheard {
+                    step.wake_within(SOON);
+                }
+                stays |= is_sent_to(pod) || !rest.is_positive();
+            }
+            Judged::Fails(run, why) => {
+                if lasts(run, false) >= FAILS {
+                    problems.push(Problem::new(PoolsReason::MemberFails, why));
+                    leave.extend(is_sent_to(pod).then_some(pod));
+                } else {
+                    step.wake_within(SOON);
+                    stays |= is_sent_to(pod);
+                }
+            }
+        }
+    }
+    // The last endpoint stays: a Service that sends to nobody helps nobody.
+    if stays {
+        step.actions.extend(leave.into_iter().map(|pod| send(pod, false)));
+    }
+}
+
+/// It is the next that a roll renews.
+fn is_renewed(input: &Input<'_>, pod: &Pod) -> bool {
+    let renewed = input.observation.kubernetes.cluster.renewed_member();
+    renewed.is_some_and(|renewed| pod.metadata.uid.as_deref() == Some(renewed.pod_uid.as_str()))
+}
+
+fn is_of_storage(pod: &Pod) -> bool {
+    pod.labels().get(label::TIER).is_some_and(|tier| tier == label::TIER_STORAGE)
+}
+
+/// Up, with a role, with a quorum in its own view, and with a database that it can read.
+fn judge(pod: &Pod, input: &Input<'_>) -> Judged {
+    // Its container ended or is being made anew.
+    let Some(run) = identity::incarnation(pod) else { return Judged::Away };
+    let garage = &input.observation.garage;
+    let (Some(id), Ok(core)) = (input.memory.identities.get(&run), &garage.core) else {
+        return Judged::Unknown;
+    };
+    if !core.layout.roles.contains_key(id) || !evaluate::is_seen_up(garage, core, *id) {
+        return Judged::Away;
+    }
+    if let Some(why) = wrong_with_database(garage, core, *id) {
+        return Judged::Fails(run, format!("{} {why}", name(pod)));
+    }
+    match garage.peer_views.as_ref().and_then(|views| views.get(id)) {
+        Some(Ok(own)) if own.health.partitions_quorum < own.health.partitions => Judged::Away,
+        Some(Ok(_)) => Judged::Serves(run),
+        // Nobody is asked once all are known to serve.
+        _ if input.memory.seen.get(&run).is_some_and(|seen| seen.serves) => Judged::Serves(run),
+        _ => Judged::Unknown,
+    }
+}
+
+/// Why a node that is up does not read or write its own metadata. Garage calls it healthy all the same, and it answers S3 with
+/// errors or misses what is written. It shows in two ways, one or the other: its block errors, which are listed from that
+/// database, cannot be listed while its workers can; or workers that touch nothing else fail again and again.
+pub fn wrong_with_database(garage: &GarageView, core: &Core, id: NodeId) -> Option<&'static str> {
+    let full = evaluate::database_fault(garage, core, id)? == evaluate::DatabaseFault::Full;
+    Some(if full {
+        "is running but misses writes, including access keys, because its metadata disk is full; free some \
+         space on it"
+    } else {
+        "is running but fails client requests, because its metadata database is damaged. Clients are sent \
+         to the other members. Take it out of service; see 'The disk is dead already' in the disk \
+         replacement runbook"
+    })
+}
+
+/// The member as a person calls it.
+fn name(pod: &Pod) -> String {
+    pods::member_of(pod).map_or_else(|| format!("Pod {}", pod.name_any()), |member| member.to_string())
+}
+
+fn is_unheard(input: &Input<'_>, run: &Incarnation) -> bool {
+    let core = input.observation.garage.core.as_ref().ok();
+    let state = core.zip(input.memory.identities.get(run)).and_then(|(core, id)| core.nodes.get(id));
+    state.and_then(|state| state.last_seen_secs_ago).is_some_and(|ago| ago > HEARD_WITHIN)
+}
+
+/// Sends clients to the Pod, or no more.
+fn send(pod: &Pod, to_it: bool) -> Action {
+    let patch = PatchBuilder::new().test(["metadata", "uid"], pod.metadata.uid.clone().unwrap_or_default());
+    let key = ["metadata", "labels", label::API_SERVING];
+    pods::pod_patch(pod, if to_it { patch.add(key, SERVES) } else { patch.remove(key) })
+}

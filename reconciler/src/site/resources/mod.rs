@@ -1,0 +1,8 @@
+//! The Kubernetes objects that all members share: Secrets, Services, disruption budgets and the ServiceMonitor.
+
+pub mod clients;
+pub mod eviction;
+pub(crate) mod monitoring;
+pub(crate) mod objects;
+pub(crate) mod owners;
+pub mod secrets;

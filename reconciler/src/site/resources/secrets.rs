@@ -1,0 +1,422 @@
+//! The site's Secrets: the RPC secret and the copies of the tokens (N13, N14).
+//!
+//! Source Secrets are copied into immutable ones; Pods use only the copies. The RPC secret is generated
+//! once, where no reference is set, and never a second time once its fingerprint is on the GarageCluster:
+//! a lost one must be put back, since a new one would split the site.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use holdfast_crds::names::{self, ClusterId, StaticCredential, annotation, label};
+use k8s_openapi::api::core::v1::{Pod, Secret};
+use serde_json::{Map, Value, json};
+
+use crate::act::{Action, Kind, Object, PatchBuilder, Target};
+use crate::observe::KubernetesView;
+use crate::site::desired::model::{Pool, SecretKey, Site};
+use crate::site::pods;
+use crate::site::render::config::{self, MemberConfig};
+use crate::site::render::pod::{Mounted, SecretFile};
+use crate::site::render::{garage_toml, labels};
+
+/// The secrets of a site are in order.
+#[derive(Clone)]
+pub struct Ready {
+    /// What the Pods mount.
+    pub mounted: Mounted,
+    /// The 32 bytes of the RPC secret, where garage.toml holds a Consul token (its hash is keyed).
+    pub token_key: Option<[u8; 32]>,
+    /// The Consul token, which stands in garage.toml.
+    pub consul_token: Option<String>,
+}
+
+/// Where the secrets stand.
+pub enum Plan {
+    /// All there; further actions may bring records up to date.
+    Ready(Ready, Vec<Action>),
+    /// Actions first; the rest follows in a later pass.
+    Making(Vec<Action>),
+    /// A person must act: message of the condition.
+    Refused(String),
+}
+
+/// A pool's configuration, rendered.
+pub fn pool_config(site: &Site, pool: &Pool, ready: &Ready) -> MemberConfig {
+    let text = garage_toml::render(&site.toml, site.factor, Some(pool), ready.consul_token.as_deref());
+    config::pool(&site.id, pool, &text, ready.token_key.as_ref())
+}
+
+/// The configuration of the members on claims that have none of their own.
+pub fn shared_config(site: &Site, ready: &Ready) -> Object {
+    let text = garage_toml::render(&site.toml, site.factor, None, ready.consul_token.as_deref());
+    config::shared(&site.id, &text, ready.token_key.as_ref())
+}
+
+/// Names of the Secrets that a pass must read for this site. Called again with what was read so far, it
+/// names those that can only be known then.
+pub fn to_read(site: &Site, have: &BTreeMap<String, Arc<Secret>>) -> BTreeSet<String> {
+    let secrets = &site.secrets;
+    let own = if secrets.rpc.is_some() { site.id.rpc_secret_snapshot() } else { site.id.rpc_secret() };
+    let mut all = BTreeSet::from([own]);
+    all.extend(
+        [&secrets.rpc, &secrets.admin_token, &secrets.metrics_token]
+            .into_iter()
+            .flatten()
+            .chain(secrets.consul.values())
+            .map(|key| key.name.clone()),
+    );
+    let Some((_, rpc)) = rpc_secret(site, have) else { return all };
+    let Ok(values) = credential_values(site, have) else { return all };
+    all.insert(names::static_credentials_name(&site.id.name, &revision(&site.id, &rpc, &values)));
+    // With a Consul token the configuration itself is in Secrets.
+    if let Some(token) = values.iter().find(|value| value.key == "consul-token") {
+        let ready = Ready {
+            mounted: Mounted { files: Vec::new() },
+            token_key: Some(rpc),
+            consul_token: Some(String::from_utf8_lossy(token.bytes).trim().to_owned()),
+        };
+        all.insert(shared_config(site, &ready).target().name);
+        all.extend(site.pools.iter().map(|pool| pool_config(site, pool, &ready).name));
+    }
+    all
+}
+
+/// N125: why no RPC secret is generated for a new GarageCluster, if a Pod of the earlier one still runs with its own.
+pub(crate) fn outlived(site: &Site, view: &KubernetesView) -> Option<String> {
+    let name = site.id.rpc_secret();
+    let is_new = view.cluster.annotation(annotation::cluster::RPC_IDENTITY_SHA256).is_none();
+    if site.secrets.rpc.is_some() || !is_new || view.secrets.contains_key(&name) {
+        return None;
+    }
+    let mounts_it = |pod: &Pod| {
+        let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
+        volumes.filter_map(|volume| volume.secret.as_ref()?.secret_name.as_ref()).any(|it| *it == name)
+    };
+    let is_running = |pod: &Pod| pod.metadata.deletion_timestamp.is_none() && pods::ran_on(pod).is_some();
+    let pod = view.pods.iter().find(|pod| is_running(pod) && mounts_it(pod))?;
+    Some(format!(
+        "Secret {name} is gone, but Pod {} still runs with it, and members with a new one could not reach that Pod. Follow 'The RPC \
+         Secret was deleted' in the manual, or restart all members together with `kubectl delete pods -n {} -l {}={}`",
+        pod.metadata.name.as_deref().unwrap_or_default(),
+        site.id.namespace,
+        label::CLUSTER,
+        site.id.name,
+    ))
+}
+
+/// What is to be done about the secrets. `annotations` and `resource_version` are the GarageCluster's;
+/// `entropy` is fresh randomness, used only where a secret is generated.
+pub fn plan(
+    site: &Site,
+    annotations: &BTreeMap<String, String>,
+    secrets: &BTreeMap<String, Arc<Secret>>,
+    entropy: &[u8; 32],
+    resource_version: &str,
+) -> Plan {
+    let mut actions = Vec::new();
+    let recorded = annotations.get(annotation::cluster::RPC_IDENTITY_SHA256);
+
+    let Some((rpc_name, rpc)) = rpc_secret(site, secrets) else {
+        return match (&site.secrets.rpc, recorded) {
+            (Some(source), _) => match value(secrets, source) {
+                Some(bytes) => match std::str::from_utf8(bytes).ok().and_then(names::parse_rpc_secret) {
+                    Some(rpc) if recorded.is_none_or(|print| *print == names::rpc_fingerprint(&rpc)) => {
+                        Plan::Making(vec![Action::Create(rpc_object(site, &rpc, Some(source)))])
+                    }
+                    Some(_) => Plan::Refused(format!(
+                        "Secret {} contains a different RPC secret from the one that this site was created \
+                         with; restore the original",
+                        source.name
+                    )),
+                    None => Plan::Refused(format!(
+                        "key {} of Secret {} is not an RPC secret: it must be 64 hexadecimal characters",
+                        source.key, source.name
+                    )),
+                },
+                None => Plan::Refused(format!(
+                    "Secret {} has no key {}, which spec.network.rpcSecretRef names; create it",
+                    source.name, source.key
+                )),
+            },
+            (None, Some(_)) => Plan::Refused(format!(
+                "Secret {} of this site is gone; restore it, and restart no member until then. The operator does not \
+                 generate a new one, because that would split the site. The running Pods have a copy: see 'The RPC Secret was \
+                 deleted' in the manual",
+                site.id.rpc_secret()
+            )),
+            (None, None) => Plan::Making(vec![Action::Create(rpc_object(site, entropy, None))]),
+        };
+    };
+    let fingerprint = names::rpc_fingerprint(&rpc);
+    if recorded.is_none() && secrets.get(&rpc_name).is_some_and(|secret| is_of_another(&site.id, secret)) {
+        return Plan::Refused(format!(
+            "Secret {rpc_name} belongs to a deleted GarageCluster of the same name; the operator continues when \
+             Kubernetes has removed the Secret or that owner"
+        ));
+    }
+    match recorded {
+        Some(print) if *print != fingerprint => {
+            return Plan::Refused(format!(
+                "Secret {rpc_name} contains a different RPC secret from the one that this site was created \
+                 with; restore the original"
+            ));
+        }
+        Some(_) => {}
+        None => actions.push(annotate(
+            &site.id,
+            annotations,
+            resource_version,
+            &[(annotation::cluster::RPC_IDENTITY_SHA256, fingerprint)],
+        )),
+    }
+
+    let values = match credential_values(site, secrets) {
+        Ok(values) => values,
+        Err(message) => return Plan::Refused(message),
+    };
+    let revision = revision(&site.id, &rpc, &values);
+    let name = names::static_credentials_name(&site.id.name, &revision);
+    if !secrets.contains_key(&name) {
+        actions.push(Action::Create(credentials_object(&site.id, &name, &revision, &values)));
+        return Plan::Making(actions);
+    }
+    let sources =
+        sources(&site.id, &values, annotations.get(annotation::cluster::STATIC_CREDENTIALS_SOURCES));
+    let wanted = [
+        (annotation::cluster::STATIC_CREDENTIALS_SECRET, name.clone()),
+        (annotation::cluster::STATIC_CREDENTIALS_REVISION, revision),
+        (annotation::cluster::STATIC_CREDENTIALS_SOURCES, sources),
+    ];
+    if recorded.is_some() && wanted.iter().any(|(key, value)| annotations.get(*key) != Some(value)) {
+        actions.push(annotate(&site.id, annotations, resource_version, &wanted));
+    }
+
+    let consul_token = values
+        .iter()
+        .find(|value| value.key == "consul-token")
+        .map(|value| String::from_utf8_lossy(value.bytes).trim().to_owned());
+    let has = |key: &str| values.iter().any(|value| value.key == key);
+    let mut files = vec![SecretFile {
+        volume: "rpc-secret",
+        mount: "/secrets/rpc",
+        secret: rpc_name,
+        key: ClusterId::RPC_SECRET_KEY,
+        path: "rpc-secret",
+        mode: 0o600,
+        env: Some("GARAGE_RPC_SECRET"),
+    }];
+    let copies: [Copied; 5] = [
+        ("admin-token", "admin-token", "/secrets/admin", "admin-token", 0o600, Some("GARAGE_ADMIN_TOKEN")),
+        (
+            "metrics-token",
+            "metrics-token",
+            "/secrets/metrics",
+            "metrics-token",
+            0o600,
+            Some("GARAGE_METRICS_TOKEN"),
+        ),
+        ("ca.crt", "consul-ca", "/secrets/consul/ca", "ca.crt", 0o440, None),
+        ("tls.crt", "consul-client-cert", "/secrets/consul/client-cert", "tls.crt", 0o440, None),
+        ("tls.key", "consul-client-key", "/secrets/consul/client-key", "tls.key", 0o440, None),
+    ];
+    for (key, volume, mount, path, mode, env) in copies {
+        if has(key) {
+            files.push(SecretFile { volume, mount, secret: name.clone(), key: path, path, mode, env });
+        }
+    }
+    let token_key = consul_token.is_some().then_some(rpc);
+    Plan::Ready(Ready { mounted: Mounted { files }, token_key, consul_token }, actions)
+}
+
+/// The admin and metrics tokens in the source Secrets.
+pub(crate) struct CurrentTokens<'a> {
+    pub(crate) admin: Option<&'a [u8]>,
+    pub(crate) metrics: Option<&'a [u8]>,
+    /// Changes only with the values of these two. It is keyed by the RPC secret, so it cannot be used to guess a token.
+    pub(crate) digest: String,
+    /// The revision of the copy that contains them.
+    pub(crate) revision: String,
+}
+
+/// `None` if [`plan`] would not copy them.
+pub(crate) fn current_tokens<'a>(
+    site: &'a Site,
+    secrets: &'a BTreeMap<String, Arc<Secret>>,
+) -> Option<CurrentTokens<'a>> {
+    let (_, rpc) = rpc_secret(site, secrets)?;
+    let values = credential_values(site, secrets).ok()?;
+    let tokens = ["admin-token", "metrics-token"].map(|key| {
+        let found = values.iter().find(|value| value.key == key)?;
+        Some(StaticCredential { key, source: "", value: found.bytes })
+    });
+    let present: Vec<_> = tokens.into_iter().flatten().collect();
+    let digest = names::h16(&names::static_credentials_revision(&rpc, &present));
+    let [admin, metrics] = tokens.map(|token| token.map(|token| token.value));
+    Some(CurrentTokens { admin, metrics, digest, revision: revision(&site.id, &rpc, &values) })
+}
+
+/// Where each credential comes from, as the JSON object that garage-operator needs to take a site back. A list as earlier releases
+/// wrote it stays while it is true.
+fn sources(id: &ClusterId, values: &[Credential<'_>], stored: Option<&String>) -> String {
+    let source = |it: &Credential<'_>| format!("{}/{}:{}", id.namespace, it.source.name, it.source.key);
+    let list: Vec<String> = values.iter().map(|it| format!("{}={}", it.key, source(it))).collect();
+    let sorted: BTreeMap<&str, String> = values.iter().map(|it| (it.key, source(it))).collect();
+    stored.filter(|stored| **stored == list.join(",")).cloned().unwrap_or_else(|| json!(sorted).to_string())
+}
+
+/// Whether a Secret is owned by another object than this cluster, which is gone if it had the same name.
+fn is_of_another(id: &ClusterId, secret: &Secret) -> bool {
+    let mut owners = secret.metadata.owner_references.iter().flatten();
+    owners.any(|owner| owner.controller == Some(true) && owner.uid != id.uid)
+}
+
+/// Key of a copied credential, its volume, directory, file, mode and environment variable.
+type Copied = (&'static str, &'static str, &'static str, &'static str, u32, Option<&'static str>);
+
+struct Credential<'a> {
+    key: &'static str,
+    source: &'a SecretKey,
+    bytes: &'a [u8],
+}
+
+/// The configured credentials and their values; trimmed.
+fn credential_values<'a>(
+    site: &'a Site,
+    secrets: &'a BTreeMap<String, Arc<Secret>>,
+) -> Result<Vec<Credential<'a>>, String> {
+    let Some(admin) = &site.secrets.admin_token else {
+        return Err("spec.admin.adminTokenSecretRef is required with node-local pools: create a Secret with the token and name it there".to_owned(),
+        );
+    };
+    let mut wanted = vec![("admin-token", admin)];
+    wanted.extend(site.secrets.metrics_token.as_ref().map(|source| ("metrics-token", source)));
+    wanted.extend(site.secrets.consul.iter().map(|(key, source)| (*key, source)));
+    let mut values = Vec::new();
+    for (key, source) in wanted {
+        let Some(bytes) = value(secrets, source) else {
+            let SecretKey { name, key: entry } = source;
+            return Err(if secrets.contains_key(name) {
+                format!("Secret {name} has no key {entry} ({key}); create it")
+            } else {
+                format!("Secret {name} does not exist; create it with the key {entry}")
+            });
+        };
+        let bytes = bytes.trim_ascii();
+        let is_token = key.ends_with("-token");
+        if bytes.is_empty() || (is_token && !bytes.iter().all(u8::is_ascii_graphic)) {
+            return Err(format!(
+                "key {} of Secret {} is not a token: it must be visible ASCII characters on one line",
+                source.key, source.name
+            ));
+        }
+        if matches!(key, "admin-token" | "metrics-token") && bytes.contains(&b'.') {
+            return Err(format!(
+                "key {} of Secret {} contains a '.', which makes Garage read it as another kind of token; \
+                 use a token without one",
+                source.key, source.name
+            ));
+        }
+        values.push(Credential { key, source, bytes });
+    }
+    Ok(values)
+}
+
+pub(crate) fn value<'a>(secrets: &'a BTreeMap<String, Arc<Secret>>, key: &SecretKey) -> Option<&'a [u8]> {
+    Some(secrets.get(&key.name)?.data.as_ref()?.get(&key.key)?.0.as_slice())
+}
+
+/// Name and bytes of the site's RPC secret, where it exists and can be read.
+fn rpc_secret(site: &Site, secrets: &BTreeMap<String, Arc<Secret>>) -> Option<(String, [u8; 32])> {
+    let name = if site.secrets.rpc.is_some() { site.id.rpc_secret_snapshot() } else { site.id.rpc_secret() };
+    let key = SecretKey { name: name.clone(), key: ClusterId::RPC_SECRET_KEY.to_owned() };
+    let bytes = value(secrets, &key)?;
+    Some((name, names::parse_rpc_secret(std::str::from_utf8(bytes).ok()?)?))
+}
+
+fn revision(id: &ClusterId, rpc: &[u8; 32], values: &[Credential<'_>]) -> String {
+    let sources: Vec<String> =
+        values.iter().map(|v| format!("{}/{}:{}", id.namespace, v.source.name, v.source.key)).collect();
+    let credentials: Vec<StaticCredential<'_>> = values
+        .iter()
+        .zip(&sources)
+        .map(|(v, source)| StaticCredential { key: v.key, source, value: v.bytes })
+        .collect();
+    names::static_credentials_revision(rpc, &credentials)
+}
+
+fn rpc_object(site: &Site, rpc: &[u8; 32], source: Option<&SecretKey>) -> Object {
+    let id = &site.id;
+    let mut annotations = Map::new();
+    annotations.insert(annotation::cluster::RPC_IDENTITY_SHA256.into(), names::rpc_fingerprint(rpc).into());
+    if let Some(source) = source {
+        annotations.insert(
+            annotation::cluster::RPC_IDENTITY_SOURCE.into(),
+            format!("{}/{}:{}", id.namespace, source.name, source.key).into(),
+        );
+    }
+    secret_object(
+        id,
+        &if source.is_some() { id.rpc_secret_snapshot() } else { id.rpc_secret() },
+        &labels::cluster(id),
+        &annotations,
+        &json!({ ClusterId::RPC_SECRET_KEY: hex::encode(rpc) }),
+    )
+}
+
+/// garage-operator refuses a copy without its revision (N82).
+fn credentials_object(id: &ClusterId, name: &str, revision: &str, values: &[Credential<'_>]) -> Object {
+    let mut labels = labels::cluster(id);
+    labels.insert(label::STATIC_CREDENTIALS_SNAPSHOT.into(), "true".into());
+    let data: Map<String, Value> = values
+        .iter()
+        .map(|value| (value.key.to_owned(), String::from_utf8_lossy(value.bytes).into_owned().into()))
+        .collect();
+    let annotations =
+        Map::from_iter([(annotation::cluster::STATIC_CREDENTIALS_REVISION.to_owned(), revision.into())]);
+    secret_object(id, name, &labels, &annotations, &data.into())
+}
+
+fn secret_object(
+    id: &ClusterId,
+    name: &str,
+    labels: &Map<String, Value>,
+    annotations: &Map<String, Value>,
+    data: &Value,
+) -> Object {
+    Object::new(
+        Kind::Secret,
+        json!({
+            "metadata": {
+                "name": name,
+                "namespace": id.namespace,
+                "labels": labels,
+                "annotations": annotations,
+                "ownerReferences": labels::owner(id),
+            },
+            "immutable": true,
+            "type": "Opaque",
+            "stringData": data,
+        }),
+    )
+}
+
+/// Sets annotations on the GarageCluster, on the very object that was read.
+fn annotate(
+    id: &ClusterId,
+    current: &BTreeMap<String, String>,
+    resource_version: &str,
+    entries: &[(&str, String)],
+) -> Action {
+    let mut patch = PatchBuilder::new()
+        .unchanged(&id.uid, resource_version)
+        .ensure_map("annotations", !current.is_empty());
+    for (key, value) in entries {
+        patch = patch.set_entry("annotations", key, current.get(*key).map(String::as_str), value.as_str());
+    }
+    Action::Patch {
+        target: Target::namespaced(Kind::GarageCluster, &id.namespace, &id.name),
+        status: false,
+        patch: patch.build(),
+        dry_run: false,
+    }
+}

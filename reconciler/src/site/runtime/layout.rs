@@ -1,0 +1,272 @@
+//! The layout: the first version once `factor` members are up, later members one settled version at a
+//! time, and never a removal (N11, N12).
+
+use std::collections::BTreeSet;
+
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::names::annotation::cluster::REPLACE_IDENTITY;
+use holdfast_crds::names::tag;
+
+use crate::act::{Action, same_change};
+use crate::observe::{Core, Role, StagedChange, evaluate};
+use crate::site::Input;
+use crate::site::desired::model::Site;
+use crate::site::desired::spec::ClusterView;
+use crate::site::members::member::{Member, Roster};
+use crate::site::members::{identity, removed};
+use crate::site::problem::Problem;
+
+/// Whether a role is what it should be. Tags are a multiset; an `rpc-address:` that we would not write is
+/// tolerated, a role that lacks only the uid tag is left as it is, and old roles may carry the bare
+/// cluster name first.
+fn is_as_desired(site: &Site, role: &Role, wanted: &Role) -> bool {
+    let strip = |role: &Role, keep_address: bool| {
+        let mut tags: Vec<String> = role
+            .tags
+            .iter()
+            .filter(|t| {
+                (keep_address || !t.starts_with(tag::RPC_ADDRESS)) && !t.starts_with(tag::CLUSTER_UID)
+            })
+            .map(|t| if *t == site.id.name { site.id.cluster_tag() } else { t.clone() })
+            .collect();
+        tags.sort();
+        tags
+    };
+    let keep = wanted.tags.iter().any(|t| t.starts_with(tag::RPC_ADDRESS));
+    let uid_of = |role: &Role| role.tags.iter().find(|t| t.starts_with(tag::CLUSTER_UID)).cloned();
+    let same_uid = uid_of(role).is_none_or(|uid| Some(uid) == uid_of(wanted));
+    role.zone == wanted.zone
+        && role.capacity == wanted.capacity
+        && same_uid
+        && strip(role, keep) == strip(wanted, keep)
+}
+
+/// Why the layout is not settled, apart from what is staged; `None`: it is.
+pub fn unsettled(core: &Core) -> Option<String> {
+    let mut unstaged = core.clone();
+    unstaged.layout.staged.clear();
+    unstaged.layout.staged_parameters = None;
+    evaluate::settled(&unstaged).err().map(|why| why.to_string())
+}
+
+/// Stages and applies what the layout lacks.
+pub(crate) fn plan(
+    site: &Site,
+    members: &Roster<'_>,
+    input: &Input<'_>,
+    cluster: &ClusterView,
+    no_external_operation: bool,
+    actions: &mut Vec<Action>,
+    problems: &mut Vec<Problem>,
+) {
+    let Ok(core) = &input.observation.garage.core else { return };
+    if members.stopped || !no_external_operation {
+        return;
+    }
+    // Every change that may be ours: the roles of all members whose identity is persisted.
+    let mut ours: Vec<(&Member<'_>, StagedChange)> = Vec::new();
+    for member in members.all.values().filter(|member| !member.skipped) {
+        let Some(id) = member.identity() else { continue };
+        if cluster.gave_its_role_away(id) && !core.layout.roles.contains_key(&id) {
+            let why = identity::has_a_past(&member.pair, id);
+            problems.push(Problem::new(PoolsReason::RemovalNotManaged, why));
+            continue;
+        }
+        if member.record.is_some_and(|record| record.is_to_be_removed) && !core.layout.roles.contains_key(&id)
+        {
+            continue;
+        }
+        // Persisted in a pass of its own before the first layout write, so that a role never lacks its record.
+        if member.record.and_then(crate::site::members::record::Record::node_id) != Some(id) {
+            continue;
+        }
+        match &member.role {
+            Ok(role) => ours.push((member, StagedChange { id, role: Some(role.clone()) })),
+            Err(why) => problems.push(Problem::new(PoolsReason::WaitingForMembers, why.clone())),
+        }
+    }
+    let mut due: Vec<&StagedChange> = ours
+        .iter()
+        .filter(|(_, change)| {
+            let role = core.layout.roles.get(&change.id);
+            !matches!((role, &change.role), (Some(role), Some(wanted)) if is_as_desired(site, role, wanted))
+        })
+        .map(|(_, change)| change)
+        .collect();
+    let is_ours = |have: &StagedChange| ours.iter().any(|(_, change)| same_change(change, have));
+    let foreign: Vec<String> =
+        core.layout.staged.iter().filter(|have| !is_ours(have)).map(describe).collect();
+    let staged_in_vain =
+        core.layout.staged_parameters.is_none() && evaluate::effective_changes(core).next().is_none();
+    if due.is_empty() && staged_in_vain {
+        return;
+    }
+    // Before what is staged is judged: a replacement stages its own two changes.
+    if let Some(service) = cluster.service_in_progress() {
+        let waits = !due.is_empty();
+        // A member that returns from a hold without its role, which another hand took, waits for nothing else.
+        let returning = cluster.returning_member().and_then(|pair| members.all.get(&pair)?.identity());
+        due.retain(|change| Some(change.id) == returning && !core.layout.roles.contains_key(&change.id));
+        if due.is_empty() || !staged_in_vain {
+            if waits {
+                problems.push(Problem::new(
+                    PoolsReason::WaitingForReplacement,
+                    format!("the layout is not changed while {service} is in progress"),
+                ));
+            }
+            return;
+        }
+    }
+    if !foreign.is_empty() || core.layout.staged_parameters.is_some() {
+        let mut told = foreign;
+        told.extend(core.layout.staged_parameters.is_some().then(|| "layout parameters".to_owned()));
+        problems.push(Problem::new(
+            PoolsReason::WaitingForLayoutSync,
+            format!(
+                "another client has staged layout changes ({}), and the operator does not touch them: \
+                 apply them while every node is up, or revert them",
+                told.join(", ")
+            ),
+        ));
+        return;
+    }
+    // Two sites that each made a first layout could never become one.
+    if let Some(why) = cluster.layout_is_elsewhere() {
+        if due.iter().any(|change| !core.layout.roles.contains_key(&change.id)) {
+            let message = format!("members are not in the layout, and {why}");
+            problems.push(Problem::new(PoolsReason::WaitingForLayoutSync, message));
+        }
+        return;
+    }
+    // D10: the operator gives back a role that it took.
+    let withdrawn = removed::withdrawn(&input.observation.kubernetes);
+    let is_manual = |id: NodeId| {
+        Some(id) != withdrawn
+            && ours
+                .iter()
+                .any(|(member, change)| change.id == id && cluster.layout_is_manual_for(&member.pair))
+    };
+    let staged_for_them = core.layout.staged.iter().any(|change| is_manual(change.id));
+    if staged_for_them || due.iter().any(|change| is_manual(change.id)) {
+        problems.push(Problem::new(
+            PoolsReason::WaitingForLayoutSync,
+            "members are not in the layout and the layout policy is Manual: apply the layout manually"
+                .to_owned(),
+        ));
+        due.retain(|change| !is_manual(change.id));
+        // The other members cannot make the first layout if they are too few.
+        let is_first = !core.layout.roles.values().any(Role::is_storage);
+        if staged_for_them || due.is_empty() || is_first && due.len() < site.factor {
+            return;
+        }
+    }
+    if members.conflict {
+        return;
+    }
+    let is_up = |id: &NodeId| core.nodes.get(id).is_some_and(|node| node.is_up);
+    let storage: BTreeSet<&NodeId> =
+        core.layout.roles.iter().filter(|(_, role)| role.is_storage()).map(|(id, _)| id).collect();
+
+    let change: Vec<StagedChange> = if storage.is_empty() {
+        let up: Vec<StagedChange> =
+            due.iter().filter(|change| is_up(&change.id)).map(|change| (*change).clone()).collect();
+        // Roles that are staged already count only while their members are up: the first layout is not
+        // made of nodes that cannot take part.
+        if up.len() < site.factor {
+            problems.push(Problem::new(
+                PoolsReason::WaitingForMembers,
+                format!("{} of the {} members that the first layout needs are up", up.len(), site.factor),
+            ));
+            return;
+        }
+        up
+    } else {
+        if let Some(why) = unsettled(core) {
+            problems.push(Problem::new(PoolsReason::WaitingForLayoutSync, why));
+            return;
+        }
+        // The condition names it, with what to do. Garage counts a machine without power as up for over a minute, and one
+        // more version with it in it would never settle.
+        if members.lost {
+            return;
+        }
+        let garage = &input.observation.garage;
+        let is_there =
+            |id: &NodeId| is_up(id) && evaluate::is_heard(garage, core, *id, evaluate::SILENT_AFTER);
+        // Gateways too: no version settles without them.
+        if let Some((down, role)) = core.layout.roles.iter().find(|(id, _)| !is_there(id)) {
+            let (what, way_out) = if role.is_storage() {
+                ("storage node", replacement_of(*down, role, members))
+            } else {
+                ("gateway", "if it is permanently gone, remove its role".to_owned())
+            };
+            problems.push(Problem::new(
+                PoolsReason::WaitingForMembers,
+                format!("the layout is not changed while {what} {} is down; {way_out}", down.short()),
+            ));
+            return;
+        }
+        if core.layout.staged.is_empty() {
+            let new =
+                due.iter().find(|change| !core.layout.roles.contains_key(&change.id) && is_up(&change.id));
+            match new {
+                Some(change) => vec![(*change).clone()],
+                // Zones, capacities and tags of members that are in the layout change together.
+                None => due
+                    .iter()
+                    .filter(|change| core.layout.roles.contains_key(&change.id))
+                    .map(|change| (*change).clone())
+                    .collect(),
+            }
+        } else {
+            Vec::new()
+        }
+    };
+
+    // The same node in every try, whoever answers this pass: a call without an answer may still run there.
+    let own = ours.iter().map(|(_, change)| change.id).filter(|id| is_up(id));
+    let at = own.filter(|id| storage.is_empty() || storage.contains(id)).min().or(core.answering);
+    let mut staged = core.layout.staged.clone();
+    let missing: Vec<StagedChange> =
+        change.into_iter().filter(|new| !staged.iter().any(|have| same_change(new, have))).collect();
+    staged.extend(missing.iter().cloned());
+    if staged.is_empty() {
+        return;
+    }
+    if !missing.is_empty() {
+        actions.push(Action::UpdateLayout {
+            at,
+            base: core.layout.version,
+            changes: missing,
+            staged: staged.clone(),
+        });
+    }
+    actions.push(Action::ApplyLayout { at, version: core.layout.version.next(), staged });
+}
+
+/// What to do where a storage node's machine never comes back.
+fn replacement_of(id: NodeId, role: &Role, members: &Roster<'_>) -> String {
+    let on_claims = |member: &&Member<'_>| member.recorded == Some(id) && member.pair.garage_node().is_some();
+    if let Some(member) = members.all.values().find(on_claims) {
+        return format!("if its volumes are permanently gone, hold {} and give it new claims", member.pair);
+    }
+    let tagged = |prefix: &str| role.tags.iter().find_map(|tag| tag.strip_prefix(prefix));
+    let pair = tagged(tag::NODE_LOCAL_POOL).zip(tagged(tag::KUBERNETES_NODE));
+    pair.map_or_else(
+        || "if its machine is permanently gone, replace its role manually".to_owned(),
+        |(pool, node)| {
+            format!(
+                "if its machine is permanently gone, register the new one as {node} or delete that Node, \
+                 and set the annotation {REPLACE_IDENTITY}={pool}/{node}/{id}"
+            )
+        },
+    )
+}
+
+fn describe(change: &StagedChange) -> String {
+    match &change.role {
+        Some(_) => format!("a role for {}", change.id.short()),
+        None => format!("the removal of {}", change.id.short()),
+    }
+}

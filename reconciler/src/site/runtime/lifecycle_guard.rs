@@ -1,0 +1,106 @@
+//! What the operator does about the init container of N23 after it has run: it reports a failure (N56), and runs it again for a
+//! member in a crash loop (N57).
+
+use std::fmt::Write as _;
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
+use kube::ResourceExt as _;
+
+use crate::act::Action;
+use crate::observe::evaluate;
+use crate::site::desired::model::Site;
+use crate::site::members::member::{Member, Roster};
+use crate::site::problem::Condition;
+use crate::site::render::pod::POSTPONE_LIFECYCLE;
+use crate::site::{Input, pods};
+
+/// Half of the time by which the init container postpones the lifecycle worker.
+const LASTS: SignedDuration = SignedDuration::from_hours(6);
+/// Most characters of the init container's report that the condition repeats.
+const REPORT: usize = 120;
+
+/// The last run of the init container.
+fn last_run(pod: &Pod) -> Option<&ContainerStateTerminated> {
+    let inits = pod.status.as_ref()?.init_container_statuses.as_ref()?;
+    inits.iter().find(|init| init.name == POSTPONE_LIFECYCLE)?.state.as_ref()?.terminated.as_ref()
+}
+
+/// The Pod of a member in a crash loop whose init container ran long ago. A kubelet restarts only the container that failed.
+fn expired<'a>(member: &Member<'a>, input: &Input<'_>, now: Timestamp) -> Option<&'a Pod> {
+    let pod = member.pod.filter(|_| !member.held)?;
+    let waiting = pods::garage_status(pod)?.state.as_ref()?.waiting.as_ref()?;
+    let ran = last_run(pod)?.finished_at.as_ref()?.0;
+    // The Pod's status may be out of date.
+    let core = input.observation.garage.core.as_ref().ok();
+    let is_up = core.zip(member.recorded).is_some_and(|(core, id)| evaluate::is_up(core, id));
+    let loops = waiting.reason.as_deref() == Some("CrashLoopBackOff") && !is_up;
+    (loops && now.duration_since(ran) >= LASTS).then_some(pod)
+}
+
+/// Whether the operator may replace the Pod: the next one must be the same and able to start, and nobody else may be working on
+/// the member.
+fn may_replace(site: &Site, member: &Member<'_>) -> bool {
+    !site.by_hand
+        && !member.replacing
+        && !member.is_left_alone()
+        && member.is_current
+        && member.obstacle.is_none()
+}
+
+/// N57: deletes the Pods whose init container has to run again.
+pub(crate) fn plan(
+    site: &Site,
+    members: &Roster<'_>,
+    input: &Input<'_>,
+    now: Timestamp,
+    actions: &mut Vec<Action>,
+) {
+    if members.stopped || members.conflict || input.observation.kubernetes.clock.is_some() {
+        return;
+    }
+    for member in members.all.values() {
+        if let Some(pod) = expired(member, input, now).filter(|_| may_replace(site, member)) {
+            actions.push(pods::delete(pod));
+        }
+    }
+}
+
+/// N56: names the first member that the init container does not protect.
+pub(crate) fn note(
+    condition: &mut Condition,
+    site: &Site,
+    members: &Roster<'_>,
+    input: &Input<'_>,
+    now: Timestamp,
+) {
+    let mut unprotected = members.all.values().filter_map(|member| {
+        let (pair, pod) = (&member.pair, member.pod?);
+        let name = pod.name_any();
+        // The init container writes a termination message only if it failed.
+        if let Some(report) = last_run(pod)?.message.as_deref().filter(|report| !report.is_empty()) {
+            let report: String = report.chars().take(REPORT).collect();
+            return Some(format!(
+                "{POSTPONE_LIFECYCLE} failed in Pod {name} of {pair} ({report:?}), so after downtime over midnight that member may \
+                 delete objects in buckets with lifecycle rules: fix the cause before the member restarts"
+            ));
+        }
+        expired(member, input, now).filter(|_| !may_replace(site, member)).map(|_| match &member.obstacle {
+            Some(obstacle) => format!(
+                "leave the crash loop of {pair} unfixed until its Pod can be replaced, or that member may delete objects in buckets \
+                 with lifecycle rules; {}",
+                obstacle.message
+            ),
+            None => format!(
+                "delete Pod {name} of {pair} before you fix its crash loop, so that {POSTPONE_LIFECYCLE} runs again: otherwise that \
+                 member may delete objects in buckets with lifecycle rules"
+            ),
+        })
+    });
+    if let Some(first) = unprotected.next() {
+        let _ = write!(condition.message, "; {first}");
+        if let more @ 1.. = unprotected.count() {
+            let _ = write!(condition.message, " ({more} more members are unprotected too)");
+        }
+    }
+}

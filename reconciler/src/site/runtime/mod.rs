@@ -1,0 +1,8 @@
+//! The state inside Garage: the layout, connections between peers, and the background workers.
+
+pub(crate) mod connect;
+pub mod layout;
+pub mod lifecycle;
+pub(crate) mod lifecycle_guard;
+pub mod speed;
+pub(crate) mod workers;

@@ -1,0 +1,377 @@
+//! Controls how fast a member fetches its missing blocks.
+//!
+//! Garage's default pace suits an idle site. A member that was replaced, or that returned without its data, is missing
+//! all of its blocks, and one more failure stops the site until it has them. The operator therefore raises Garage's
+//! resync settings on that member and restores them afterwards. It saves the previous values in the GarageNode's status
+//! first.
+
+pub mod single;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::node::{ChangedVariable, Refill};
+use holdfast_crds::spec::RefillSpeed;
+use holdfast_crds::status::Time;
+use jiff::{SignedDuration, Timestamp};
+
+use crate::act::Action;
+use crate::observe::{BlockErrors, Core, GarageView, KubernetesView, Requests, evaluate};
+use crate::site::desired::model::Site;
+use crate::site::members::member::Roster;
+use crate::site::{Input, SitePlan};
+
+const WORKERS: &str = "resync-worker-count";
+/// How many times as long as it worked a worker pauses.
+const TRANQUILITY: &str = "resync-tranquility";
+
+/// So many blocks take Garage half a minute at its own pace. For fewer nothing is changed.
+const FEW: u64 = 500;
+/// A member lacks many blocks when it has so many times as many to look for as its peers.
+const FAR: u64 = 4;
+/// By so many blocks the queues of whole nodes differ for as long as clients write. Garage's own pace brings them in two seconds.
+const STRAY: u64 = 20;
+/// A block that failed so often was tried for an hour, and no speed brings it.
+const TRIES: u64 = 7;
+/// So many seconds a speed stays before the next higher one is tried.
+const CALM: i64 = 600;
+/// So many requests tell how clients fare.
+const ENOUGH: u64 = 20;
+/// Clients suffer when their requests take twice as long as before, and so many milliseconds longer,
+const LONGER: u64 = 10;
+/// or when more than one in so many fails.
+const FAILS: u64 = 100;
+/// While a member is refilled, and for so long after its identity was replaced, it is looked at again soon: its blocks are looked for two
+/// RPC timeouts later.
+const REPLACED: i64 = 700;
+const SOON: SignedDuration = SignedDuration::from_secs(5);
+
+/// What the administrator asked for.
+trait Policy {
+    /// The highest speed.
+    fn speed(&self) -> RefillSpeed;
+    /// Whether the administrator sets this worker variable.
+    fn fixes(&self, variable: &str) -> bool;
+}
+
+impl Policy for Site {
+    fn speed(&self) -> RefillSpeed {
+        self.refill_speed
+    }
+
+    fn fixes(&self, variable: &str) -> bool {
+        self.worker_variables.contains_key(variable)
+    }
+}
+
+/// What the members still have to look for.
+struct Checks<'a> {
+    core: &'a Core,
+    left: BTreeMap<NodeId, Left>,
+}
+
+#[derive(Clone, Copy)]
+struct Left {
+    /// Blocks whose check was not made yet, due or not.
+    blocks: u64,
+    /// None of them is due.
+    idle: bool,
+    /// Some failed and may come at the next try, or it is not known that none does.
+    retries: bool,
+}
+
+/// Whether each block in error is either not needed or was tried long enough. A Garage that starts fails all that are due (G50).
+fn none_will_come(errors: &BlockErrors) -> bool {
+    errors.listed && errors.some.iter().all(|block| block.error_count >= TRIES)
+}
+
+/// How a member stands among its peers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Standing {
+    /// It lacks many blocks.
+    Behind,
+    /// It is getting them.
+    Between,
+    /// All that it had to look for was looked for.
+    Whole,
+}
+
+impl<'a> Checks<'a> {
+    /// `None`: Garage was not observed.
+    fn read(garage: &'a GarageView) -> Option<Self> {
+        let core = garage.core.as_ref().ok()?;
+        let left = |id: NodeId| {
+            let workers = garage.workers.get(&id)?.as_ref().ok()?;
+            let of = |name: &'static str| {
+                workers
+                    .iter()
+                    .filter(move |worker| worker.name.starts_with(name) && worker.queue_length.is_some())
+            };
+            // All workers of a node serve one queue.
+            let queue = of("Block resync worker").filter_map(|worker| worker.queue_length).max()?;
+            let deferred: u64 =
+                of("Block resync queue deferred").filter_map(|worker| worker.queue_length).sum();
+            // What nobody could give is tried again for ever.
+            let failed = evaluate::counted_errors(workers).unwrap_or(0);
+            let idle =
+                of("Block resync worker").all(|worker| worker.state == crate::observe::WorkerState::Idle);
+            let retries = failed > 0
+                && !matches!(garage.block_errors.get(&id), Some(Ok(errors)) if none_will_come(errors));
+            Some(Left { blocks: queue.saturating_add(deferred).saturating_sub(failed), idle, retries })
+        };
+        let left = evaluate::storage_nodes(core).filter_map(|id| Some((id, left(id)?))).collect();
+        Some(Self { core, left })
+    }
+
+    /// R20. What clients write is looked for on every node that has it, so a member without a backlog has as much to look for as its
+    /// peers. `None`: not known.
+    fn standing(&self, id: NodeId) -> Option<Standing> {
+        let own = self.left.get(&id)?;
+        let capacity = |id: NodeId| self.core.layout.roles.get(&id)?.capacity.filter(|bytes| *bytes > 0);
+        let mine = capacity(id)?;
+        let others = self.left.iter().filter(|(other, _)| **other != id);
+        // A larger disk has more of it.
+        let usual = others
+            .filter_map(|(other, left)| Some(left.blocks.saturating_mul((mine / capacity(*other)?).max(1))))
+            .min()?;
+        Some(if own.blocks > usual.saturating_mul(FAR).saturating_add(FEW) {
+            Standing::Behind
+        } else if own.idle && !own.retries && own.blocks <= usual.saturating_mul(2).saturating_add(STRAY) {
+            Standing::Whole
+        } else {
+            Standing::Between
+        })
+    }
+}
+
+/// Whether a member is refilled, so that its clients are watched.
+pub fn is_refilling(kubernetes: &KubernetesView) -> bool {
+    let mut nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    nodes.any(|node| node.status.as_ref().is_some_and(|status| status.refill.is_some()))
+}
+
+/// Whose worker variables are needed: those of members that are refilled or lack many blocks.
+pub fn needs_variables(kubernetes: &KubernetesView, garage: &GarageView) -> BTreeSet<NodeId> {
+    let Some(checks) = Checks::read(garage) else { return BTreeSet::new() };
+    let nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    let needed = nodes.filter(|node| node.member().is_some()).filter_map(|node| {
+        let refilled =
+            node.status.as_ref().and_then(|status| status.refill.as_ref()).map(|refill| refill.node_id);
+        refilled.or_else(|| node.node_id().filter(|id| checks.standing(*id) == Some(Standing::Behind)))
+    });
+    needed.collect()
+}
+
+/// How clients fare.
+#[derive(Debug, Clone, Copy)]
+struct Clients {
+    /// Some node told.
+    watched: bool,
+    /// What they asked since the nodes started.
+    ever: Requests,
+    /// And since the last look.
+    lately: Requests,
+}
+
+impl Clients {
+    /// Also what the next look compares with: few requests say nothing, so it goes on counting from the same moment.
+    fn look(
+        before: &BTreeMap<NodeId, Requests>,
+        now: &BTreeMap<NodeId, Requests>,
+    ) -> (Self, BTreeMap<NodeId, Requests>) {
+        let add = |sum: Requests, one: Requests| Requests {
+            answered: sum.answered.saturating_add(one.answered),
+            millis: sum.millis.saturating_add(one.millis),
+            failed: sum.failed.saturating_add(one.failed),
+        };
+        let since = |then: &Requests, now: &Requests| {
+            Some(Requests {
+                answered: now.answered.checked_sub(then.answered)?,
+                millis: now.millis.checked_sub(then.millis)?,
+                failed: now.failed.checked_sub(then.failed)?,
+            })
+        };
+        let ever = now.values().copied().fold(Requests::default(), add);
+        let lately =
+            now.iter().filter_map(|(id, now)| since(before.get(id)?, now)).fold(Requests::default(), add);
+        let next = now.iter().map(|(id, now)| {
+            let then = before.get(id).filter(|then| lately.answered < ENOUGH && since(then, now).is_some());
+            (*id, *then.unwrap_or(now))
+        });
+        (Self { watched: !now.is_empty(), ever, lately }, next.collect())
+    }
+
+    /// Against what a request took before.
+    fn suffer(self, before: Option<i64>) -> bool {
+        let Some(mean) = self.lately.mean().filter(|_| self.lately.answered >= ENOUGH) else { return false };
+        let before = before.and_then(|millis| u64::try_from(millis).ok());
+        let slow = before
+            .is_some_and(|before| mean > before.saturating_mul(2) && mean >= before.saturating_add(LONGER));
+        slow || self.lately.failed.saturating_mul(FAILS) > self.lately.answered
+    }
+}
+
+fn millis(mean: Option<u64>) -> Option<i64> {
+    mean.and_then(|millis| i64::try_from(millis).ok())
+}
+
+/// What a speed sets, where before was this value: never anything slower than that.
+fn value(speed: RefillSpeed, name: &str, before: &str) -> String {
+    let Ok(was) = before.parse::<u32>() else { return before.to_owned() };
+    let set = match (speed, name) {
+        (RefillSpeed::Fast, WORKERS) => was.max(8),
+        (RefillSpeed::Fast, TRANQUILITY) => 0,
+        (RefillSpeed::Slow, WORKERS) => was.max(2),
+        (RefillSpeed::Slow, TRANQUILITY) => was.min(1),
+        _ => was,
+    };
+    set.to_string()
+}
+
+/// Decides for every member. What comes back goes on the status of its GarageNode; who is not in it keeps what is there.
+pub(crate) fn plan(
+    site: &Site,
+    members: &Roster<'_>,
+    input: &Input<'_>,
+    now: Timestamp,
+    step: &mut SitePlan,
+) -> BTreeMap<Pair, Option<Refill>> {
+    let (clients, requests) = Clients::look(&input.memory.requests, &input.observation.garage.requests);
+    step.requests = requests;
+    let mut refills = BTreeMap::new();
+    let Some(checks) = Checks::read(&input.observation.garage) else { return refills };
+    let now = Time::new(now);
+    let replaced =
+        input.observation.kubernetes.cluster.service().and_then(|service| service.replacement.as_ref());
+    let replaced = replaced.and_then(|replacement| replacement.completed_at);
+    if replaced.is_some_and(|at| (0..REPLACED).contains(&now.seconds_since(at))) {
+        step.wake_within(SOON);
+    }
+    for member in members.all.values() {
+        let Some(record) = member.record.filter(|record| !record.is_suspended() && !member.is_left_alone())
+        else {
+            continue;
+        };
+        let Some(id) = member.identity() else { continue };
+        let variables = input.observation.garage.worker_variables.get(&id);
+        // Another identity is another disk, and what was set there went with the old one.
+        let known = record.refill();
+        let next = match (known.clone().filter(|refill| refill.node_id == id), variables) {
+            (Some(refill), None) => Some(refill),
+            (None, None) => None,
+            (None, Some(variables)) => {
+                let behind = checks.standing(id) == Some(Standing::Behind);
+                if behind { begin(site, id, variables, clients, now) } else { None }
+            }
+            (Some(refill), Some(variables)) => {
+                let whole = checks.standing(id) == Some(Standing::Whole);
+                let (next, set) = go_on(site, refill, variables, whole, clients, now);
+                step.actions.extend(set.into_iter().map(|(variable, value)| Action::SetWorkerVariable {
+                    node: id,
+                    variable,
+                    value,
+                }));
+                next
+            }
+        };
+        if next.is_some() {
+            step.wake_within(SOON);
+        }
+        if next != known {
+            refills.insert(member.pair.clone(), next);
+        }
+    }
+    refills
+}
+
+/// What is written down before anything is changed. `None`: there is nothing to change.
+fn begin(
+    site: &impl Policy,
+    id: NodeId,
+    variables: &BTreeMap<String, String>,
+    clients: Clients,
+    now: Time,
+) -> Option<Refill> {
+    if site.speed() == RefillSpeed::Off {
+        return None;
+    }
+    let changed = |name: &str| {
+        // R21: what the spec names is set by it alone.
+        let before = variables.get(name).filter(|_| !site.fixes(name))?;
+        let mut set = [RefillSpeed::Fast, RefillSpeed::Slow].map(|speed| value(speed, name, before)).to_vec();
+        set.retain(|value| value != before);
+        set.dedup();
+        (!set.is_empty()).then(|| ChangedVariable { name: name.to_owned(), before: before.clone(), set })
+    };
+    let worker_variables: Vec<ChangedVariable> =
+        [WORKERS, TRANQUILITY].into_iter().filter_map(changed).collect();
+    (!worker_variables.is_empty()).then(|| Refill {
+        node_id: id,
+        since: now,
+        speed: site.speed(),
+        speed_since: now,
+        request_millis: millis(clients.ever.mean().filter(|_| clients.ever.answered >= ENOUGH)),
+        worker_variables,
+    })
+}
+
+/// What the status says next, and which variables are set now: only to what it says already. `None`: all is as it was.
+fn go_on(
+    site: &impl Policy,
+    mut refill: Refill,
+    variables: &BTreeMap<String, String>,
+    whole: bool,
+    clients: Clients,
+    now: Time,
+) -> (Option<Refill>, Vec<(String, String)>) {
+    // A value that is neither the one before nor ours is somebody's, and so is one that the spec names by now.
+    refill.worker_variables.retain(|changed| {
+        !site.fixes(changed.name.as_str())
+            && variables.get(&changed.name).is_some_and(|value| changed.is_ours(value))
+    });
+    let ends = whole || site.speed() == RefillSpeed::Off;
+    if !ends {
+        follow_clients(&mut refill, site.speed(), clients, now);
+    }
+    let speed = if ends { RefillSpeed::Off } else { refill.speed };
+    let mut set = Vec::new();
+    for changed in &mut refill.worker_variables {
+        let wanted = value(speed, &changed.name, &changed.before);
+        if variables.get(&changed.name) == Some(&wanted) {
+            continue;
+        }
+        if changed.is_ours(&wanted) {
+            set.push((changed.name.clone(), wanted));
+        } else {
+            changed.set.push(wanted);
+        }
+    }
+    let over = ends && set.is_empty();
+    ((!over).then_some(refill), set)
+}
+
+/// R22: one speed down as soon as clients suffer, and one up after ten minutes.
+fn follow_clients(refill: &mut Refill, asked: RefillSpeed, clients: Clients, now: Time) {
+    use RefillSpeed::{Fast, Off, Slow};
+    if refill.request_millis.is_none() && clients.ever.answered >= ENOUGH {
+        refill.request_millis = millis(clients.ever.mean());
+    }
+    // Where nobody tells how clients fare, it stays careful.
+    let most = if clients.watched { asked } else { asked.min(Slow) };
+    let calm = !(0..CALM).contains(&now.seconds_since(refill.speed_since));
+    let next = match refill.speed {
+        Fast | Slow if refill.speed > most => most,
+        Fast if clients.suffer(refill.request_millis) => Slow,
+        Slow if clients.suffer(refill.request_millis) => Off,
+        Slow if calm => most,
+        Off if calm => {
+            // What a request takes without us is what it is compared with from now on.
+            refill.request_millis = millis(clients.lately.mean()).or(refill.request_millis);
+            Slow
+        }
+        speed => speed,
+    };
+    if next != refill.speed {
+        (refill.speed, refill.speed_since) = (next, now);
+    }
+}

@@ -1,0 +1,155 @@
+//! Handles what garage-operator left on a site that this operator now runs (N81, N82).
+//!
+//! Its finalizers stay until their object is deleted, so installing or upgrading the operator removes none from a live object.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use holdfast_crds::ids::Pair;
+use holdfast_crds::names::previous::{CLAIM_FINALIZER, CLUSTER_FINALIZER, NODE_FINALIZER};
+use holdfast_crds::node::GarageNode;
+use holdfast_crds::v1beta2::GarageCluster;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::{Resource, ResourceExt as _};
+use serde_json::json;
+
+use super::running_config;
+use crate::act::{Action, Kind, PatchBuilder, Target};
+use crate::observe::{KubernetesView, Observation};
+use crate::site::desired::model::Site;
+use crate::site::members::record::Record;
+
+/// N80: fields of a cluster's status that only garage-operator keeps up to date.
+pub(crate) const UNMAINTAINED: [&str; 3] = ["buildInfo", "layoutHistory", "storageStats"];
+
+/// Settings that are off by default. garage-operator stores `false` for them in the spec, but leaves them out of garage.toml.
+const OFF_BY_DEFAULT: [&str; 9] = [
+    "metadata_fsync",
+    "data_fsync",
+    "disable_scrub",
+    "use_local_tz",
+    "allow_world_readable_secrets",
+    "allow_punycode",
+    "rpc_bind_outgoing",
+    "add_host_to_metrics",
+    "metrics_require_token",
+];
+
+/// Keeps the garage.toml of an adopted site as garage-operator wrote it, so that no Pod becomes outdated. A site whose members already
+/// have such a line keeps it, for the same reason.
+pub(crate) fn keep_config(site: &mut Site, view: &KubernetesView) {
+    let spells_out =
+        |text: &str| OFF_BY_DEFAULT.iter().any(|key| running_config::setting(text, key) == Some("false"));
+    if is_inherited(&view.cluster)
+        && !running_config::sources(view).filter_map(|it| it.text(view)).any(spells_out)
+    {
+        omit_defaults(site);
+    }
+}
+
+/// The other form that a site may be rendered in, if there is one. With a Consul token, the names of its Secrets depend on that.
+pub(crate) fn other_form(site: &Site, cluster: &GarageCluster) -> Option<Site> {
+    let mut site = is_inherited(cluster).then(|| site.clone())?;
+    omit_defaults(&mut site);
+    Some(site)
+}
+
+fn omit_defaults(site: &mut Site) {
+    let is_default = |(key, value): &(&'static str, String)| value == "false" && OFF_BY_DEFAULT.contains(key);
+    let toml = &mut site.toml;
+    let lists =
+        [&mut toml.after_consistency_mode, &mut toml.after_rpc_secret_file, &mut toml.after_admin_token_file];
+    for lines in lists.into_iter().chain(&mut toml.s3_web) {
+        lines.retain(|line| !is_default(line));
+    }
+    for member in &mut site.claims {
+        let overrides = |key| toml.after_consistency_mode.iter().any(|(have, _)| *have == key);
+        member.own_settings.retain(|line| !is_default(line) || overrides(line.0));
+    }
+}
+
+/// Whether garage-operator has run the cluster. Its finalizer stays until the cluster is deleted.
+fn is_inherited(cluster: &GarageCluster) -> bool {
+    cluster.finalizers().iter().any(|name| name == CLUSTER_FINALIZER)
+}
+
+/// Whether an earlier reconcile has run the whole site.
+fn is_adopted(cluster: &GarageCluster) -> bool {
+    cluster.status.as_ref().is_some_and(|status| status.runs_claim_members == Some(true))
+}
+
+/// Releases the deleted claims and GarageNodes of a running site, and keeps `status.managedPVCs` true.
+pub(crate) fn plan(observation: &Observation, records: &BTreeMap<Pair, Record>, actions: &mut Vec<Action>) {
+    let view = &observation.kubernetes;
+    if !is_adopted(&view.cluster) {
+        return;
+    }
+    // Kubernetes' own finalizer still protects a claim that a Pod uses.
+    let deleted = view.claims.values().filter(|claim| claim.metadata.deletion_timestamp.is_some());
+    actions.extend(deleted.filter_map(|it| release(Kind::PersistentVolumeClaim, &**it, CLAIM_FINALIZER)));
+
+    for record in records.values() {
+        if !record.is_deleted() {
+            actions.extend(record_claims(record, view));
+            continue;
+        }
+        // Only this operator records the Node, and never on a deleted object. Any other deletion may be a drain that garage-operator
+        // has not finished, and the member must outlive its role.
+        let was_run_here = record.last_node().is_some();
+        let layout = observation.garage.core.as_ref().ok().map(|core| &core.layout.roles);
+        let has_no_role = layout.zip(record.node_id()).is_some_and(|(roles, id)| !roles.contains_key(&id));
+        let node = view.garage_nodes.as_ref().and_then(|nodes| nodes.get(&record.name));
+        let node = node.filter(|_| was_run_here || has_no_role);
+        actions.extend(node.and_then(|node| release(Kind::GarageNode, &**node, NODE_FINALIZER)));
+    }
+}
+
+/// Releases a deleted cluster. Its GarageNodes and claims go first, because nothing reconciles them once it is gone. Releasing a claim
+/// does not delete it.
+pub(crate) fn on_deletion(
+    cluster: &GarageCluster,
+    nodes: &BTreeMap<String, Arc<GarageNode>>,
+    claims: &BTreeMap<String, Arc<PersistentVolumeClaim>>,
+) -> Vec<Action> {
+    let is_handle = cluster.spec.connect_to.is_some() && cluster.spec.storage.is_none();
+    if !(is_adopted(cluster) || is_handle) || cluster.spec.gateway.is_some() {
+        return Vec::new();
+    }
+    let nodes = nodes.values().filter_map(|it| release(Kind::GarageNode, &**it, NODE_FINALIZER));
+    let claims =
+        claims.values().filter_map(|it| release(Kind::PersistentVolumeClaim, &**it, CLAIM_FINALIZER));
+    let mut actions: Vec<Action> = nodes.chain(claims).collect();
+    if actions.is_empty() {
+        actions.extend(release(Kind::GarageCluster, cluster, CLUSTER_FINALIZER));
+    }
+    actions
+}
+
+/// Removes one finalizer, and leaves the others.
+pub(crate) fn release(kind: Kind, object: &impl Resource, finalizer: &str) -> Option<Action> {
+    let index = object.finalizers().iter().position(|name| name == finalizer)?.to_string();
+    let entry = ["metadata", "finalizers", &index];
+    let patch =
+        PatchBuilder::new().test(["metadata", "uid"], object.uid()).test(entry, finalizer).remove(entry);
+    let target = Target::namespaced(kind, &object.namespace().unwrap_or_default(), &object.name_any());
+    Some(Action::Patch { target, status: false, patch: patch.build(), dry_run: false })
+}
+
+/// garage-operator refuses a claim whose UID is not the recorded one, so the record follows a replaced claim.
+fn record_claims(record: &Record, view: &KubernetesView) -> Option<Action> {
+    let stored = record.value["status"]["managedPVCs"].as_array()?;
+    let mut next = stored.clone();
+    for entry in &mut next {
+        let claim = entry["name"].as_str().and_then(|name| view.claims.get(name));
+        if let Some(claim) = claim.filter(|claim| entry["uid"] != json!(claim.uid())) {
+            *entry = json!({ "name": claim.name_any(), "uid": claim.uid() });
+        }
+    }
+    if next == *stored {
+        return None;
+    }
+    let field = ["status", "managedPVCs"];
+    let patch = PatchBuilder::new().test(["metadata", "uid"], record.uid()).replace(field, next);
+    let target = Target::namespaced(Kind::GarageNode, &view.cluster.namespace()?, &record.name);
+    Some(Action::Patch { target, status: true, patch: patch.build(), dry_run: false })
+}

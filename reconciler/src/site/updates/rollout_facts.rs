@@ -1,0 +1,103 @@
+//! What a rollout needs to know about the pools' members (`rollout`).
+
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::names::h16;
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+
+use super::{image, upgrade};
+use crate::act::{Action, Kind};
+use crate::observe::{Core, Observation, evaluate};
+use crate::rollout::{self, PodName, Pools};
+use crate::site::desired::model::Site;
+use crate::site::members::member::{Member, Roster};
+use crate::site::pods;
+use crate::site::problem::Problem;
+
+/// Reads it. `planned` is what this pass is about to do: a workload that is yet to follow the spec makes nobody current, and a
+/// layout that changes needs everybody.
+pub(crate) fn read(
+    site: &Site,
+    members: &Roster<'_>,
+    observation: &Observation,
+    planned: &[Action],
+    problems: &[Problem],
+) -> Pools {
+    let follows = |action: &Action| match action {
+        // Without its Secrets no workload is looked at.
+        Action::Create(object) | Action::Update(object) => {
+            matches!(object.kind, Kind::DaemonSet | Kind::StatefulSet | Kind::Secret)
+        }
+        // The StatefulSet of the default group follows its GarageNode one reconcile later.
+        Action::Patch { target, status: false, .. } if target.kind == Kind::GarageNode => {
+            site.claims.iter().any(|member| member.name() == target.name)
+        }
+        Action::UpdateLayout { .. } | Action::ApplyLayout { .. } => true,
+        _ => false,
+    };
+    let stands = |problem: &Problem| problem.reason == PoolsReason::ConfigurationInvalid;
+    let has_workload = |member: &Member<'_>| member.has_workload;
+    let is_known = !members.stopped
+        && !members.all.is_empty()
+        && !planned.iter().any(follows)
+        && !problems.iter().any(stands)
+        && members.all.values().all(has_workload);
+    let refused = problems.iter().find(|problem| problem.reason == PoolsReason::UnsafeChange);
+    let core = observation.garage.core.as_ref().ok();
+    let rolled = || members.all.values().filter(|member| !member.is_left_alone());
+    Pools {
+        members: is_known.then(|| rolled().map(|member| look_at(member, core)).collect()),
+        refused: refused.map(|problem| problem.message.clone()),
+        obstacle: rolled().filter(|it| !it.is_current).find_map(|it| Some(it.obstacle.clone()?.message)),
+        by_hand: site.by_hand,
+        upgrade: upgrade::read(site, members, observation),
+        written_nodes: written_nodes(site),
+        // `operate::step` reads them, also for a site that is not operated.
+        tokens: None,
+    }
+}
+
+/// A digest of the generations of the hand-written GarageNodes. Editing one does not change the cluster's generation.
+fn written_nodes(site: &Site) -> Option<String> {
+    let written = site.claims.iter().filter(|member| !member.is_generated);
+    let written: Vec<String> =
+        written.map(|member| format!("{} {}", member.uid, member.generation)).collect();
+    (!written.is_empty()).then(|| h16(&written.join(" ")))
+}
+
+fn look_at(member: &Member<'_>, core: Option<&Core>) -> rollout::Member {
+    let pod = member.pod.filter(|pod| !pods::is_gated(pod));
+    let runs = member.process.is_some();
+    // Its Pod may have come up since the cache heard of it.
+    let is_seen = member.recorded.is_some_and(|id| core.is_some_and(|core| evaluate::is_up(core, id)));
+    rollout::Member {
+        pair: member.pair.clone(),
+        pod: pod
+            .map(|pod| PodName { name: pod.name_any(), uid: pod.metadata.uid.clone().unwrap_or_default() }),
+        is_current: pod.is_some() && member.is_current,
+        runs,
+        is_up: runs && is_seen,
+        is_stuck: !runs && !is_seen && pod.is_some_and(is_stuck) && member.obstacle.is_none(),
+        node: member.identity(),
+        changes_version: pod.is_some_and(|pod| changes_version(pod, member.image)),
+        is_cordoned: member.is_cordoned(),
+    }
+}
+
+/// Its Garage never started, or its kubelet has given up starting it again at once.
+fn is_stuck(pod: &Pod) -> bool {
+    let statuses = pod.status.as_ref().and_then(|status| status.container_statuses.as_ref());
+    let Some(garage) = statuses.into_iter().flatten().find(|container| container.name == "garage") else {
+        return true;
+    };
+    let state = garage.state.as_ref();
+    let backs_off = state
+        .and_then(|state| state.waiting.as_ref()?.reason.as_deref())
+        .is_some_and(|reason| reason == "CrashLoopBackOff");
+    backs_off || !pods::was_started(garage)
+}
+
+/// Whether another Garage comes.
+fn changes_version(pod: &Pod, next: &str) -> bool {
+    pod.spec.as_ref().and_then(pods::garage_image).is_some_and(|runs| image::is_another_version(runs, next))
+}

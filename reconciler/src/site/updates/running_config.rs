@@ -1,0 +1,188 @@
+//! The settings that members run with, read from the `garage.toml` that each Pod mounts.
+//!
+//! A Pod can be recreated from the template at any time, so the template keeps the running database engine and replication
+//! factor unless `OnDelete` says that the administrator changes them on purpose (N37).
+
+use std::collections::BTreeMap;
+
+use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::ids::Pair;
+use holdfast_crds::running::{Difference, RunningConfig};
+use holdfast_crds::spec::ConsistencyMode;
+use holdfast_crds::v1beta2::GarageCluster;
+use k8s_openapi::api::core::v1::{Pod, PodSpec};
+
+use crate::observe::KubernetesView;
+use crate::site::desired::model::Site;
+use crate::site::members::record::Record;
+use crate::site::pods;
+use crate::site::problem::Problem;
+use crate::site::render::config::KEY;
+
+/// The object that holds the `garage.toml` of a Pod. It is a Secret when the file contains a Consul token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Source<'a> {
+    ConfigMap(&'a str),
+    Secret(&'a str),
+}
+
+impl<'a> Source<'a> {
+    pub(crate) fn of(pod: &'a PodSpec) -> Option<Self> {
+        let volume = pod.volumes.iter().flatten().find(|volume| volume.name == "config")?;
+        let map = volume.config_map.as_ref().map(|map| Self::ConfigMap(&map.name));
+        map.or_else(|| volume.secret.as_ref()?.secret_name.as_deref().map(Self::Secret))
+    }
+
+    pub(crate) fn text(self, view: &KubernetesView) -> Option<&str> {
+        match self {
+            Self::ConfigMap(name) => view.config_maps.get(name)?.data.as_ref()?.get(KEY).map(String::as_str),
+            Self::Secret(name) => {
+                std::str::from_utf8(&view.secrets.get(name)?.data.as_ref()?.get(KEY)?.0).ok()
+            }
+        }
+    }
+
+    fn config(self, view: &KubernetesView) -> Option<RunningConfig> {
+        let text = self.text(view)?;
+        let value = |key: &str| setting(text, key).map(|value| value.trim_matches('"'));
+        Some(RunningConfig {
+            database_engine: value("db_engine").unwrap_or("lmdb").to_owned(),
+            replication_factor: value("replication_factor")?.parse().ok()?,
+            consistency_modes: vec![value("consistency_mode").unwrap_or("consistent").to_owned()],
+        })
+    }
+}
+
+/// The value of a top-level key of garage.toml, as it is written. Both operators write one such key on each line.
+pub(crate) fn setting<'a>(text: &'a str, key: &str) -> Option<&'a str> {
+    let mut pairs = text.lines().filter_map(|line| line.split_once('='));
+    pairs.find(|(name, _)| name.trim() == key).map(|(_, value)| value.trim())
+}
+
+/// Every configuration that a Pod of the site mounts or that a new Pod would mount.
+pub(crate) fn sources(view: &KubernetesView) -> impl Iterator<Item = Source<'_>> {
+    view.pods.iter().filter_map(|pod| pod.spec.as_ref()).chain(templates(view)).filter_map(Source::of)
+}
+
+fn templates(view: &KubernetesView) -> impl Iterator<Item = &PodSpec> {
+    let of_pools = view.daemon_sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref());
+    of_pools.chain(view.stateful_sets.values().filter_map(|set| set.spec.as_ref()?.template.spec.as_ref()))
+}
+
+/// The configuration of each Pod that is past its scheduling gate; `None` where it cannot be read.
+fn of_pods(view: &KubernetesView) -> impl Iterator<Item = (&Pod, Option<RunningConfig>)> {
+    let released = view.pods.iter().filter(|pod| !pods::is_gated(pod));
+    released.filter_map(|pod| Some((pod.as_ref(), Source::of(pod.spec.as_ref()?)?.config(view))))
+}
+
+fn recorded(cluster: &GarageCluster) -> Option<&RunningConfig> {
+    cluster.status.as_ref()?.running_config.as_ref()
+}
+
+/// The next `status.runningConfig`. The oldest Pod decides when members differ, because it has the settings from before the
+/// edit. The record outlives the Pods, so a restart of all of them changes nothing.
+pub(crate) fn observe(view: &KubernetesView) -> Option<RunningConfig> {
+    let has_started = |pod: &Pod| pods::garage_status(pod).is_some_and(pods::was_started);
+    let members = of_pods(view).filter(|(pod, _)| pods::is_member_pod(pod) && has_started(pod));
+    let oldest = members.min_by_key(|(pod, _)| pod.metadata.creation_timestamp.clone());
+    let previous = recorded(&view.cluster);
+    let Some(mut config) = oldest.and_then(|(_, config)| config) else { return previous.cloned() };
+    for (_, other) in of_pods(view) {
+        config
+            .consistency_modes
+            .extend(other.or_else(|| previous.cloned()).into_iter().flat_map(|c| c.consistency_modes));
+    }
+    config.consistency_modes.sort();
+    config.consistency_modes.dedup();
+    Some(config)
+}
+
+/// Keeps the running engine and factor in the site that is rendered, and reports each difference from the spec.
+pub(crate) fn keep(
+    site: &mut Site,
+    view: &KubernetesView,
+    records: &BTreeMap<Pair, Record>,
+    problems: &mut Vec<Problem>,
+) {
+    if site.by_hand || !records.values().any(Record::has_data) {
+        return;
+    }
+    let of_template = || templates(view).find_map(|pod| Source::of(pod)?.config(view));
+    let Some(running) = observe(view).or_else(of_template) else { return };
+    for difference in differences(site, &running) {
+        let message = format!("{}. The operator keeps {}", difference.refusal(), difference.running);
+        problems.push(Problem::new(PoolsReason::UnsafeChange, message));
+    }
+    apply(site, &running);
+}
+
+/// Whether a gated Pod has the engine and factor of the site as it is rendered. One that was created from a template which is
+/// only now being corrected does not, and must not start.
+pub(crate) fn fits(site: &Site, pod: &Pod, view: &KubernetesView) -> bool {
+    let config = pod.spec.as_ref().and_then(|spec| Source::of(spec)?.config(view));
+    config.is_none_or(|config| differences(site, &config).is_empty())
+}
+
+fn differences(site: &Site, config: &RunningConfig) -> Vec<Difference> {
+    config.differences(&site.toml.db_engine, i64::try_from(site.factor).unwrap_or(i64::MAX))
+}
+
+/// The site as it is rendered while [`keep`] overrides its spec, according to the status.
+pub(crate) fn as_recorded(site: &Site, cluster: &GarageCluster) -> Option<Site> {
+    let running = recorded(cluster).filter(|running| !differences(site, running).is_empty())?;
+    let mut kept = site.clone();
+    apply(&mut kept, running);
+    Some(kept)
+}
+
+fn apply(site: &mut Site, running: &RunningConfig) {
+    site.toml.db_engine.clone_from(&running.database_engine);
+    site.factor = usize::try_from(running.replication_factor).unwrap_or(site.factor);
+}
+
+/// Every configuration that is in effect. The record stands in for Pods that are gone or whose file cannot be read.
+fn in_effect(view: &KubernetesView) -> impl Iterator<Item = RunningConfig> {
+    of_pods(view).filter_map(|(_, config)| config).chain(observe(view))
+}
+
+/// Explains why the running processes need every node to be up, whatever the spec says.
+pub(crate) fn needs_every_node(view: &KubernetesView) -> Option<String> {
+    let next_mode = view.cluster.spec.consistency_mode();
+    in_effect(view).find_map(|config| config.needs_every_node(next_mode.as_str()))
+}
+
+/// Whether any process may acknowledge a write that only one node has. A configuration that nobody can read or remember
+/// counts as one that does.
+pub(crate) fn acknowledges_one_copy(view: &KubernetesView) -> bool {
+    let dangerous = ConsistencyMode::Dangerous;
+    view.cluster.spec.consistency_mode() == dangerous
+        || in_effect(view)
+            .any(|config| config.consistency_modes.iter().any(|mode| mode == dangerous.as_str()))
+        || recorded(&view.cluster).is_none() && of_pods(view).any(|(_, config)| config.is_none())
+}
+
+/// `logging.journald` makes Garage exit unless the journal's socket is mounted, and no field of the spec can mount it. The
+/// setting stays only where a member runs with it, which takes a mutating webhook or a custom image.
+pub(crate) fn keep_logging(site: &mut Site, view: &KubernetesView, problems: &mut Vec<Problem>) {
+    let has_it = |pod: &PodSpec| {
+        let garage = pod.containers.iter().filter(|container| container.name == "garage");
+        garage
+            .flat_map(|container| container.env.iter().flatten())
+            .any(|env| env.name == "GARAGE_LOG_TO_JOURNALD")
+    };
+    let runs_with_it = |pod: &Pod| {
+        pod.spec.as_ref().is_some_and(has_it) && crate::site::members::identity::incarnation(pod).is_some()
+    };
+    if site.logging.journald && !view.pods.iter().any(|pod| runs_with_it(pod)) {
+        site.logging.journald = false;
+        for member in &mut site.claims {
+            member.launch.logging.journald = false;
+        }
+        problems.push(Problem::new(
+            PoolsReason::UnsafeChange,
+            "remove spec.logging.journald: Garage exits at startup because a Pod has no journal socket. The operator does not \
+             apply it"
+                .to_owned(),
+        ));
+    }
+}
