@@ -71,7 +71,7 @@ fn admission(times: u32) {
     }
 }
 
-/// What a pass decides of a site of 32 nodes.
+/// One proof decision for a site of 32 nodes.
 fn proof_step(times: u32) {
     let site = scanning::Site::of(32);
     for _ in 0..times {

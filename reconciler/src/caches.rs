@@ -32,28 +32,28 @@ use ended::Ended;
 use index::{Entry, Whose};
 pub use index::{Index, Objects};
 
-/// A pass that somebody wants.
+/// A request to reconcile.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wake {
-    /// Of one cluster.
+    /// Reconcile one cluster.
     Cluster(ObjectRef<GarageCluster>),
-    /// Of every cluster: a Node changed.
+    /// Reconcile every cluster, because a Node changed.
     All,
 }
 
-/// The wakes of one set of caches.
+/// The reconcile requests from one set of caches.
 pub type Wakes = mpsc::Receiver<Wake>;
 
 type Tasks = tokio::task::JoinSet<&'static str>;
 
-/// A GarageCluster as its cache keeps it: a pass reads the rest live. So one that this release cannot read has its passes
-/// too, which say so.
+/// The cached part of a GarageCluster. The rest is read live, so an object that this release cannot parse is still
+/// reconciled, and reports the error.
 pub type ClusterMeta = PartialObjectMeta<GarageCluster>;
 
-/// A kind of objects, as a role names it.
+/// A resource as an RBAC rule names it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Watched {
-    /// Its API group; empty is the core's.
+    /// Its API group. Empty for the core group.
     pub group: Cow<'static, str>,
     /// Its plural.
     pub resource: Cow<'static, str>,
@@ -65,8 +65,9 @@ impl Watched {
     }
 }
 
-/// What is watched. The first pass waits for every one of them, so the chart's roles must permit each (a test compares
-/// the two); and what nobody reads is neither watched nor permitted: only the pools look at what they made themselves.
+/// The watched resources. The first reconcile waits for all of them, so the chart's roles must permit each, which a test
+/// checks. Unused resources are neither watched nor permitted: owned objects are read only if the operator manages the
+/// members.
 pub fn watched(pools_managed: bool) -> Vec<Watched> {
     let mut all = vec![
         Watched::of::<GarageCluster>(),
@@ -87,15 +88,15 @@ pub fn watched(pools_managed: bool) -> Vec<Watched> {
     all
 }
 
-/// Caches that a pass reads, filled by watches. All of them must have been filled once before the first
-/// pass ([`Index::filled`]).
+/// Caches that a reconcile reads, filled by watches. All of them must have been filled once before the first reconcile
+/// ([`Index::filled`]).
 #[derive(Clone)]
 pub struct Stores {
     /// All GarageNodes. One that cannot be read counts as an unreadable list.
     pub garage_nodes: Index<GarageNode>,
     /// Pods with the label `garage.rajsingh.info/cluster`.
     pub pods: Index<Pod>,
-    /// Of these, whose end was seen.
+    /// The Pods that were observed to terminate.
     pub ended: Ended,
     /// All Nodes.
     pub nodes: Index<Node>,
@@ -113,20 +114,20 @@ pub struct Stores {
     pub disruption_budgets: Index<PodDisruptionBudget>,
 }
 
-/// What the kubelet of a Node, or who misses it, says of it.
+/// A Node's `Ready` condition, which its kubelet or the node controller writes.
 pub fn ready_condition(node: &Node) -> Option<&NodeCondition> {
     node.status.as_ref()?.conditions.iter().flatten().find(|condition| condition.type_ == "Ready")
 }
 
-/// Starts the watches of one namespace (or all): those of [`watched`]. `tasks` gets one task a watch; one that ends, ends
-/// the process.
+/// Starts the watches of [`watched`] in one namespace, or in all. Adds one task per watch to `tasks`. If a task ends, the
+/// process exits.
 pub fn start(
     client: &Client,
     namespace: Option<&str>,
     kinds: &[Watched],
     tasks: &mut Tasks,
 ) -> (Store<ClusterMeta>, Stores, Wakes) {
-    // A full channel only delays a watch: it waits until passes catch up.
+    // A full channel only delays a watch: it waits until reconciles catch up.
     let (wakes, receiver) = mpsc::channel(1024);
     let ended = Ended::default();
     let stores = Stores {
@@ -205,7 +206,7 @@ pub fn watch_garage_nodes(
     let writer = Writer::default();
     let store = writer.as_reader();
     let events = listed(api::<DeserializeGuard<GarageNode>>(client, namespace), "").reflect(writer);
-    // The channel is closed at once: nobody is woken.
+    // The channel is closed immediately, so no reconcile is triggered.
     tasks.spawn(pump(events, "GarageNodes", mpsc::channel(1).0, face_of_garage_node));
     store
 }
@@ -243,8 +244,8 @@ fn key(object: &impl Resource) -> (String, String) {
     (meta.namespace.clone().unwrap_or_default(), meta.name.clone().unwrap_or_default())
 }
 
-/// The objects of a kind that carry the label of a cluster; of a kind that is not among `kinds` there are none. `also` hears
-/// each event.
+/// Watches the objects of a kind that have a cluster label. The cache is empty if the kind is not in `kinds`. `also`
+/// receives every event.
 fn watch_labelled<K>(
     client: &Client,
     namespace: Option<&str>,
@@ -276,7 +277,7 @@ where
     tasks.spawn(pump(events, kind, wakes, |object: &K| {
         let mut cluster = ObjectRef::new(object.labels().get(label::CLUSTER)?);
         cluster.namespace = object.namespace();
-        // Everything of these matters to a pass, their status included.
+        // Every field of these objects affects a reconcile, including the status.
         Some((Wake::Cluster(cluster), hash(&(object.uid(), object.resource_version()))))
     }));
     index
@@ -308,7 +309,7 @@ where
     events.modify(|object| object.managed_fields_mut().clear()).boxed()
 }
 
-/// The same events; what they say is in `index` by the time that they come.
+/// Applies each event to `index` before yielding it.
 fn indexed<T: Send + 'static, K: Send + Sync + 'static>(
     events: Events<T>,
     index: &Index<K>,
@@ -318,7 +319,7 @@ fn indexed<T: Send + 'static, K: Send + Sync + 'static>(
     events.inspect_ok(move |event| index.take(event, read)).boxed()
 }
 
-/// Sends a wake for every object whose face changed. Returns only when the watch ended.
+/// Triggers a reconcile for every object whose fingerprint changed. Returns only if the watch ends.
 async fn pump<K>(
     events: impl Stream<Item = Result<watcher::Event<K>, watcher::Error>> + Send,
     kind: &'static str,
@@ -366,7 +367,7 @@ where
     kind
 }
 
-/// What a person can do about a failing watch, without the server's raw text.
+/// Advice for the administrator about a failing watch, without the server's raw text.
 pub(crate) fn explain(error: &watcher::Error) -> &'static str {
     let source = match error {
         watcher::Error::InitialListFailed(e)
@@ -398,13 +399,13 @@ fn hash(value: &impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// What a pass reads of any object but its status.
+/// A fingerprint of what a reconcile reads from an object, excluding its status.
 fn face<K: Resource>(object: &K) -> u64 {
     let meta = object.meta();
     hash(&(&meta.uid, meta.generation, &meta.annotations, &meta.labels, meta.deletion_timestamp.is_some()))
 }
 
-/// Of a Node: identity, labels, annotations, taints, readiness and the machine's run; not its heartbeats.
+/// A fingerprint of a Node's identity, labels, annotations, taints, readiness and boot ID. Heartbeats are excluded.
 fn face_of_node(node: &Node) -> u64 {
     let ready = ready_condition(node);
     let spec = node.spec.as_ref();
@@ -413,7 +414,7 @@ fn face_of_node(node: &Node) -> u64 {
         .flat_map(|s| s.taints.iter().flatten())
         .map(|t| (t.key.as_str(), t.effect.as_str(), t.value.as_deref()))
         .collect();
-    // Everybody writes annotations to a Node, some every few seconds.
+    // Many controllers annotate Nodes, some every few seconds.
     let ours = |(key, _): &(&String, &String)| key.starts_with(names::PREFIX);
     let annotations: Vec<_> = node.annotations().iter().filter(ours).collect();
     let meta = &node.metadata;
@@ -423,7 +424,7 @@ fn face_of_node(node: &Node) -> u64 {
     hash(&(identity, ready.map(|c| c.status.as_str()), run, taints, spec.and_then(|s| s.unschedulable)))
 }
 
-/// Waits until every cache was filled once, or says which was not within `within`.
+/// Waits for the initial listing of every cache. The error names a cache that missed the deadline `within`.
 pub async fn filled(
     clusters: &Store<ClusterMeta>,
     stores: &Stores,
@@ -451,8 +452,8 @@ pub async fn filled(
     without_wakes(wakes, all).await
 }
 
-/// Throws wakes away until the caches are filled. A watch waits where the channel is full, so in a cluster with more
-/// objects than it holds nobody would ever fill them.
+/// Discards triggers until the caches are filled. A watch blocks while the channel is full, so a listing larger than the
+/// channel would otherwise deadlock.
 async fn without_wakes<T>(wakes: &mut Wakes, filled: impl Future<Output = T>) -> T {
     let mut filled = std::pin::pin!(filled);
     loop {
@@ -483,7 +484,8 @@ mod tests {
         format!("{group}/{}", parts[parts.len() - 1])
     }
 
-    /// Of an API server that permits `permitted` alone: whether all caches were filled, and what was asked for.
+    /// Runs against an API server that allows only `permitted`. Returns whether all caches were filled, and what was
+    /// requested.
     async fn fills(kinds: &[Watched], permitted: &[Watched]) -> (Result<(), &'static str>, BTreeSet<String>) {
         let name = |kind: &Watched| format!("{}/{}", kind.group, kind.resource);
         let permitted: BTreeSet<String> = permitted.iter().map(name).collect();
@@ -500,7 +502,7 @@ mod tests {
                     std::future::pending::<()>().await;
                 }
                 let (code, body) = if may {
-                    // A word that this release does not know.
+                    // A value that this release does not know.
                     let odd = json!({"metadata": {"name": "odd", "namespace": "objects", "uid": "a"},
                                      "spec": {"layoutPolicy": "Later"}});
                     let items = if clusters { vec![odd] } else { vec![] };
@@ -524,7 +526,7 @@ mod tests {
         (filled, asked)
     }
 
-    /// Beside another operator three kinds were watched that no role permitted, and no pass was ever made.
+    /// Regression: beside another operator, three kinds were watched without permission, so no reconcile ever ran.
     #[tokio::test]
     async fn exactly_what_is_said_to_be_watched_is_asked_for_and_is_enough_for_the_first_pass() {
         for pools_managed in [true, false] {
@@ -563,8 +565,8 @@ mod tests {
         }
     }
 
-    /// A cluster with more objects than the channel of wakes holds was never reconciled: the watch that fills the cache
-    /// waited for somebody to take a wake, who waited for the cache.
+    /// Regression: a listing larger than the trigger channel deadlocked. The watch waited for the consumer, which waited for
+    /// the cache.
     #[tokio::test]
     async fn a_first_listing_of_more_objects_than_the_channel_holds_fills_the_cache() {
         let (sender, mut wakes) = mpsc::channel(8);

@@ -9,14 +9,14 @@ use jiff::Timestamp;
 /// ends of it differ by less than the margin of the proof's quiet period.
 pub const TOLERANCE: i64 = 20;
 
-/// The clock as it stood at the last look.
+/// The clock's reading at the last check.
 #[derive(Debug, Default)]
 pub struct Clock {
     last: Option<(Instant, Timestamp)>,
 }
 
 impl Clock {
-    /// Looks at it: `now` is what it shows at `moment`, and `server` what the API server's shows, in whole seconds.
+    /// Checks the clock. `now` is its reading at `moment`, and `server` is the API server's time in whole seconds.
     ///
     /// # Errors
     /// Why nothing may be counted by it in this pass, in words that do not change.
@@ -76,7 +76,7 @@ mod tests {
         }
     }
 
-    /// Both on one machine, and the machine's clock is set: only what passed by the monotonic clock shows it.
+    /// Both run on one machine whose clock is adjusted, which only the monotonic clock reveals.
     #[rstest]
     #[case::forward(700, true)]
     #[case::back(-700, true)]

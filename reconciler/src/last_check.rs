@@ -1,5 +1,5 @@
-//! The last check before a blocks repair is launched (P39). Seconds pass between the observation and the launch, and Garage
-//! restarts in less.
+//! The last check before a blocks repair is launched (P39). Seconds reconcile between the observation and the launch, and
+//! Garage restarts in less.
 
 use crate::act::{Action, RepairKind};
 use crate::garage::{Endpoint, Http};

@@ -23,9 +23,9 @@ use tokio::time::Instant;
 /// The times of an election.
 #[derive(Debug, Clone, Copy)]
 pub struct Timing {
-    /// For how long a renewal holds.
+    /// How long a renewal is valid.
     pub duration: Duration,
-    /// How often the holder renews and others look.
+    /// How often the holder renews the Lease and the other replicas poll it.
     pub retry: Duration,
     /// Deadline of one read or write of the Lease.
     pub call: Duration,
@@ -61,13 +61,13 @@ pub enum Decision {
     Create,
     /// It is ours: write a new renew time.
     Renew,
-    /// It is free or has run out: write ourselves as holder.
+    /// It is free or has expired: write this replica as the holder.
     TakeOver,
-    /// Somebody else holds it: look again later.
+    /// Another replica holds it: check again later.
     Wait,
 }
 
-/// Decides over the Lease as seen. `now` is of the same clock as [`Seen::since`].
+/// Decides what to do with the observed Lease. `now` uses the same clock as [`Seen::since`].
 pub fn decide(seen: Option<&Seen>, me: &str, now: Duration) -> Decision {
     match seen {
         None => Decision::Create,
@@ -137,8 +137,8 @@ pub(crate) fn released(mut lease: Lease, me: &str) -> Option<Lease> {
     Some(lease)
 }
 
-/// Until when a renewal holds (milliseconds) whose turn began at `before`: from the start of the turn, since the API
-/// server cannot have stored it earlier.
+/// When a renewal expires, in milliseconds. It counts from `before`, the start of the attempt, because the API server cannot
+/// have stored it earlier.
 pub(crate) fn holds_until(before: Duration, timing: &Timing) -> Option<u64> {
     u64::try_from((before + timing.duration).as_millis()).ok()
 }
@@ -148,13 +148,13 @@ pub(crate) fn is_anothers(seen: Option<&Seen>, me: &str) -> bool {
     seen.and_then(|seen| seen.holder.as_deref()).is_some_and(|holder| holder != me)
 }
 
-/// Whether a turn at `now` that did not renew ends the leadership: no other turn could renew it in time; or another has
-/// the Lease already, although by our clock it is ours: that of a machine which was paused stood still.
+/// Whether a failed renewal at `now` ends the leadership. It does if no further attempt could succeed in time, or if another
+/// replica already holds the Lease. The latter can precede the local expiry, because a paused machine's clock stops.
 pub(crate) fn is_lost(seen: Option<&Seen>, me: &str, now: Duration, until: u64, timing: &Timing) -> bool {
     is_anothers(seen, me) || !ends_in_time(now, timing.retry, until)
 }
 
-/// Says whether this process leads, and for how much longer.
+/// Whether this process leads, and for how much longer.
 #[derive(Debug, Clone)]
 pub struct Leadership {
     start: Instant,
@@ -240,7 +240,7 @@ impl Election {
         }
     }
 
-    /// One look at the Lease. Returns until when (ms since start) leadership holds, if it was confirmed.
+    /// Reads the Lease once and acts on it. If leadership is confirmed, returns its expiry in milliseconds since the start.
     async fn turn(&self, seen: &mut Option<Seen>, before: Duration) -> Option<u64> {
         let current = match self.deadline(self.api.get_opt(&self.name)).await {
             Ok(current) => current,
@@ -281,7 +281,7 @@ impl Election {
         is_lost(seen, &self.me, self.leadership.start.elapsed(), until, &self.timing)
     }
 
-    /// Lets the next one begin at once. Best effort: an unreturned lease only runs out.
+    /// Releases the Lease so that another replica can take over immediately. This is best effort: otherwise it expires.
     async fn give_back(&self, seen: Option<Seen>) {
         if seen.is_none_or(|s| s.holder.as_deref() != Some(self.me.as_str())) {
             return;

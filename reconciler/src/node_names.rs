@@ -27,8 +27,8 @@ const SHORT: usize = 16;
 pub struct Places(BTreeMap<String, String>);
 
 impl Places {
-    /// From everything that one pass saw. Where two records contradict each other no place is named: whoever is sent
-    /// to the wrong machine pulls the wrong disk.
+    /// Collects the places from one observation. If two records conflict, no place is named, because an administrator who is
+    /// sent to the wrong machine pulls the wrong disk.
     pub fn read(observation: &Observation, memory: &site::Memory) -> Self {
         let kubernetes = &observation.kubernetes;
         let mut found = BTreeMap::new();
@@ -37,7 +37,7 @@ impl Places {
         {
             add(&mut found, id, place);
         }
-        // What the layout says of itself is older than what runs.
+        // The layout's tags are older than the running processes.
         let mut tagged = BTreeMap::new();
         for (id, role) in observation.garage.core.iter().flat_map(|core| &core.layout.roles) {
             if !found.contains_key(id)
@@ -102,7 +102,7 @@ fn of_members(kubernetes: &KubernetesView) -> impl Iterator<Item = (NodeId, Stri
     })
 }
 
-/// Both identities of the member that is serviced.
+/// Both identities of the member under maintenance.
 fn of_service(kubernetes: &KubernetesView) -> impl Iterator<Item = (NodeId, String)> {
     let named = kubernetes.cluster.service().and_then(|record| Some((record, record.pair()?)));
     named.into_iter().flat_map(|(record, pair)| {
@@ -126,7 +126,7 @@ fn of_pods(kubernetes: &KubernetesView, memory: &site::Memory) -> impl Iterator<
     })
 }
 
-/// What the tags of a role say: of a member whose records are gone, or of another site's.
+/// The place according to a role's tags, for a member whose records are gone or that belongs to another site.
 fn of_role(kubernetes: &KubernetesView, role: &Role) -> Option<String> {
     let tagged = |prefix: &str| role.tags.iter().find_map(|tag| tag.strip_prefix(prefix));
     let place = format!("{}/{}", tagged(tag::NODE_LOCAL_POOL)?, tagged(tag::KUBERNETES_NODE)?);

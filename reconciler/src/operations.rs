@@ -14,7 +14,7 @@ use kube::ResourceExt as _;
 use crate::observe::KubernetesView;
 use crate::proof::Busy;
 
-/// Another hand, or a service of ours; or what no proof can end with.
+/// What pauses a proof: a conflicting operation, this operator's maintenance, or an engine on which no proof can finish.
 pub(crate) fn blocking_proof(view: &KubernetesView) -> Option<Busy> {
     let moving = || under_removal(&view.cluster).filter(|busy| busy.moves_data);
     conflicting_except_removal(view)
@@ -33,7 +33,7 @@ pub(crate) fn of_removal(removal: &Removal) -> Option<Busy> {
     removal.phase.is_exclusive().then(|| Busy { what, moves_data: removal.phase.moves_data() })
 }
 
-/// What is taken out of a queue in Fjall goes on counting, so that one which ever had something never reads empty.
+/// Fjall keeps counting entries that were removed from a queue, so a queue that was ever used never appears empty.
 pub(crate) fn unsupported_engine(cluster: &GarageCluster) -> Option<Busy> {
     let engine = cluster.spec.database.as_ref()?.engine?;
     let what = "spec.database.engine is fjall, with which Garage does not report when its queues are empty: \
@@ -41,26 +41,26 @@ pub(crate) fn unsupported_engine(cluster: &GarageCluster) -> Option<Busy> {
     (engine == spec::DatabaseEngine::Fjall).then(|| Busy { what: what.to_owned(), moves_data: false })
 }
 
-/// The hold that has taken its member away, or brings it back. While its activation is only being removed, nobody has touched it.
+/// The hold that has stopped its member or is restoring it. During `Deactivating`, the disks have not been touched yet.
 pub(crate) fn active_hold(cluster: &GarageCluster) -> Option<&NodeLocalService> {
     cluster.service().filter(|service| {
         service.is_hold() && service.is_under_way() && service.phase != ServicePhase::Deactivating
     })
 }
 
-/// Its process was seen to end: the others can be proven without it.
+/// Whether the member's process was observed to exit, so that the others can be proven without it.
 pub(crate) fn is_out(service: &NodeLocalService) -> bool {
     service.phase == ServicePhase::OutOfService && service.garage_node_id.is_some()
 }
 
-/// A hold or a replacement of ours that is under way, or a replacement that is asked for.
+/// A hold or replacement in progress, or a requested replacement.
 fn under_maintenance(cluster: &GarageCluster) -> Option<Busy> {
     let service = cluster.service().filter(|service| !(service.is_hold() && is_out(service)))?;
     let pair = service.member();
     let (what, moves_data) = if service.is_hold() {
         (format!("{pair} is held out of service"), false)
     } else if service.phase == ServicePhase::Waiting {
-        // Somebody says that this member's disk is gone: nothing is True over that until it is settled or withdrawn.
+        // The request declares this member's disk lost, so no proof may be True until it is completed or withdrawn.
         return Some(Busy {
             what: format!("a replacement of the identity of {pair} is pending"),
             moves_data: false,
@@ -71,7 +71,7 @@ fn under_maintenance(cluster: &GarageCluster) -> Option<Busy> {
     service.is_under_way().then_some(Busy { what, moves_data })
 }
 
-/// Who else has a member or the layout in hand, the first of them, in words that do not change.
+/// The first other operation that controls a member or the layout, with a stable description.
 pub fn conflicting(view: &KubernetesView) -> Option<Busy> {
     conflicting_except_removal(view).or_else(|| under_removal(&view.cluster))
 }
@@ -125,8 +125,8 @@ pub(crate) fn conflicting_except_removal(view: &KubernetesView) -> Option<Busy> 
     None
 }
 
-/// The member whose Pod a roll deletes at this moment, or has deleted while the cache still shows it. Before, nothing was done to it,
-/// and afterwards it is seen to be away.
+/// The member whose Pod a rollout is deleting, or has deleted while the cache still shows it. Before that the member is
+/// unaffected, and afterwards it is observed as down.
 fn restarting_member(view: &KubernetesView) -> Option<String> {
     let member = view.cluster.renewed_member()?;
     let is_deleted = match member.phase {
@@ -137,7 +137,7 @@ fn restarting_member(view: &KubernetesView) -> Option<String> {
     is_deleted.then(|| member.member())
 }
 
-/// The Pod that `status.memberRollout` names, as long as nobody is seen to have deleted it.
+/// The Pod that `status.memberRollout` names, until its deletion is observed.
 pub fn named_by_roll(view: &KubernetesView) -> Option<&Arc<Pod>> {
     let uid = view.cluster.renewed_member()?.pod_uid.as_str();
     let stands = |pod: &&Arc<Pod>| {

@@ -78,9 +78,9 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
     }
 }
 
-/// The running Pod of each identity: the one whose process answered with it, else the one in its member's place. Where
-/// another identity runs now, or a process that did not answer yet, that is another run than the one which was proven
-/// then, long before Garage's peers miss the one that is gone.
+/// The running Pod of each identity: the one whose process reported it, or else its member's Pod. If that Pod runs another
+/// identity or has not responded yet, it differs from the proven process. This reveals the change long before Garage's peers
+/// notice it.
 fn pods(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId, PodFacts> {
     let answered = |pod: &Arc<Pod>| {
         let run = identity::incarnation(pod)?;
@@ -100,7 +100,7 @@ fn pods(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId, PodFac
     pods
 }
 
-/// The run of a Pod's `garage` process.
+/// Identifies a Pod's running `garage` process.
 fn running(pod: &Pod) -> Option<PodFacts> {
     let run = identity::incarnation(pod)?;
     let started_at = Some(Time::new(started_at(pod)?));

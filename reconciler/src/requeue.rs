@@ -7,5 +7,5 @@ use std::time::Duration;
 pub const ACTIVE: Duration = Duration::from_secs(5);
 /// After an action: soon enough to see what became of it.
 pub const AFTER_ACTION: Duration = Duration::from_secs(2);
-/// Where the next pass can go on: a phase was just written down, or peers were just told of a process.
+/// When the next reconcile can continue immediately: a phase was just stored, or a process was just introduced to its peers.
 pub const AT_ONCE: Duration = Duration::from_millis(200);

@@ -7,7 +7,7 @@ use tracing::field::Empty;
 /// The target of this crate's spans: a subscriber that wants no traces switches it off.
 pub const SPANS: &str = "holdfast_reconciler::spans";
 
-/// Begins the span of one pass over a cluster: the root of what it does.
+/// Starts the root span of one reconcile.
 pub(crate) fn pass(namespace: Option<&str>, cluster: &str) -> Span {
     tracing::info_span!(
         target: SPANS,
@@ -32,7 +32,7 @@ pub(crate) fn admin_call(endpoint: &str) -> Span {
     )
 }
 
-/// Says how a call ended: `ok`, or why it has no usable answer.
+/// Records a call's outcome: `ok`, or why it has no usable response.
 pub(crate) fn answered<T, E: std::fmt::Display>(span: &Span, answer: &Result<T, E>) {
     if span.is_disabled() {
         return;

@@ -18,12 +18,13 @@ use crate::site::report::status::ClusterPart;
 pub use crate::status_merge::merge_conditions;
 pub(crate) use crate::status_merge::replacing;
 
-/// What one pass has to say, from all its parts.
+/// The contributions of all planners to one status write.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Parts {
-    /// What the next pass has to know, by the field of `status`: `None` removes it, and what is not here stays as it is stored.
+    /// The records for the next reconcile, by `status` field. `None` removes a field, and a field without an entry is left
+    /// unchanged.
     pub records: BTreeMap<&'static str, Option<Value>>,
-    /// What the pools fill.
+    /// The fields that describe the members.
     pub pool: Option<ClusterPart>,
     /// Conditions to set, by type.
     pub conditions: BTreeMap<&'static str, Condition>,
@@ -31,7 +32,7 @@ pub struct Parts {
     pub removed_conditions: Vec<String>,
 }
 
-/// What a pass remembers for the next one, as fields of `status`. Actions rest on them.
+/// The `status` fields that carry state between reconciles. Actions depend on them.
 const RECORDS: [&str; 7] = [
     "memberRemoval",
     "redundancy",
@@ -43,7 +44,7 @@ const RECORDS: [&str; 7] = [
 ];
 
 impl Parts {
-    /// Remembers something for the next pass; `None` removes what was.
+    /// Stores a record for the next reconcile. `None` removes it.
     pub fn remember(&mut self, field: &'static str, record: Option<&impl Serialize>) -> Result<(), String> {
         let value = record.map(serde_json::to_value).transpose();
         let value = value.map_err(|error| format!("status.{field} cannot be written as JSON: {error}"))?;
@@ -56,7 +57,7 @@ impl Parts {
         self.conditions.insert(kind.as_str(), condition.written());
     }
 
-    /// Sets a condition; without one it goes.
+    /// Sets a condition. `None` removes it.
     pub fn set_or_remove(
         &mut self,
         kind: ConditionType,
@@ -68,14 +69,14 @@ impl Parts {
         }
     }
 
-    /// Gives every identity in a message the place where it runs.
+    /// Adds to each identity in a message where it runs.
     pub(crate) fn name_places(&mut self, places: &Places) {
         for condition in self.conditions.values_mut() {
             condition.message = places.name(&condition.message);
         }
     }
 
-    /// Takes over what the pools decided.
+    /// Adds the results of the site's plan.
     pub fn pools(&mut self, step: &crate::site::SitePlan) {
         self.set_or_remove(ConditionType::NodeLocalPoolsReady, step.condition.clone());
         self.removed_conditions.extend(step.left_behind.iter().map(ToString::to_string));
@@ -127,8 +128,7 @@ impl StatusWrite {
         }
     }
 
-    /// The fields of ours that did not survive the write: an older CRD cuts them. `stored` is
-    /// the object as the API server answered the write.
+    /// The operator's fields that an older CRD pruned from the write. `stored` is the object that the API server returned.
     pub fn pruned(&self, stored: &Value) -> Vec<String> {
         let mut missing = Vec::new();
         for field in RECORDS {
@@ -145,7 +145,7 @@ fn lost(path: &str, stored: &Value, wanted: &Value, missing: &mut Vec<String>) {
     match wanted {
         Value::Null => {}
         Value::Object(map) => {
-            // An empty object that was dropped says nothing.
+            // Dropping an empty object loses no information.
             if stored.is_null() && !map.is_empty() {
                 missing.push(path.to_owned());
                 return;
@@ -168,10 +168,9 @@ fn lost(path: &str, stored: &Value, wanted: &Value, missing: &mut Vec<String>) {
     }
 }
 
-/// What must be written so that `status` (as it was read) says what the parts say; `None`: nothing.
+/// The write that brings the stored `status` in line with the parts. `None` if none is needed.
 ///
-/// Fields and conditions of others are left as they are. A counter that changed alone causes no write: it is written with the next other
-/// change.
+/// Fields and conditions of other writers are preserved. A change to a counter alone is postponed until the next write.
 pub fn plan(status: &Value, parts: &Parts, generation: Option<i64>, now: Timestamp) -> Option<StatusWrite> {
     let mut patch = Map::new();
     for (&field, record) in &parts.records {
@@ -216,16 +215,16 @@ pub fn plan(status: &Value, parts: &Parts, generation: Option<i64>, now: Timesta
 /// What to do after a status write met a conflict.
 #[derive(Debug, Clone, PartialEq)]
 pub enum AfterConflict {
-    /// The evidence in the fresh object is not what this pass started from: it wins, and this pass ends.
+    /// The stored evidence changed during this reconcile. It is kept, and the reconcile ends.
     FreshWins,
-    /// Ours is still the newest: this patch goes on the fresh object.
+    /// The stored evidence is unchanged, so this patch applies to the fresh object.
     Retry(StatusWrite),
-    /// The fresh object says it already.
+    /// The fresh object is already up to date.
     Nothing,
 }
 
-/// Decides it: `started` is the status that this pass read, `fresh` the one that is stored now. A stale
-/// pass never rolls evidence back.
+/// Resolves a conflict. `started` is the status that this reconcile read, and `fresh` the one stored now. A stale reconcile
+/// never rolls evidence back.
 pub fn after_conflict(
     started: &Value,
     fresh: &Value,
@@ -239,8 +238,8 @@ pub fn after_conflict(
     plan(fresh, parts, generation, now).map_or(AfterConflict::Nothing, AfterConflict::Retry)
 }
 
-/// Whether somebody else changed what is ours between two passes while we lead: `last` is what our last
-/// write left (`None` right after taking over), `now` what is stored.
+/// Whether another writer changed the operator's fields between two reconciles of this leader. `last` is the result of its
+/// last write (`None` just after the election), and `now` is the stored status.
 pub fn was_changed_by_another(last: Option<&Value>, now: &Value) -> bool {
     last.is_some_and(|last| {
         last["redundancy"]["verification"] != now["redundancy"]["verification"]
@@ -297,7 +296,7 @@ mod tests {
         assert_eq!(plan(&status, &moved, Some(4), at(LATE)), None);
         moved.remember("redundancy", Some(&json!({"nodes": []}))).unwrap();
         assert_eq!(written(&status, &moved, LATE)["resyncQueueLength"], 9);
-        // Unknown is absent, at once.
+        // A value that becomes unknown is removed immediately.
         let mut unknown = parts();
         unknown.pool.as_mut().unwrap().counters.insert("resyncQueueLength".into(), Value::Null);
         assert!(written(&status, &unknown, LATE).get("resyncQueueLength").is_none());

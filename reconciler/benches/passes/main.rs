@@ -29,19 +29,19 @@ struct Figures {
     clusters: usize,
     nodes: usize,
     passes: u64,
-    /// Processor time of a pass, in microseconds: the first tenth of the passes, and the last one.
+    /// Processor time of a reconcile, in microseconds: the first tenth of the reconciles, and the last one.
     early: f64,
     late: f64,
     /// Of all.
     pass: f64,
-    /// Resident bytes: with filled caches, after the first tenth of the passes, and at the end.
+    /// Resident bytes: with filled caches, after the first tenth of the reconciles, and at the end.
     filled: u64,
     begun: u64,
     ended: u64,
-    /// Of one pass: reads of Kubernetes, calls of Garage.
+    /// Of one reconcile: reads of Kubernetes, calls of Garage.
     reads: f64,
     calls: f64,
-    /// Writes of all passes after the first ones.
+    /// Writes of all reconciles after the first ones.
     writes: u64,
 }
 
@@ -77,7 +77,7 @@ impl Sites {
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let address = line.trim().strip_prefix("serves ").expect("the sites are not served").to_owned();
         let sites = Self(child, address);
-        // Another process writes what a first look has to say, so that there is nothing left to write here.
+        // Another process writes the initial status, so that nothing is left to write here.
         assert!(role(&["settle", &sites.1]).status().unwrap().success());
         sites
     }
@@ -100,7 +100,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
 }
 
-/// The product's passes, with filled caches.
+/// The operator's reconciler, with filled caches.
 struct Reconciler {
     client: kube::Client,
     passes: Passes,
@@ -118,7 +118,7 @@ impl Reconciler {
         Self { client, passes, all }
     }
 
-    /// So many passes, over one cluster after the other.
+    /// Runs this many reconciles, taking the clusters in turn.
     async fn round(&self, count: usize) {
         stream::iter(self.all.iter().cycle().take(count))
             .map(|cluster| self.passes.pass(cluster.clone()))
@@ -134,7 +134,7 @@ impl Reconciler {
     }
 }
 
-/// About `wanted` passes over all clusters.
+/// About `wanted` reconciles over all clusters.
 fn measure(clusters: usize, nodes: usize, wanted: usize) -> Figures {
     let sites = Sites::start(clusters, nodes);
     block_on(async {
@@ -174,7 +174,7 @@ fn measure(clusters: usize, nodes: usize, wanted: usize) -> Figures {
     })
 }
 
-/// The same in a process of its own, whose memory nobody else has used.
+/// The same in a separate process with a fresh heap.
 fn measured(clusters: usize, nodes: usize, wanted: usize) -> Figures {
     let numbers = [clusters, nodes, wanted].map(|n| n.to_string());
     let child = role(&["measure", &numbers[0], &numbers[1], &numbers[2]]).spawn().unwrap();
@@ -185,7 +185,7 @@ fn measured(clusters: usize, nodes: usize, wanted: usize) -> Figures {
     figures
 }
 
-/// A short round ends before the product does what waits for a time, and a long one does not.
+/// A short round ends before the operator's timers expire, and a long one does not.
 fn later_passes_write_nothing_either() {
     let sites = Sites::start(1, 3);
     block_on(async {
@@ -204,7 +204,7 @@ fn short() {
     let one = measured(1, 3, 20);
     let many = measured(20, 3, 20);
     let large = measured(1, 12, 20);
-    // Each node tells whom it sees and its metrics. Nobody is asked more because there are more of them.
+    // Each node reports its peers and its metrics. The calls per node do not grow with the site.
     for figures in [&many, &large] {
         let others = 2.0 * (figures.nodes - one.nodes) as f64;
         assert!((figures.calls - one.calls - others).abs() < 0.01, "{one:?} {figures:?}");

@@ -86,7 +86,7 @@ pub fn serve(clusters: usize, nodes: usize) {
 
 fn address(cluster: usize, node: usize) -> IpAddr {
     let byte = |n: usize| u8::try_from(n).unwrap();
-    // 127.0.0.0/16 is left to everybody else.
+    // 127.0.0.0/16 is left to other programs.
     let number = cluster * 256 + node;
     Ipv4Addr::new(127, byte(1 + number / 65536), byte(number / 256 % 256), byte(number % 256)).into()
 }
@@ -102,7 +102,7 @@ fn add(served: &mut Served, cluster: usize, nodes: usize, port: u16) {
     let names: Vec<String> = (0..nodes).map(|n| format!("kn-{cluster}-{n:03}")).collect();
     let mut world = World::with(spec, &names.iter().map(String::as_str).collect::<Vec<_>>());
     world.settle();
-    // The pools send clients to a member only after a while, and in this world no time passes.
+    // Clients are routed to a member only after a delay, and the simulated clock does not advance.
     let pods: Vec<Value> = world.of(Kind::Pod).iter().map(|pod| pod["metadata"]["name"].clone()).collect();
     for pod in &pods {
         world.edit(Kind::Pod, pod.as_str().unwrap(), |pod| {

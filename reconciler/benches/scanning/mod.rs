@@ -30,7 +30,7 @@ impl Site {
         Self { world, seen }
     }
 
-    /// What a pass decides from it.
+    /// What a reconcile decides from it.
     pub fn step(&self) -> ProofDecision {
         let World { site, stored, settings, garage, .. } = &self.world;
         proof::step(black_box(site), black_box(&self.seen), stored.as_ref(), time(garage.now + 30), settings)

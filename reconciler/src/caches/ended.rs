@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use kube::runtime::watcher::Event;
 
-/// So many are remembered: a hold asks within seconds.
+/// The number of Pods to remember. A hold reads the entry within seconds.
 const KEPT: usize = 256;
 
 /// UIDs of Pods that were seen to end, the newest last.
@@ -22,7 +22,7 @@ impl Ended {
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Takes what the watch of Pods says.
+    /// Applies an event from the Pod watch.
     pub(super) fn take(&self, event: &Event<Pod>) {
         let (Event::Apply(pod) | Event::InitApply(pod) | Event::Delete(pod)) = event else { return };
         let Some(uid) = pod.uid().filter(|_| has_ended(pod)) else { return };
@@ -37,8 +37,8 @@ impl Ended {
     }
 }
 
-/// Whether the Pod's kubelet reported that all of it ended for good. Others write the phase too, where they miss the kubelet;
-/// the state of a container only it knows.
+/// Whether the kubelet reported that all containers have terminated permanently. Other controllers also write the phase when
+/// the kubelet is unreachable, but only the kubelet knows a container's state.
 pub fn has_ended(pod: &Pod) -> bool {
     let Some(status) = &pod.status else { return false };
     let mut containers = status.container_statuses.iter().flatten().peekable();
@@ -69,7 +69,7 @@ mod tests {
         let (ended, runs) = (json!({"terminated": {"exitCode": 137}}), json!({"running": {}}));
         let seen = Ended::default();
         seen.take(&Event::Delete(pod("deleted by force", "Running", &runs)));
-        // Who takes away the Pods of a Node that is gone writes this phase.
+        // The Pod garbage collector writes this phase for the Pods of a deleted Node.
         seen.take(&Event::Delete(pod("its node is missed", "Failed", &runs)));
         seen.take(&Event::Apply(pod("is started anew", "Running", &ended)));
         assert!(seen.now().is_empty());

@@ -18,13 +18,13 @@ pub(super) struct Entry<K> {
     pub whose: Whose<K>,
 }
 
-/// Whose it is.
+/// The cluster that an object belongs to.
 pub(super) enum Whose<K> {
     /// Of the cluster of this name, in the object's namespace.
     Of(String, K),
-    /// Nobody's.
+    /// It belongs to no cluster.
     Nobodys,
-    /// It does not parse, so nobody knows.
+    /// It cannot be parsed, so its cluster is unknown.
     Unknown,
 }
 
@@ -36,7 +36,7 @@ struct Inner<K> {
     filled: watch::Sender<bool>,
 }
 
-/// What is there, and a listing that is under way.
+/// The current objects, and the listing in progress.
 struct Both<K> {
     now: Shelves<K>,
     listing: Shelves<K>,
@@ -44,7 +44,7 @@ struct Both<K> {
 
 struct Shelves<K> {
     of: HashMap<Key, Objects<K>>,
-    /// Where each object stands: by cluster, or among those that do not parse.
+    /// Where each object is indexed: under its cluster, or as unparsable.
     places: HashMap<Key, Option<String>>,
     unknown: HashMap<String, usize>,
 }
@@ -110,7 +110,7 @@ impl<K> Default for Index<K> {
 }
 
 impl<K> Index<K> {
-    /// Of a kind that nobody reads: it is empty, and nobody has to wait for it.
+    /// An empty index that counts as filled, for a kind that is not watched.
     pub fn unwatched() -> Self {
         let index = Self::default();
         index.0.filled.send_replace(true);
@@ -123,13 +123,13 @@ impl<K> Index<K> {
         shelves.now.of.get(&(namespace.to_owned(), cluster.to_owned())).cloned().unwrap_or_default()
     }
 
-    /// Whether every object of the namespace parses: one that does not may be anybody's.
+    /// Whether every object in the namespace can be parsed. An unparsable one may belong to any cluster.
     pub fn is_readable(&self, namespace: &str) -> bool {
         let shelves = self.0.shelves.read().unwrap_or_else(PoisonError::into_inner);
         shelves.now.unknown.get(namespace).is_none_or(|count| *count == 0)
     }
 
-    /// Has an object of a cluster, without a watch.
+    /// Inserts an object without a watch.
     #[cfg(test)]
     pub fn put(&self, namespace: &str, cluster: &str, name: &str, object: K) {
         let key = (namespace.to_owned(), name.to_owned());
@@ -148,7 +148,7 @@ impl<K> Index<K> {
         let _ = self.0.filled.subscribe().wait_for(|filled| *filled).await;
     }
 
-    /// Takes what a watch says.
+    /// Applies a watch event.
     pub(super) fn take<T>(&self, event: &Event<T>, read: impl Fn(&T) -> Entry<K>) {
         let mut shelves = self.0.shelves.write().unwrap_or_else(PoisonError::into_inner);
         match event {
@@ -219,7 +219,7 @@ mod tests {
         take(Event::Init);
         take(Event::InitApply(("y", Some("a"), 2)));
         assert_eq!(holds(&index, "a"), [("x".to_owned(), 1)]);
-        // A listing that is begun anew forgets what it had.
+        // A restarted listing discards its partial result.
         take(Event::Init);
         take(Event::InitApply(("z", Some("a"), 3)));
         take(Event::InitDone);

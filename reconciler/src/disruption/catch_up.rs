@@ -12,19 +12,19 @@ use super::faults::{self, Fault};
 use crate::observe::evaluate::Room;
 use crate::proof::{Facts, NodeFacts, Timings};
 
-/// Nothing but a look ends a wait that is over.
+/// The polling interval near the end of a wait. Only an observation can end it.
 const SOON: Duration = Duration::from_secs(5);
-/// So often all are looked at: a machine is back from a reboot within a minute, and Kubernetes may tell nothing of it before.
+/// The longest polling interval. A machine can reboot within a minute, before Kubernetes reports anything.
 const LOOKS: Duration = Duration::from_secs(15);
 
 /// What the phase of a record waits for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Waits {
-    /// Until then at least.
+    /// The earliest end of the wait.
     pub(super) until: Option<Time>,
-    /// For this node to be seen as it has to be.
+    /// A node that has not yet been observed in the required state.
     pub(super) node: Option<NodeId>,
-    /// Another pass is due then at the latest.
+    /// The longest delay until the next reconcile.
     pub(super) wake_after: Option<Duration>,
 }
 
@@ -62,7 +62,7 @@ pub fn progress(
     Progress { record, earliest }
 }
 
-/// Looks once: takes back what no longer holds, and goes on as far as this pass shows.
+/// Applies one observation: discards progress that is no longer valid, then advances as far as possible.
 pub(super) fn look(
     input: &Input<'_>,
     facts: &Facts<'_>,
@@ -74,7 +74,7 @@ pub(super) fn look(
         if next.phase != Phase::Away {
             next = Disruption::default();
         }
-        // That nobody is on record before the first look says nothing of anybody.
+        // Before the first observation every process looks new, which does not indicate a disturbance.
         if previous.is_some() {
             next.node_id = match lacks {
                 Lacks::Known(id) => Some(id),
@@ -92,7 +92,7 @@ pub(super) fn look(
     if let (Some(then), Some(now)) = (next.missed_writes, missed_writes(facts)) {
         next.missed_writes = Some(then.min(now));
     }
-    // A proof has asked for more, and looked at each block.
+    // A proof is stricter than this check, and has examined every block.
     if next.phase != Phase::CaughtUp && input.verified_at.is_some_and(|at| Some(at) > next.disturbed_at) {
         enter(&mut next, Phase::CaughtUp, facts);
         count(&mut next, facts);
@@ -108,7 +108,7 @@ pub(super) fn lacking(facts: &Facts<'_>) -> Option<(NodeId, Fault)> {
     facts.local.iter().find_map(|id| Some((*id, faults::blocks(facts, *id)?)))
 }
 
-/// The run of each local node's process. Of one whose Pod shows none the last stays.
+/// A hash that identifies each local node's process. A node without a running Pod keeps its previous hash.
 fn runs(input: &Input<'_>, facts: &Facts<'_>, before: &Disruption) -> BTreeMap<NodeId, String> {
     let run = |id: &NodeId| {
         let Some(pod) = facts.site.pods.get(id) else { return Some((*id, before.runs.get(id)?.clone())) };
@@ -118,13 +118,13 @@ fn runs(input: &Input<'_>, facts: &Facts<'_>, before: &Disruption) -> BTreeMap<N
     facts.local.iter().filter_map(run).collect()
 }
 
-/// Who may lack something.
+/// The node that may have missed writes.
 enum Lacks {
     Known(NodeId),
     Somebody,
 }
 
-/// Who may lack something since the last look.
+/// Whether a node may have missed writes since the last observation.
 fn disturbed(facts: &Facts<'_>, runs: &BTreeMap<NodeId, String>, before: &Disruption) -> Option<Lacks> {
     let is_away = |id: &&NodeId| !facts.up(**id);
     let is_new = |id: &&NodeId| runs.get(*id).is_some_and(|run| before.runs.get(*id) != Some(run));
@@ -137,7 +137,7 @@ fn disturbed(facts: &Facts<'_>, runs: &BTreeMap<NodeId, String>, before: &Disrup
     }
     let rose =
         |then: Option<i64>, now: Option<i64>| matches!((then, now), (Some(then), Some(now)) if now > then);
-    // While the tables are compared an error only costs that comparison.
+    // During the table comparison, an error restarts only that comparison.
     let errors = before.phase > Phase::Comparing && rose(before.sync_errors, sync_errors(facts));
     // Counters that were not readable when the wait began may have risen at any time since.
     let counted = before.missed_writes.or((before.phase >= Phase::Comparing).then_some(0));
@@ -146,8 +146,8 @@ fn disturbed(facts: &Facts<'_>, runs: &BTreeMap<NodeId, String>, before: &Disrup
     (rose(counted, missed_writes(facts)) || errors || moved).then_some(Lacks::Somebody)
 }
 
-/// Errors of the syncs of all storage nodes; `None` while one does not tell. In a federation other sites that are away cost
-/// errors as well.
+/// The total sync errors of all storage nodes. `None` if a node does not report them, and in a federation, where an outage
+/// of another site causes errors too.
 fn sync_errors(facts: &Facts<'_>) -> Option<i64> {
     if facts.remote().next().is_some() {
         return None;
@@ -177,7 +177,7 @@ fn enter(next: &mut Disruption, phase: Phase, facts: &Facts<'_>) {
     };
 }
 
-/// Remembers how much has failed so far.
+/// Records the current error counters as the baseline.
 fn count(next: &mut Disruption, facts: &Facts<'_>) {
     next.sync_errors = sync_errors(facts);
     next.failed_sync_calls = failed_sync_calls(facts);
@@ -186,7 +186,7 @@ fn count(next: &mut Disruption, facts: &Facts<'_>) {
 
 fn go_on(input: &Input<'_>, facts: &Facts<'_>, next: &mut Disruption) -> Waits {
     if let Some(id) = facts.storage.iter().find(|id| !facts.reporting(**id)) {
-        // A late answer takes nothing back, and this pass judges nothing.
+        // A late response discards no progress, but this reconcile cannot advance.
         return Waits { node: Some(*id), ..Waits::default() };
     }
     if next.phase == Phase::Away {
@@ -194,7 +194,8 @@ fn go_on(input: &Input<'_>, facts: &Facts<'_>, next: &mut Disruption) -> Waits {
         next.missed_writes = missed_writes(facts);
     }
     if next.phase == Phase::Hashing {
-        // A comparison that runs already may have gone past what is missing, and one that begins goes past what is not hashed.
+        // A comparison that is already running may be past the missing items, and a new one skips items that are not hashed
+        // yet.
         if !all_seen(facts, next, |node| is_synced(node) && is_hashed(node)) {
             return waits_for_node(next);
         }
@@ -202,7 +203,7 @@ fn go_on(input: &Input<'_>, facts: &Facts<'_>, next: &mut Disruption) -> Waits {
         count(next, facts);
     }
     if next.phase == Phase::Comparing {
-        // It goes past a node that it does not reach, and ends all the same.
+        // A comparison skips an unreachable node and still completes.
         let failed = |then: Option<i64>, now: Option<i64>| matches!((then, now), (Some(then), Some(now)) if now != then);
         if failed(next.sync_errors, sync_errors(facts))
             || failed(next.failed_sync_calls, failed_sync_calls(facts))
@@ -244,8 +245,8 @@ fn go_on(input: &Input<'_>, facts: &Facts<'_>, next: &mut Disruption) -> Waits {
     Waits::default()
 }
 
-/// What it waits for, while fewer than so many seconds of this phase are over. A begin in the future means that the clock
-/// went back: the wait begins again.
+/// The remaining wait, until this phase has lasted `seconds`. A start in the future means that the clock went back, so the
+/// wait restarts.
 fn waits_until(facts: &Facts<'_>, next: &mut Disruption, seconds: i64) -> Option<Waits> {
     let since = next.since.filter(|since| *since <= facts.now).unwrap_or(facts.now);
     next.since = Some(since);
@@ -258,20 +259,20 @@ fn waits_for_node(next: &Disruption) -> Waits {
     Waits { until: None, node: next.waits_for_node_ids.first().copied(), wake_after: Some(SOON) }
 }
 
-/// Takes out whoever is seen as it has to be once; whether that was everybody. On a site that is written to they are never
-/// all so in one pass.
+/// Stops waiting for each node that meets the condition now, and returns whether none is left. Under write load, the nodes
+/// never all meet it in the same reconcile.
 fn all_seen(facts: &Facts<'_>, next: &mut Disruption, is_so: impl Fn(&NodeFacts) -> bool) -> bool {
     next.waits_for_node_ids.retain(|id| !facts.node(*id).is_some_and(|node| node.reporting && is_so(node)));
     next.waits_for_node_ids.is_empty()
 }
 
-/// No comparison of its tables runs.
+/// Whether no table comparison is running on the node.
 fn is_synced(node: &NodeFacts) -> bool {
     let tables = node.workers.as_ref().and_then(|workers| workers.tables.as_ref());
     tables.is_some_and(|tables| tables.idle_and_empty)
 }
 
-/// Everything that it has can be compared.
+/// Whether all of the node's items are in its Merkle trees, and so can be compared.
 fn is_hashed(node: &NodeFacts) -> bool {
     node.workers.as_ref().is_some_and(|workers| workers.metadata_queue == Some(0))
 }

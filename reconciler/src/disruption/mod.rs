@@ -37,24 +37,24 @@ use crate::site::members::identity;
 pub struct Machine {
     /// Its name.
     pub name: String,
-    /// Its kubelet reports, and says that it is ready.
+    /// Its kubelet is reporting, and the Node is Ready.
     pub is_ready: bool,
-    /// Its run: another one after each start. Empty where its kubelet does not tell.
+    /// Changes with every boot. Empty if the kubelet does not report it.
     pub boot_id: String,
 }
 
-/// What [`step`] decides from, beside what the proof reads.
+/// The inputs of [`step`], in addition to those of the proof.
 #[derive(Debug)]
 pub struct Input<'a> {
-    /// What this pass saw, or what did not answer.
+    /// The current observation, or what failed to respond.
     pub facts: Result<&'a Facts<'a>, &'a str>,
     /// The machine of each storage node of this site.
     pub machines: &'a BTreeMap<NodeId, Machine>,
-    /// The hold or the replacement as this pass leaves it.
+    /// The hold or replacement after this reconcile.
     pub service: Option<&'a NodeLocalService>,
-    /// Why the site cannot do without any one node, by arithmetic.
+    /// Why the site needs every node to reach a quorum.
     pub no_spare: Option<String>,
-    /// When the proof that stands was completed.
+    /// When the currently valid proof was completed.
     pub verified_at: Option<Time>,
     /// Waiting times.
     pub timings: &'a Timings,
@@ -70,18 +70,18 @@ pub struct DisruptionDecision {
     pub record: Option<Disruption>,
     /// `DisruptionAllowed`.
     pub condition: Condition,
-    /// Another pass is due then at the latest.
+    /// The longest delay until the next reconcile.
     pub wake_after: Option<Duration>,
 }
 
 impl DisruptionDecision {
-    /// Whether one more node may go.
+    /// Whether one more node may go down.
     pub fn is_allowed(&self) -> bool {
         self.condition.is_true()
     }
 }
 
-/// N30: decides one pass. `previous` is `status.disruption` as it was read.
+/// N30: decides one reconcile. `previous` is the stored `status.disruption`.
 pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> DisruptionDecision {
     let no = Condition::no;
     if let Some(why) = &input.no_spare {
@@ -123,7 +123,7 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> DisruptionDecis
     DisruptionDecision { record: Some(record), condition, wake_after: waits.wake_after }
 }
 
-/// Who has a member or the layout in hand, or what has to be mended first.
+/// An operation in progress on a member or the layout, or a problem that must be fixed first.
 fn in_hand(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     if let Some(service) = input.service.filter(|service| service.is_under_way()) {
         let what =
@@ -139,7 +139,7 @@ fn in_hand(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     facts.storage.iter().find_map(|id| Some(faults::space(facts, *id)?.of(*id)))
 }
 
-/// The first storage node that is not there for everybody.
+/// The first storage node that is unavailable to any other node.
 fn away(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     if facts.storage.is_empty() {
         return Some("the layout has no storage node".to_owned());
@@ -161,7 +161,7 @@ fn away(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     evaluate::all_healthy(views, &viewers, &facts.storage).err().map(|missed| missed.to_string())
 }
 
-/// A node that did not answer for itself in this pass: it may see less than the others.
+/// A node that did not report its own view in this reconcile. It may reach fewer peers than the others do.
 fn unasked(facts: &Facts<'_>) -> Option<String> {
     let id = facts.unasked.first().or_else(|| facts.local.iter().find(|id| !facts.reporting(**id)))?;
     Some(format!(
@@ -226,8 +226,8 @@ pub fn machines(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId
     recorded.chain(answered).filter_map(machine).collect()
 }
 
-/// Whether a pass has to ask each node for its own view and its counters: two nodes that do not reach each other are both
-/// reached by the third, and only who wrote knows at once whom a write missed.
+/// Whether a reconcile must read each node's own view and counters. A third node cannot see a broken link between two
+/// others, and only the sender of a write knows immediately which node missed it.
 pub fn needs_peer_views(cluster: &GarageCluster) -> bool {
     cluster.spec.storage.is_some() && cluster.spec.connect_to.is_none() && no_spare(cluster).is_none()
 }

@@ -56,7 +56,7 @@ impl Looker {
         step
     }
 
-    /// Time passes, with a look a minute.
+    /// Advances the time, with one observation per minute.
     fn pass(&mut self, seconds: i64) -> DisruptionDecision {
         let mut left = seconds;
         loop {
@@ -70,7 +70,7 @@ impl Looker {
         }
     }
 
-    /// Looks until a machine may go; after how many seconds that was.
+    /// Polls until a machine may go down, and returns the elapsed seconds.
     fn until_allowed(&mut self) -> i64 {
         let begun = self.world.garage.now;
         for _ in 0..400 {
@@ -118,7 +118,7 @@ fn the_next_machine_may_go_only_when_the_last_one_has_what_it_missed_and_nothing
     assert_eq!((site.lacks(), site.world.launched), (None, 0));
 }
 
-/// It was down for less than the time between two passes, and nobody saw it down.
+/// The outage was shorter than the reconcile interval, so it was never observed.
 #[test]
 fn a_machine_that_restarted_between_two_looks_has_yet_to_catch_up() {
     let restarts: [fn(&mut Looker); 2] = [
@@ -289,7 +289,7 @@ fn first_false_true(timings: &Timings, seeds: u64) -> Option<(u64, usize)> {
             garage.read_only(x, false);
             garage.start(x, false);
         }
-        // A block that nobody has any more is listed for ever.
+        // A block with no remaining copy is listed forever.
         garage.advance(8_000);
         if garage.lost_everywhere() == 0 {
             site.until_allowed();

@@ -16,7 +16,7 @@ use crate::garage::{Version, same_role, silence_phrase};
 /// Why a layout is not settled. Its text is stable and names the node where there is one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Unsettled {
-    /// Status, layout and history speak of different versions.
+    /// Status, layout and history report different versions.
     VersionsDisagree {
         /// Of `GetClusterStatus`.
         status: LayoutVersion,
@@ -67,7 +67,7 @@ impl fmt::Display for Unsettled {
     }
 }
 
-/// Whether every node has the current layout, and no other is to come (O5). It does not mean that metadata is complete.
+/// Whether every node has the current layout and no change is pending (O5). This does not mean that metadata is complete.
 pub fn settled(core: &Core) -> Result<(), Unsettled> {
     let current = core.layout.version;
     if core.status_layout_version != current || core.history.current != current {
@@ -103,9 +103,8 @@ pub fn settled(core: &Core) -> Result<(), Unsettled> {
     }
 }
 
-/// Why the layout is not settled, with the next step where it never settles by itself: a node that was removed while it was
-/// dead cannot tell that it has the current version. For sites on which nobody refills a member just now, since a refill takes
-/// this step itself.
+/// Explains why the layout is not settled, and adds the next step if it cannot settle automatically: a node that was removed
+/// while dead cannot acknowledge the current version. Not for use during a refill, which takes that step itself.
 pub fn way_to_settle(core: &Core, why: &Unsettled) -> String {
     let current = core.layout.version;
     let is_gone = |id: &NodeId| !core.layout.roles.contains_key(id) && !is_up(core, *id);
@@ -121,7 +120,8 @@ pub fn way_to_settle(core: &Core, why: &Unsettled) -> String {
     }
 }
 
-/// As [`settled`], or an older version is kept open by this node alone: every other one has acknowledged the current one.
+/// Like [`settled`], but also accepts an older version that only this node keeps open: all others have acknowledged the
+/// current one.
 pub fn settled_but_for(core: &Core, node: NodeId) -> Result<(), Unsettled> {
     let current = core.layout.version;
     let has_current = |id: &NodeId| {
@@ -136,8 +136,9 @@ pub fn settled_but_for(core: &Core, node: NodeId) -> Result<(), Unsettled> {
     }
 }
 
-/// Whether this node alone keeps the current version from settling, and no node has left the layout. A dead node does so for good, whether
-/// it died before it acknowledged that version, which keeps the others from syncing it, or before its own sync.
+/// Whether only this node keeps the current version from settling, and no node has left the layout. A dead node blocks it
+/// permanently, whether it died before acknowledging that version, which keeps the others from syncing it, or before its own
+/// sync.
 pub(crate) fn is_held_up_by(core: &Core, node: NodeId) -> bool {
     let current = core.layout.version;
     let agree = core.status_layout_version == current && core.history.current == current;
@@ -150,8 +151,8 @@ pub(crate) fn is_held_up_by(core: &Core, node: NodeId) -> bool {
             || is_alone_in(|tracker, current| tracker.sync < current))
 }
 
-/// Staged changes that an apply would turn into something: all but removals of an ID without a role, and
-/// roles that are as they would become: a staging call that ran only after its answer was given up leaves both.
+/// The staged changes that would have an effect if applied. This excludes the removal of an ID that has no role, and a role
+/// that equals the current one. A staging call that runs after its client timed out leaves both kinds.
 pub fn effective_changes(core: &Core) -> impl Iterator<Item = &StagedChange> {
     core.layout.staged.iter().filter(|change| match (&change.role, core.layout.roles.get(&change.id)) {
         (None, have) => have.is_some(),
@@ -169,8 +170,8 @@ pub fn is_up(core: &Core, node: NodeId) -> bool {
     core.nodes.get(&node).is_some_and(|n| n.is_up)
 }
 
-/// How many writes did not reach each node as they should, as `writers` have counted them since each started; `None` while
-/// one of these does not tell. A node that is not in it missed none.
+/// The number of writes that each node missed, as counted by `writers` since they started. `None` if any writer does not
+/// report. A node without an entry missed none.
 ///
 /// Garage counts a failed write on the node that sends it, so the counts of every gateway whose metrics page was read are added (O23).
 pub fn missed_writes(
@@ -189,23 +190,23 @@ pub fn missed_writes(
     Some(missed)
 }
 
-/// How many blocks in error the resync workers of a node count, those that wait to be deleted included; `None` where none of
-/// them tells. All serve one queue, and each shows what it saw at its own last step, at most 10 s ago.
+/// The number of block errors according to a node's resync workers, including blocks that await deletion. `None` if no
+/// worker reports it. The workers share one queue, and each shows the count at its own last step, at most 10 s ago.
 pub fn counted_errors(workers: &[Worker]) -> Option<u64> {
     let resync = workers.iter().filter(|worker| worker.name.starts_with("Block resync worker"));
     resync.filter_map(|worker| worker.persistent_errors).max()
 }
 
-/// Blocks that some nodes lack together.
+/// The blocks that are missing on a set of nodes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Lacking {
-    /// How many: one that several of them lack counts once.
+    /// Their number. A block that is missing on several nodes counts once.
     pub blocks: usize,
-    /// There may be more, since not each of them was looked at.
+    /// The number is a lower bound, because not every block was examined.
     pub at_least: bool,
 }
 
-/// What the nodes with these blocks in error lack together.
+/// Combines the block errors of several nodes.
 pub fn lacking<'a>(nodes: impl Iterator<Item = &'a BlockErrors>) -> Lacking {
     let (mut hashes, mut most, mut at_least) = (BTreeSet::new(), 0, false);
     for node in nodes {
@@ -217,21 +218,22 @@ pub fn lacking<'a>(nodes: impl Iterator<Item = &'a BlockErrors>) -> Lacking {
     Lacking { blocks: most.max(hashes.len()), at_least }
 }
 
-/// Whether any node that was asked sees it up: one notices before the others, and the answering one may be cut off.
+/// Whether any queried node sees this one up. Nodes notice changes at different times, and the responding node may be
+/// partitioned.
 pub fn is_seen_up(view: &GarageView, core: &Core, node: NodeId) -> bool {
     let by_peers = view.peer_views.iter().flat_map(|views| views.values()).flatten();
     is_up(core, node) || by_peers.into_iter().any(|peer| peer.up.contains(&node))
 }
 
-/// Nodes ask each other every 15 s whether they are there: one that has not answered for so many seconds has missed it.
+/// Nodes ping each other every 15 s. A node that is silent for this many seconds has missed a ping.
 pub const SILENT_AFTER: u64 = 20;
 
-/// Whether any node that was asked has heard of it `within` so many seconds. When a Pod ends, its address goes with it, so that
-/// nobody tells the others: they keep the dead connection for 75 s and more, until five of their questions were lost, and
-/// count it as up. Only where a process was seen to end does its silence say that nobody else answers by this identity: one
-/// that hangs is silent as well.
+/// Whether any queried node has heard from this one in the last `within` seconds. A Pod's address disappears with the Pod,
+/// so its peers are not notified: they keep the dead connection and count the node as up for 75 s or more, until five pings
+/// are lost. A hung process is silent too, so silence shows that the identity is unused only if its process was observed to
+/// exit.
 pub fn is_heard(view: &GarageView, core: &Core, node: NodeId, within: u64) -> bool {
-    // Who is up and does not tell for how long it was silent may have answered just now.
+    // A node that is up and has no last-seen time may have responded just now.
     let hears = |up: bool, heard: Option<u64>| up && heard.is_none_or(|seconds| seconds < within);
     let by_peers = view.peer_views.iter().flat_map(|views| views.values()).flatten();
     core.nodes.get(&node).is_some_and(|state| hears(state.is_up, state.last_seen_secs_ago))
@@ -256,21 +258,22 @@ impl fmt::Display for Disk {
     }
 }
 
-/// Whether a node can take what is written to it.
+/// Whether a node has free space for new writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Room {
-    /// Both partitions are known and have room.
+    /// Both partitions are known to have free space.
     Enough,
     /// This partition is known and full.
     None(Disk),
-    /// This partition is not known, and unknown is not room.
+    /// The free space of this partition is unknown, which does not count as enough.
     Unknown(Disk),
 }
 
-/// Least bytes available, whatever the size.
+/// The minimum free space in bytes, before the cap for small file systems.
 const LEAST_ROOM: u64 = 256 << 20;
 
-/// Less than 1 % or 256 MiB available, whichever is more, but never more than a quarter of the total.
+/// Whether a partition has enough free space. The threshold is 1 % or 256 MiB, whichever is more, but at most a quarter of
+/// the total.
 pub fn has_room(partition: Partition) -> bool {
     partition.total > 0 && partition.available >= least_room(partition.total)
 }
@@ -280,13 +283,13 @@ pub(crate) fn least_room(total: u64) -> u64 {
     (total / 100).max(LEAST_ROOM).min(total / 4)
 }
 
-/// Whether a file system is another than one of the `wanted` size. Disks of one kind differ a little, and a file system
-/// shows less than its device has: inode tables and logs are its own.
+/// Whether a file system is too small to be one of the `wanted` size. Disks of one model vary slightly, and inode tables and
+/// logs make a file system smaller than its device.
 pub fn is_clearly_smaller(total: u64, wanted: u64) -> bool {
     total < wanted - wanted / 20
 }
 
-/// The room of one node. A full partition is told before an unknown one, data before metadata.
+/// Evaluates a node's free space. A full partition is reported before an unknown one, and data before metadata.
 pub fn room(node: &NodeState) -> Room {
     let disks = [(Disk::Data, node.data_partition), (Disk::Metadata, node.metadata_partition)];
     if let Some((disk, _)) = disks.iter().find(|(_, p)| p.is_some_and(|p| !has_room(p))) {
@@ -324,7 +327,7 @@ pub fn notices_failed_writes(version: Option<&str>) -> bool {
     version.and_then(Version::parse).is_some_and(|version| version.is_from(2, 3))
 }
 
-/// Somebody who does not see everybody. Both ends are named.
+/// A node whose view of its peers is incomplete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Missed {
     /// Whose view it is.
@@ -333,14 +336,14 @@ pub struct Missed {
     pub how: MissedHow,
 }
 
-/// How a view falls short.
+/// What is wrong with a view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MissedHow {
     /// It does not see this node up.
     DoesNotSee(NodeId),
     /// Its own endpoint gave no view.
     NotAsked(Silence),
-    /// It sees every node, and does not call the site healthy with every partition complete.
+    /// It sees every node, but does not report the site as healthy with every partition complete.
     NotHealthy,
 }
 
@@ -357,9 +360,8 @@ impl fmt::Display for Missed {
     }
 }
 
-/// Who of `viewers` (the local storage nodes) does not see who of `everybody` (all storage nodes) up, or
-/// has no view. Empty only when this pass asked and every view is whole. Health is not judged: see
-/// [`all_healthy`].
+/// The `viewers` (the local storage nodes) that have no view, or do not see all storage nodes up. Empty only if this
+/// reconcile read the views and all are complete. [`all_healthy`] also checks health.
 pub fn peers_missed(
     views: Option<&BTreeMap<NodeId, Result<super::PeerView, Silence>>>,
     viewers: impl IntoIterator<Item = NodeId>,
@@ -380,7 +382,7 @@ pub fn peers_missed(
     missed
 }
 
-/// [`peers_missed`], and beyond it every view says `healthy` with every storage node up and every partition
+/// Like [`peers_missed`], but every view must also report `healthy`, with every storage node up and every partition
 /// complete.
 pub fn all_healthy(
     views: Option<&BTreeMap<NodeId, Result<super::PeerView, Silence>>>,
@@ -396,8 +398,8 @@ pub fn all_healthy(
     unhealthy.map_or(Ok(()), |&viewer| Err(Missed { viewer, how: MissedHow::NotHealthy }))
 }
 
-/// `healthy`, every storage node up, every partition complete; and there is something to be healthy (2.0.0
-/// calls a node without layout healthy).
+/// Whether the status is `healthy`, every storage node is up and every partition is complete. The layout must not be empty,
+/// because Garage 2.0.0 reports a node without a layout as healthy.
 pub fn is_healthy(health: &super::Health) -> bool {
     health.status == "healthy"
         && health.storage_nodes > 0

@@ -23,30 +23,30 @@ use super::{databases, evaluate};
 pub use crate::garage::Endpoint;
 use crate::garage::{self, Client, Error, FailedCalls, Http, Multi, Nodes, StatusKind, TableSizes};
 
-/// What a pass asks beyond its five calls.
+/// What a reconcile reads in addition to its five standard calls.
 #[expect(clippy::struct_excessive_bools, reason = "each is one question more")]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Ask {
-    /// Each endpoint's own view: one small call each, and another where it does not see everybody up.
+    /// Each endpoint's own view: one small call each, and a second if it does not see all nodes up.
     pub peer_views: bool,
-    /// Each endpoint's metrics page, which tells at once whose copy of a write failed.
+    /// Each endpoint's metrics page, which shows immediately on which node a write failed.
     pub metrics: bool,
     /// `GetNodeInfo?node=*`, for Garage's own `rpc_timeout`.
     pub rpc_timeouts: bool,
-    /// The list of blocks in error also of nodes whose workers count none: what is decided now rests on them.
+    /// The block error list of every node, even if its workers count no errors, because the next decision depends on it.
     pub block_errors: bool,
     /// Each endpoint's database engine, and its table sizes also where no metrics page shows them.
     pub databases: bool,
 }
 
-/// Bounds of a pass.
+/// The time and concurrency limits of one observation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// The whole pass.
+    /// The time limit of the whole observation.
     pub pass: Duration,
-    /// No further endpoint is tried after this much of it, so that the single-node fallback has its time.
+    /// No further endpoint is tried after this time, which leaves time for the single-node fallback.
     pub failover: Duration,
-    /// Calls under way at once, where their number grows with the nodes.
+    /// The maximum concurrency of per-node calls.
     pub at_once: usize,
 }
 
@@ -56,9 +56,9 @@ impl Default for Limits {
     }
 }
 
-/// Reads what Garage says now. `known` is the highest layout version already recorded in status.
+/// Reads Garage's current state. `known` is the highest layout version recorded in the status.
 ///
-/// Never fails: what did not answer is said in the view.
+/// Never fails. The view records what did not respond.
 pub async fn observe_garage(
     http: &Http,
     endpoints: &[Endpoint],
@@ -137,7 +137,7 @@ pub async fn observe_garage(
     if let (Some(seen), Ok(core)) = (&peers, &view.core)
         && let Some(newer) = newer_version(seen, core.layout.version)
     {
-        // A node shows a newer layout than the endpoint that was believed, so that one is behind.
+        // A node reports a newer layout than the trusted endpoint, so that endpoint is outdated.
         view.core = Err(NotObserved {
             what: format!("an endpoint with layout version {newer} or later, which another node reports"),
         });
@@ -201,13 +201,13 @@ impl Site<'_> {
         self.health.get_or_init(|| self.client.health()).await
     }
 
-    /// R8: peers hear of a new process's disks ten seconds after its start, and its own status has them at once.
+    /// R8: peers learn a new process's disk usage ten seconds after it starts, but its own status has it immediately.
     fn tell_room_if_new(&self, core: &mut Core) {
         let (Some(id), Some(Ok((_, nodes)))) = (self.endpoint.node, self.status.get()) else { return };
         if core.layout.roles.contains_key(&id) {
             return;
         }
-        // Who answers cannot be told for sure at this moment: it has just connected to its peers.
+        // The responding node cannot be identified yet, because it has just connected to its peers.
         let own = nodes.get(&id).filter(|node| may_be_answering(node));
         if let (Some(heard), Some(own)) = (core.nodes.get_mut(&id).filter(|node| node.is_up), own) {
             heard.data_partition = heard.data_partition.or(own.data_partition);
@@ -224,9 +224,9 @@ struct Answers {
     node_info: Option<Multi<crate::garage::NodeInfo>>,
 }
 
-/// The first endpoint that is believed, in the order given. One that speaks for itself alone is believed only
-/// when no other knows better: without any layout it may be a new identity that the others already work without, and
-/// where it sees most storage nodes down, it may be the one that is cut off.
+/// The first trustworthy endpoint, in the given order. An isolated endpoint is used only if there is no better one. Without
+/// a layout it may be a new identity that is not part of the site, and if it sees most storage nodes down it may itself be
+/// partitioned.
 async fn first_believed(
     sites: &[Site<'_>],
     known: Option<LayoutVersion>,
@@ -260,8 +260,8 @@ async fn first_believed(
     alone.ok_or_else(|| not_observed(refusals))
 }
 
-/// Whether it knows a layout and sees at least half of its storage nodes up. With just half, as one of two nodes that do
-/// not reach each other, none knows better.
+/// Whether the endpoint has a layout and sees at least half of its storage nodes up. Exactly half is enough: of two nodes
+/// that cannot reach each other, neither has a better view.
 fn speaks_for_all(core: &Core) -> bool {
     let health = &core.health;
     lowest_version(core) > LayoutVersion(0) && health.storage_nodes_up >= health.storage_nodes.div_ceil(2)
@@ -280,18 +280,19 @@ async fn is_outdated(core: &Core, sites: &[Site<'_>], end: Instant) -> bool {
         .any(|status| status.as_ref().is_ok_and(|(version, _)| *version > core.layout.version))
 }
 
-/// How much of the site it speaks for. The newest layout comes first: a member with an older one may have been removed.
+/// Ranks an endpoint by how much of the site it sees. The newest layout comes first, because a member with an older one may
+/// have been removed.
 fn reach(core: &Core) -> (LayoutVersion, u32) {
     (lowest_version(core), core.health.storage_nodes_up)
 }
 
-/// The lowest version that an endpoint's answers name. They can differ by one while a change arrives (that
-/// is unsettled); the lowest is the one that must not step back.
+/// The lowest layout version in an endpoint's responses. They can differ by one while a change propagates, which counts as
+/// unsettled. The lowest must never decrease.
 fn lowest_version(core: &Core) -> LayoutVersion {
     core.status_layout_version.min(core.layout.version).min(core.history.current)
 }
 
-/// Why an endpoint was not believed; in the order in which it is worth telling.
+/// Why an endpoint was not trusted, ordered by relevance to the administrator.
 #[derive(Debug, Clone, Copy)]
 enum Refusal {
     Call(&'static str, Error),
@@ -299,7 +300,7 @@ enum Refusal {
 }
 
 impl Refusal {
-    /// The higher, the more it says about what to do.
+    /// A higher value means a more actionable reason.
     const fn weight(self) -> u8 {
         match self {
             Self::Call(_, Error::BadToken | Error::Status { kind: StatusKind::AccessDenied, .. }) => 5,
@@ -312,7 +313,7 @@ impl Refusal {
     }
 }
 
-/// One stable phrase for all endpoints: the most telling refusal, of the first endpoint that had it.
+/// One stable message for all endpoints: the most actionable reason, from the first endpoint that had it.
 fn not_observed(refusals: Vec<Refusal>) -> NotObserved {
     let mut worst: Option<Refusal> = None;
     for refusal in refusals {
@@ -325,7 +326,7 @@ fn not_observed(refusals: Vec<Refusal>) -> NotObserved {
         Some(Refusal::Call(call, Error::Status { kind: StatusKind::AccessDenied, .. })) => {
             format!("{call}: the admin token was refused")
         }
-        // It has no parameter that could be wrong: what is not known there is the path.
+        // The call has no parameter that could be invalid, so the endpoint does not know the path.
         Some(Refusal::Call("GetClusterHealth", Error::Status { kind: StatusKind::InvalidRequest, .. })) => {
             "this Garage is older than 2.0.0 and has no Admin API v2: run 2.0.0 or newer".to_owned()
         }
@@ -350,7 +351,7 @@ async fn ask_site(site: &Site<'_>, ask: Ask) -> Result<Answers, Refusal> {
             if ask.rpc_timeouts || ask.databases { client.node_info(Nodes::All).await.ok() } else { None }
         },
     );
-    // In a fixed order, so that the same trouble is told in the same words in every pass.
+    // The fixed order keeps the message for the same problem stable across reconciles.
     let health = health.clone().map_err(|e| Refusal::Call("GetClusterHealth", e))?;
     let (status_layout_version, nodes) = status.clone().map_err(|e| Refusal::Call("GetClusterStatus", e))?;
     let layout = layout.map_err(|e| Refusal::Call("GetClusterLayout", e))?;
@@ -364,20 +365,19 @@ async fn ask_site(site: &Site<'_>, ask: Ask) -> Result<Answers, Refusal> {
     })
 }
 
-/// Nobody hears itself, so the node that answers is up and was never "last seen". For a second so is a peer that it has just connected
-/// to (G51).
+/// A node does not ping itself, so the responding node is up and has no last-seen time. For a second, the same is true of a
+/// newly connected peer (G51).
 const fn may_be_answering(node: &NodeState) -> bool {
     node.is_up && node.last_seen_secs_ago.is_none()
 }
 
-/// Who answered a `GetClusterStatus`. `None` when that may be nobody, or more than one.
+/// The node that responded to `GetClusterStatus`. `None` unless there is exactly one candidate.
 fn answering(nodes: &BTreeMap<NodeId, super::NodeState>) -> Option<NodeId> {
     let mut own = nodes.iter().filter(|(_, n)| may_be_answering(n)).map(|(&id, _)| id);
     own.next().filter(|_| own.next().is_none())
 }
 
-/// The nodes that `node=*` must speak of: those of the layout and of older live versions, and
-/// whoever is up.
+/// The nodes that a `node=*` response must cover: those in the current or an older live layout, and all that are up.
 fn expected(core: &Core) -> BTreeSet<NodeId> {
     let mut ids: BTreeSet<NodeId> = core.layout.roles.keys().copied().collect();
     ids.extend(core.nodes.iter().filter(|(_, n)| n.is_up || n.draining).map(|(&id, _)| id));
@@ -385,8 +385,8 @@ fn expected(core: &Core) -> BTreeSet<NodeId> {
     ids
 }
 
-/// Turns a `node=*` answer into one entry a node; without one, asks the nodes one by one through the same
-/// endpoint, so that a black hole hides itself alone.
+/// Splits a `node=*` response into one entry per node. Without a response, queries each node separately through the same
+/// endpoint, so that an unresponsive node does not hide the others.
 async fn per_node<T, F: Future<Output = Result<T, Error>>>(
     all: Result<Multi<T>, Error>,
     expected: &BTreeSet<NodeId>,
@@ -408,13 +408,14 @@ async fn per_node<T, F: Future<Output = Result<T, Error>>>(
     answers
 }
 
-/// The longest list of blocks in error that a node is asked for. Garage makes it whole in its memory, 0.4 kB a block, and a million
-/// take it 3 s before the first is sent (G40): it would hardly come in time, and each pass would ask for it again.
+/// The longest block error list that is requested. Garage builds the whole list in memory, at 0.4 kB per block, and needs 3
+/// s for a million before it sends the first (G40). Such a request would probably time out, and be repeated in every
+/// reconcile.
 const LONGEST_LIST: u64 = 500_000;
 
-/// The blocks in error of each node (O20). For this list Garage 2.5.0 walks its whole resync queue and stops its resync meanwhile, so
-/// a node is asked only where its workers count some or do not tell, or where `all` are needed; and once, since one that does not
-/// answer in time is still at work on the first.
+/// The block errors of each node (O20). To list them, Garage 2.5.0 pauses resync and scans its whole queue. A node is
+/// therefore queried only if its workers count errors or report no count, or if `all` is set. There is no retry, because a
+/// node that times out is still working on the first request.
 async fn block_errors(
     client: &Client,
     workers: &BTreeMap<NodeId, Result<Vec<Worker>, Silence>>,
@@ -438,13 +439,13 @@ async fn block_errors(
             Err(silence @ (Silence::NotConnected | Silence::TimedOut)) => {
                 answers.insert(id, Err(*silence));
             }
-            // A damaged database: its list says so too.
+            // The database is damaged, which the list would also report.
             Err(Silence::Failed | Silence::Missing) => {
                 asked.insert(id, None);
             }
         }
     }
-    // One that hangs, or has much to list, would hold up the call to all.
+    // A node that hangs or has a long list would delay a call to all nodes.
     let is_slow = |answer: &Result<Vec<Worker>, Silence>| match answer {
         Ok(workers) => {
             evaluate::counted_errors(workers).is_some_and(|blocks| blocks > BlockErrors::KEPT as u64)
@@ -465,14 +466,15 @@ async fn block_errors(
     };
     for (id, counted) in asked {
         let list = lists.remove(&id).unwrap_or(Err(rest));
-        // Too many to be listed in time: it says how many, and is not silent.
+        // There are too many to list in time. The node reported their number, so it does not count as silent.
         let counted = counted.filter(|blocks| *blocks > 0 && list.is_err());
         answers.insert(id, counted.map_or(list, |blocks| Ok(BlockErrors::counted(blocks))));
     }
     answers
 }
 
-/// Runs bounded in number (from a list: a lazy iterator's closures would keep the future from being `Send`), and keeps what is there when the pass's time is over.
+/// Runs calls with limited concurrency, and keeps the results that arrive before the deadline. It takes a list, because the
+/// closures of a lazy iterator would keep the future from being `Send`.
 pub(super) async fn until<K: Ord, T, F: Future<Output = (K, T)>>(
     end: Instant,
     limits: &Limits,
@@ -486,7 +488,7 @@ pub(super) async fn until<K: Ord, T, F: Future<Output = (K, T)>>(
     answers
 }
 
-/// Nobody's answer could be read, although somebody was asked.
+/// Whether nodes were queried and no response was usable.
 fn nobody<T>(answers: &BTreeMap<NodeId, Result<T, Silence>>) -> bool {
     answers.values().all(Result::is_err)
 }
@@ -512,7 +514,7 @@ async fn peer_view(site: &Site<'_>) -> Result<Seen, Error> {
     })
 }
 
-/// What each endpoint answered, with the identity that is known of it.
+/// Each endpoint's response, with its known identity.
 async fn by_identity<'a, T, F: Future<Output = Result<T, Error>>>(
     sites: &'a [Site<'a>],
     limits: &Limits,
@@ -533,7 +535,7 @@ async fn by_identity<'a, T, F: Future<Output = Result<T, Error>>>(
         .collect()
 }
 
-/// What one metrics page says.
+/// The contents of one metrics page.
 struct Page {
     failed: FailedCalls,
     requests: Requests,

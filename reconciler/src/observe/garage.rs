@@ -12,31 +12,30 @@ pub use crate::garage::{
     Worker, WorkerState, ZoneRedundancy,
 };
 
-/// What Garage said in one pass.
+/// What Garage reported in one reconcile.
 #[derive(Debug, Clone)]
 pub struct GarageView {
-    /// Health, status, layout and history, all from one endpoint and believed; else what
-    /// did not answer.
+    /// Health, status, layout and history from one trusted endpoint, or what failed to respond.
     pub core: Result<Core, NotObserved>,
     /// `ListWorkers` per node: a node without an entry was not asked; `Err` did not report.
     pub workers: BTreeMap<NodeId, Result<Vec<Worker>, Silence>>,
     /// Blocks in error per node, as `workers`: from its list, or by its workers' count where the list could not matter.
     pub block_errors: BTreeMap<NodeId, Result<BlockErrors, Silence>>,
-    /// Each local storage node's own view, asked at its own endpoint. `None` when this pass did
-    /// not ask (idle and verified passes do not).
+    /// Each local storage node's own view, read from its own endpoint. `None` if it was not requested, as for an idle or
+    /// verified proof.
     pub peer_views: Option<BTreeMap<NodeId, Result<PeerView, Silence>>>,
     /// Per node of this site the sum of its failed table-sync calls to storage nodes since its start (undelivered,
     /// in error or timed out, of `garage_table/sync.rs`), where its metrics page could be read.
     pub sync_rpc_errors: BTreeMap<NodeId, u64>,
-    /// Per node with such calls the storage node that most of them were to.
+    /// For each node with failed sync calls, the storage node to which most of them went.
     pub sync_rpc_peers: BTreeMap<NodeId, NodeId>,
-    /// Per node of this site whose metrics page could be read: to how many writes each storage node did not answer as it
-    /// should, since its own start.
+    /// For each local node with a readable metrics page: how many of its writes to each storage node have failed since it
+    /// started.
     pub missed_writes: BTreeMap<NodeId, BTreeMap<NodeId, u64>>,
     /// Garage's own `rpc_timeout` per node, where `GetNodeInfo` shows it. Up to 2.5.0 none does: its
     /// `connectionParameters` are about S3.
     pub rpc_timeouts: BTreeMap<NodeId, Duration>,
-    /// Per node of this site whose metrics page could be read: what its S3 clients asked since its start.
+    /// For each local node with a readable metrics page: its S3 requests since it started.
     pub requests: BTreeMap<NodeId, Requests>,
     /// Per node whose metrics page could be read: the missing blocks that it has fetched since its start.
     pub fetched_blocks: BTreeMap<NodeId, u64>,
@@ -47,12 +46,12 @@ pub struct GarageView {
     pub databases: BTreeMap<NodeId, Database>,
     /// When the oldest bucket was created. It is read only where it can explain the usage of a disk (O22).
     pub oldest_bucket: Option<Time>,
-    /// Admin API calls this pass made (their number does not grow with the nodes).
+    /// The number of Admin API calls in this reconcile. It does not grow with the number of nodes.
     pub calls: u32,
 }
 
 impl GarageView {
-    /// Of a pass that could not ask.
+    /// The view of a reconcile that could not query Garage.
     pub const fn not_observed(why: NotObserved) -> Self {
         Self {
             core: Err(why),
@@ -100,10 +99,10 @@ pub struct Core {
 /// One node's own view of the site.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerView {
-    /// Its `GetClusterHealth`. Where it sees everybody up, it was not asked: gateways count as storage nodes then.
+    /// Its `GetClusterHealth`. If the node sees all nodes up, this is derived instead, and gateways count as storage nodes.
     pub health: Health,
     /// Nodes that it sees up, itself included.
     pub up: BTreeSet<NodeId>,
-    /// Seconds since each of these last answered it, where it tells.
+    /// Seconds since each of these nodes last responded to it, if reported.
     pub heard: BTreeMap<NodeId, u64>,
 }

@@ -14,7 +14,7 @@ use crate::caches::Objects;
 pub use crate::caches::{Stores, ready_condition};
 pub use crate::compat::items::{admin_address, admin_token, endpoints, load, read_identities};
 
-/// The objects one pass saw. Shared with the caches, never cloned.
+/// The objects one reconcile saw. Shared with the caches, never cloned.
 #[derive(Debug, Clone)]
 pub struct KubernetesView {
     /// The cluster itself.
@@ -23,7 +23,7 @@ pub struct KubernetesView {
     pub garage_nodes: Option<Objects<GarageNode>>,
     /// Its Pods: label `garage.rajsingh.info/cluster`, same namespace.
     pub pods: Vec<Arc<Pod>>,
-    /// UIDs of Pods that were seen to end, whether or not they are there still.
+    /// UIDs of Pods that were observed to terminate, whether or not they still exist.
     pub ended_pods: Arc<VecDeque<String>>,
     /// All Nodes, by name.
     pub nodes: Objects<Node>,
@@ -43,9 +43,9 @@ pub struct KubernetesView {
     pub disruption_budgets: Objects<PodDisruptionBudget>,
     /// The Secrets it names or owns, by name. Read live, by name, never listed.
     pub secrets: BTreeMap<String, Arc<Secret>>,
-    /// Why they are not all there that are needed: an unread Secret is not a missing one, so that nothing is decided.
+    /// Why a required Secret could not be read. An unread Secret is not a missing one, so no decision is made.
     pub unread: Option<String>,
-    /// Why nothing may be counted by this process' clock in this pass.
+    /// Why this process's clock cannot be trusted in this reconcile.
     pub clock: Option<&'static str>,
 }
 

@@ -6,10 +6,10 @@ use holdfast_crds::ids::NodeId;
 
 use super::garage::{Layout, Role};
 
-/// Begin of the tag that names a cluster by its UID.
+/// The prefix of the tag that holds a cluster's UID.
 const UID_TAG: &str = holdfast_crds::names::tag::CLUSTER_UID;
 
-/// What of the Kubernetes side decides locality.
+/// The Kubernetes inputs that determine locality.
 #[derive(Debug, Clone, Copy)]
 pub struct Site<'a> {
     /// The GarageCluster's name.
@@ -20,8 +20,7 @@ pub struct Site<'a> {
     pub uid: &'a str,
     /// `spec.remoteClusters` is not empty.
     pub has_remote_clusters: bool,
-    /// The GarageNodes of this cluster in this namespace. An unreadable list is no list: there is no
-    /// way to say "none" for it here, on purpose.
+    /// The cluster's GarageNodes. This is deliberately not optional: an unreadable list must not be treated as an empty one.
     pub garage_nodes: &'a [Member],
 }
 
@@ -54,7 +53,7 @@ impl Locality {
     }
 }
 
-/// Tells the storage roles of one layout apart (P4).
+/// Classifies the storage roles of a layout as local or remote (P4).
 pub fn locality(layout: &Layout, site: &Site<'_>) -> Locality {
     let members: BTreeMap<NodeId, &Member> =
         site.garage_nodes.iter().flat_map(|m| m.ids.iter().map(move |&id| (id, m))).collect();
@@ -90,7 +89,7 @@ pub fn locality(layout: &Layout, site: &Site<'_>) -> Locality {
     Locality { federated, local: ids(local), remote: ids(remote) }
 }
 
-/// The same without Kubernetes: those who can be asked at an address of their own are local (P30).
+/// Locality without Kubernetes: a node is local if it can be queried at its own address (P30).
 pub fn among(layout: &Layout, asked: &BTreeSet<NodeId>) -> Locality {
     let storage = layout.roles.iter().filter(|(_, role)| role.is_storage()).map(|(id, _)| *id);
     let (local, remote) = storage.partition(|id| asked.contains(id));

@@ -21,11 +21,11 @@ pub use garage::{
 pub use kubernetes::KubernetesView;
 pub use locality::Locality;
 
-/// Everything one pass saw.
+/// Everything that one reconcile observed.
 #[derive(Debug, Clone)]
 pub struct Observation {
-    /// What the Kubernetes API (or its caches) said.
+    /// The state of Kubernetes, from the API server or the caches.
     pub kubernetes: KubernetesView,
-    /// What Garage said.
+    /// The state of Garage.
     pub garage: GarageView,
 }

@@ -9,14 +9,15 @@ use super::garage::{Core, Health, NodeState, PeerView, Silence};
 /// The number of partitions in every Garage layout.
 const PARTITIONS: u32 = 256;
 
-/// A node's own view as it was read, with whom and which layout version it spoke of.
+/// A node's own view, with the identity and layout version that it reported.
 pub(crate) struct Seen {
     pub(crate) identity: Option<NodeId>,
     pub(crate) version: LayoutVersion,
     pub(crate) view: PeerView,
 }
 
-/// What a node that sees everybody up says of the site's health, without being asked: it judges by the same list (G49).
+/// The health that a node which sees all nodes up would report. Garage computes it from the same list (G49), so no call is
+/// needed.
 pub(crate) fn health_of_all_up(
     version: LayoutVersion,
     nodes: &BTreeMap<NodeId, NodeState>,
@@ -49,8 +50,7 @@ pub(crate) fn newer_version(
         .max()
 }
 
-/// A view counts for the identity that gave it, and only when it is of the layout that the pass
-/// believes; a node that answers for another identity than the one known at that address does not count.
+/// Keeps a view only if it has the trusted layout version and comes from the identity that is known at its address.
 pub(crate) fn believed_peers(
     seen: Vec<(Option<NodeId>, Result<Seen, Silence>)>,
     core: Option<&Core>,

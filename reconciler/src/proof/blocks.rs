@@ -10,7 +10,7 @@ use super::workers::{Repair, Workers};
 use crate::act::{Action, RepairKind};
 
 impl Pass<'_> {
-    /// The highest worker ID is made durable first; the launch is for a later pass.
+    /// Stores the highest worker ID first. A later reconcile launches the repair.
     pub(super) fn prepare_blocks(&mut self, node: NodeId) -> Flow {
         let f = self.facts;
         let (Some(workers), Some(facts)) = (f.workers(node), f.node(node)) else {
@@ -23,7 +23,7 @@ impl Pass<'_> {
         Flow::Wait
     }
 
-    /// A new attempt begins from the worker IDs that are there now.
+    /// Starts a new attempt, with the current worker IDs as its baseline.
     fn rebase(&mut self, workers: &Workers) {
         self.evidence.worker_baseline = Some(workers.highest_id);
         self.evidence.repair_worker_id = None;
@@ -47,7 +47,7 @@ impl Pass<'_> {
             self.rebase(workers);
             return Flow::Wait;
         };
-        // Worker IDs that fell, or an adopted worker that is gone or goes by another name.
+        // The worker IDs decreased, or the adopted worker is gone or has another name.
         if workers.highest_id < baseline
             || self.evidence.repair_worker_id.is_some_and(|id| !workers.has_repair(id))
         {
@@ -59,7 +59,7 @@ impl Pass<'_> {
             return self.without_worker(node, workers, baseline, used);
         }
         if used == 0 {
-            // Somebody else's, started after the baseline was taken: it ends first, and is not ours.
+            // Another client started a repair after the baseline was taken. Wait for it, and do not adopt it.
             self.rebase(workers);
             return self.wait_for_repair(node);
         }
@@ -83,7 +83,7 @@ impl Pass<'_> {
                 if let Some(busy) = self.running_repair() {
                     return self.wait_for_repair(busy);
                 }
-                // While this turn waited, somebody may have been missed.
+                // A node may have missed writes while this turn waited.
                 if !self.may_scan(node) || self.suspects_metadata_loss() {
                     self.interrupt_waiting_blocks(node);
                     return Flow::Again;
@@ -113,7 +113,7 @@ impl Pass<'_> {
                 if waited.is_some_and(|s| s >= self.timings.lost_launch) && passes >= self.timings.lost_passes
                 {
                     self.rebase(workers);
-                    // `launches` rises, and the next launch goes out, on a later pass.
+                    // A later reconcile increments `launches` and launches again.
                 }
                 Flow::Wait
             }
@@ -134,8 +134,8 @@ impl Pass<'_> {
         Flow::Wait
     }
 
-    /// The lowest new worker is adopted; the stage ends when all new ones are done, a clean later one
-    /// replacing one with errors, and on a later pass than that the findings have left the deferred queue.
+    /// Adopts the new worker with the lowest ID. A later worker without errors replaces one with errors. The stage ends when
+    /// all new workers are done and, in a later reconcile, their findings have left the deferred queue.
     fn adopt(&mut self, node: NodeId, workers: &Workers, above: &[&Repair]) -> Flow {
         let adopted = self.evidence.repair_worker_id;
         let Some(mut ours) = above.iter().find(|r| Some(r.id) == adopted).or_else(|| above.first()).copied()
@@ -169,8 +169,8 @@ impl Pass<'_> {
             self.evidence.repair_done_seen_at = Some(self.now);
             return Flow::Wait;
         };
-        // Done up to 2 s before its findings reach the queue; they wait in the deferred worker. So does
-        // what is written meanwhile, so that on a busy site it is never seen empty.
+        // The findings wait in the deferred worker for up to 2 s after the scan ends. New writes wait there too, so on a
+        // busy site that worker is never observed empty.
         let resync = &workers.resync;
         if !(resync.nothing_deferred() || elapsed >= self.timings.findings && resync.deferred_flows()) {
             self.notes.waits_for = Some("its findings to reach the resync queue".to_owned());

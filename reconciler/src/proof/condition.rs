@@ -12,16 +12,16 @@ use super::turns::Pass;
 /// The annotation that requests a proof.
 const ANNOTATION: &str = holdfast_crds::names::annotation::cluster::VERIFY_REDUNDANCY;
 
-/// What requests one where there is no Kubernetes.
+/// The command that requests a proof without Kubernetes.
 const COMMAND: &str = "`garage-holdfast verify --again`";
 
-/// Most nodes that a message names.
+/// The maximum number of nodes in a message.
 const NAMED: usize = 6;
 
 /// `FullyReplicated`.
 pub type Condition = conditions::Condition<Reason>;
 
-/// What did not answer, and when all was proven last.
+/// Reports what failed to respond, and when the last proof was completed.
 pub(super) fn not_observed(what: &str, previous: Option<&Redundancy>) -> Condition {
     let mut message = format!(
         "redundancy cannot be observed, because the Garage Admin API did not answer: no answer from \
@@ -47,7 +47,7 @@ pub(super) fn site_role_unset(facts: &super::facts::Facts<'_>) -> Condition {
     )
 }
 
-/// What is said of a pass that saw everything: the first that applies.
+/// The condition for a complete observation. The first matching rule wins.
 pub(super) fn judge(pass: &Pass<'_>, r: &Redundancy) -> Condition {
     let (f, v, notes) = (pass.facts, &pass.verification, &pass.notes);
     let (no, unknown) = (Condition::no, Condition::unknown);
@@ -104,13 +104,13 @@ fn stalled(pass: &Pass<'_>, r: &Redundancy, errors: usize) -> Option<String> {
     if pass.was_true() && pass.is_cut_off_from_another_site() {
         return None;
     }
-    // An undisturbed quiet period is no stall, before its end.
+    // An undisturbed quiet period does not count as stalled before its end.
     let quiet = pass.verification.phase == Phase::Settling && pass.evidence.quiet_since.is_some();
     if errors > 0 || (quiet && pass.notes.waits_for.is_none()) {
         return None;
     }
-    // Every precondition, and every wait for another site, shows as Unknown: the time at which the
-    // condition became False again is the end of the last one.
+    // A failed precondition or a wait for another site makes the condition Unknown, so its last transition to False marks
+    // the end of the last such wait.
     let resumed = match &pass.facts.site.condition {
         Some(c) if c.status == "False" => c.since,
         _ => Some(pass.now),

@@ -219,7 +219,7 @@ impl Databases {
             let record = self.records.get(id);
             let unvouched = match record.and_then(|record| record.intact.as_ref()) {
                 None => is_first && !was_scanned(f, previous, *id),
-                // Nobody updates the record between two runs of `verify`.
+                // The record is not updated between two runs of `verify`.
                 Some(intact) => f.site.alone && intact.process != seen.state.process,
             };
             Some((*id, seen.sign_without_record(record).filter(|_| unvouched)?))
@@ -418,7 +418,7 @@ fn record_intact(f: &Facts<'_>, record: &mut DatabaseRecord, seen: &Seen) {
     });
 }
 
-/// Whether a standing proof has scanned this very process: no unreferenced block is left to protect.
+/// Whether a valid proof has scanned this same process, so that no unreferenced block is left to protect.
 fn was_scanned(f: &Facts<'_>, previous: Option<&Redundancy>, id: NodeId) -> bool {
     let standing = previous.and_then(|r| r.verification.as_ref()).filter(|v| v.phase == Phase::Verified);
     let then = standing.and_then(|v| v.evidence.as_ref()?.incarnations.get(&id));

@@ -13,19 +13,19 @@ use super::{Settings, topology::topology_hash};
 use crate::observe::evaluate::{self, Disk, Lacking, Room};
 use crate::observe::{Core, GarageView, Health, Partition, databases, locality};
 
-/// So many seconds the clocks of two machines may differ.
+/// The tolerated clock skew between two machines, in seconds.
 const CLOCKS_DIFFER: i64 = 20;
 
-/// What a pass saw, as far as the proof cares.
+/// The parts of an observation that the proof uses.
 #[derive(Debug)]
 pub struct Facts<'a> {
     /// The Kubernetes half.
     pub site: &'a Site,
     /// The Garage half.
     pub garage: &'a GarageView,
-    /// Its core, observed.
+    /// The observed health, status, layout and history.
     pub core: &'a Core,
-    /// This pass's time.
+    /// The time of this reconcile.
     pub now: Time,
     /// Whether other sites share the layout.
     pub federated: bool,
@@ -35,15 +35,15 @@ pub struct Facts<'a> {
     pub storage: BTreeSet<NodeId>,
     /// Of these, the ones that this site may repair.
     pub local: BTreeSet<NodeId>,
-    /// The member that is out of service: it is in neither, and the others are looked at as if they were all.
+    /// The member that is out of service. It is in neither set, and the others are evaluated as if they were the whole site.
     pub without: Option<NodeId>,
     /// Every storage node, and every other node that answered.
     pub nodes: BTreeMap<NodeId, NodeFacts>,
     /// Nodes that a local node does not see up although the answering one or another local one does: (viewer, unseen).
     /// Empty when the views were not asked.
     pub unseen: Vec<(NodeId, NodeId)>,
-    /// Local nodes whose own view could not be asked, or that do not see every storage node up;
-    /// `None` when this pass did not ask.
+    /// Local nodes whose own view could not be asked, or that do not see every storage node up; `None` when this reconcile
+    /// did not ask.
     pub blind: Option<BTreeSet<NodeId>>,
     /// Of these, the ones that could not be asked.
     pub unasked: BTreeSet<NodeId>,
@@ -63,26 +63,26 @@ pub struct NodeFacts {
     pub workers: Option<Workers>,
     /// Blocks that it needs and could not get, where it answered.
     pub block_errors: Option<u64>,
-    /// They were read from its list, and not only counted by its workers.
+    /// The errors were read from the node's list, not only from its workers' count.
     pub errors_listed: bool,
     /// Blocks in error that only wait to be deleted.
     pub waiting_deletions: i64,
-    /// Whether it has room for what is written to it.
+    /// Whether it has free space for new writes.
     pub room: Room,
-    /// What would show that it went down between two passes.
+    /// The values that would reveal a restart between two reconciles.
     pub incarnation: Incarnation,
     /// Failed table-sync calls since its start, where its metrics page could be read.
     pub sync_rpc_errors: Option<i64>,
-    /// Writes that it missed, as the local nodes have counted them since each started, where all of them tell.
+    /// The writes that it missed, as counted by the local nodes since they started, if all of them report.
     pub missed_writes: Option<i64>,
-    /// Its version is older than 2.3.0 and may lose block writes without a word.
+    /// Its version is older than 2.3.0 and may silently lose block writes.
     pub blind_to_failed_writes: bool,
     /// End of its last complete scrub.
     pub last_scrub: Option<Time>,
 }
 
 impl<'a> Facts<'a> {
-    /// Digests a pass; the error says what was not observed, in fixed words.
+    /// Summarizes an observation. The error is a stable description of what was not observed.
     pub fn read(
         site: &'a Site,
         garage: &'a GarageView,
@@ -166,8 +166,8 @@ impl<'a> Facts<'a> {
     fn read_node(&self, id: NodeId, settings: &Settings) -> NodeFacts {
         let state = self.core.nodes.get(&id);
         let pod = self.site.pods.get(&id);
-        // For some seconds after a start, "up" may be the dead connection of the process before. A start that is yet to
-        // come was told by a clock that has been put right since, and says nothing.
+        // For a few seconds after a start, "up" may refer to the previous process's dead connection. A start time in the
+        // future came from a clock that has since been corrected, and is ignored.
         let young = pod.and_then(|p| p.started_at).is_some_and(|t| {
             (-CLOCKS_DIFFER..settings.timings.settled_start).contains(&self.now.seconds_since(t))
         });
@@ -177,7 +177,7 @@ impl<'a> Facts<'a> {
         let in_error = self.garage.block_errors.get(&id).and_then(|r| r.as_ref().ok());
         let block_errors = in_error.map(|errors| errors.missing);
         let total = |p: Option<Partition>| p.map(|p| i64::try_from(p.total).unwrap_or(i64::MAX));
-        // Figures of a node that is down are its last gossip.
+        // The values of a node that is down are from its last gossip message.
         let fresh = state.filter(|_| up);
         NodeFacts {
             up,
@@ -194,15 +194,15 @@ impl<'a> Facts<'a> {
                 highest_worker_id: workers.as_ref().map(|w| w.highest_id),
                 data_total: total(fresh.and_then(|s| s.data_partition)),
                 metadata_total: total(fresh.and_then(|s| s.metadata_partition)),
-                // Buckets and keys are kept by every role: gateways that are down cost the syncs of all their
-                // quorum, where they are as many as the storage nodes.
+                // Every role stores buckets and keys. If as many gateways are down as there are storage nodes, every node's
+                // sync of those tables loses its quorum.
                 sync_errors: workers
                     .as_ref()
                     .and_then(|w| w.tables.as_ref())
                     .filter(|_| 2 * self.storage.len() > self.core.layout.roles.len())
                     .map(Tables::all_errors),
             },
-            // With a member out of service some calls fail in every pass.
+            // With a member out of service some calls fail in every reconcile.
             sync_rpc_errors: self
                 .garage
                 .sync_rpc_errors
@@ -217,7 +217,7 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// Whom each local node sees.
+    /// Reads which peers each local node sees.
     fn read_views(&mut self) {
         let Some(views) = &self.garage.peer_views else { return };
         let mut blind = BTreeSet::new();
@@ -233,7 +233,8 @@ impl<'a> Facts<'a> {
             if !unseen.is_empty() || !self.is_whole(&view.health) {
                 blind.insert(*viewer);
             }
-            // A node that is down for everybody is no broken link. The answering one may be an end of it.
+            // A node that all peers see as down is not a broken link. The responding node may itself be one end of a broken
+            // link.
             let seen =
                 |id: &NodeId| self.up(*id) || views.values().flatten().any(|view| view.up.contains(id));
             broken.extend(unseen.into_iter().filter(seen).map(|id| (*viewer, id)));
@@ -252,7 +253,7 @@ impl<'a> Facts<'a> {
         self.node(id).is_some_and(|n| n.up)
     }
 
-    /// Whether it answered for itself in this pass, whoever sees it up.
+    /// Whether it responded directly in this reconcile, regardless of which peers see it up.
     pub fn answers(&self, id: NodeId) -> bool {
         self.garage.peer_views.as_ref().is_some_and(|views| matches!(views.get(&id), Some(Ok(_))))
     }
@@ -272,8 +273,8 @@ impl<'a> Facts<'a> {
         self.storage.difference(&self.local).copied()
     }
 
-    /// The nodes that a sync on `node` may have missed in this pass, itself included when it was
-    /// not seen well; `None` when nobody was missed.
+    /// The nodes that a sync on `node` may have missed in this reconcile, including `node` if it was not fully observed.
+    /// `None` if no node was missed.
     pub fn missed_by(&self, node: NodeId) -> Option<BTreeSet<NodeId>> {
         let mut missed: BTreeSet<NodeId> = self
             .storage
@@ -286,7 +287,7 @@ impl<'a> Facts<'a> {
             missed.insert(*unseen);
         }
         let whole = self.is_whole(&self.core.health);
-        // Somebody could not be asked, or counts contradict the list: it is not known who was missed.
+        // A node could not be queried, or the counts contradict the list, so it is unknown which node was missed.
         let blind = self.blind.as_ref().is_none_or(|blind| !blind.is_empty());
         if missed.is_empty() && (blind || !whole) {
             missed.clone_from(&self.storage);
@@ -295,8 +296,8 @@ impl<'a> Facts<'a> {
         (!missed.is_empty()).then_some(missed)
     }
 
-    /// Whether everybody who is looked at is up, by the counts of one node. Garage counts the member that is out of service too,
-    /// and without it no partition has all its nodes.
+    /// Whether all evaluated nodes are up, according to one node's counts. Garage also counts the member that is out of
+    /// service, and without it no partition has all its nodes.
     pub fn is_whole(&self, health: &Health) -> bool {
         match self.without {
             None => {
@@ -310,8 +311,8 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// The member that is out of service, where it is half of the write quorum, as with factor 2: Garage compares tables by
-    /// that quorum, so that no comparison among the others ends without an error.
+    /// The member that is out of service, if the write quorum needs it, as with factor 2. Garage syncs tables with that
+    /// quorum, so every sync among the others then ends with an error.
     pub fn quorum_needs(&self) -> Option<NodeId> {
         let health = &self.core.health;
         let others = || self.storage.iter().all(|id| self.up(*id));
@@ -323,20 +324,20 @@ impl<'a> Facts<'a> {
         evaluate::lacking(self.local.iter().filter_map(|id| self.garage.block_errors.get(id)?.as_ref().ok()))
     }
 
-    /// With whom most table syncs of a node have failed since its start, in words; empty where nobody knows.
+    /// Names the peer with which most of a node's table syncs have failed since it started. Empty if unknown.
     pub fn failed_with(&self, node: NodeId) -> String {
         let peer = self.garage.sync_rpc_peers.get(&node);
         peer.map(|peer| format!(", most with node {}", peer.short())).unwrap_or_default()
     }
 
-    /// So many seconds after its reference came to a local node a block that is missing there shows.
+    /// The seconds after which a missing block is reported, counted from the arrival of its reference on a local node.
     pub fn quiet_period(&self, timings: &Timings) -> i64 {
         let spec = self.site.rpc_timeout.map_or(timings.rpc_timeout, seconds_up);
         let own = |id| self.garage.rpc_timeouts.get(id).map_or(spec, |timeout| seconds_up(*timeout));
         timings.quiet_period(self.local.iter().map(own).max().unwrap_or(spec))
     }
 
-    /// Whether status, layout and history speak of one version.
+    /// Whether status, layout and history report the same version.
     pub fn snapshots_agree(&self) -> bool {
         let version = self.core.layout.version;
         self.core.status_layout_version == version && self.core.history.current == version

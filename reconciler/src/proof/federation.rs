@@ -10,7 +10,7 @@ use super::facts::Facts;
 use super::timings::Timings;
 use super::turns::Pass;
 
-/// What a pass saw of other sites' repairs.
+/// What a reconcile saw of other sites' repairs.
 #[derive(Debug, Default)]
 pub(super) struct Coordinated {
     /// `status.redundancy.coordination`; absent where the site is not federated.
@@ -30,14 +30,14 @@ pub(super) fn observe(f: &Facts<'_>, previous: Option<&Redundancy>, t: &Timings)
     let mut running = None;
     for id in f.remote() {
         let known = before.remote_repair_worker_ids.get(&id).copied();
-        // Down or missing is no activity, and what is recorded stays.
+        // A node that is down or missing shows no activity, and keeps its record.
         let Some(workers) = f.workers(id).filter(|_| f.up(id)) else {
             if let Some(known) = known {
                 ids.insert(id, known);
             }
             continue;
         };
-        // 0: seen without a repair. A lower ID is a restart and only rebases.
+        // 0 means observed without a repair. A lower ID indicates a restart, and only resets the baseline.
         let highest = workers.repairs.last().map_or(0, |r| r.id);
         if workers.running_repair().is_some() {
             running = running.or(Some(id));
@@ -50,7 +50,7 @@ pub(super) fn observe(f: &Facts<'_>, previous: Option<&Redundancy>, t: &Timings)
     let mut record = Coordination { remote_repair_worker_ids: ids, ..before };
     let last = record.last_remote_repair_at.filter(|t| *t <= f.now);
     match last {
-        // The first federated pass watches for one hold-down before anything starts.
+        // A newly federated site observes for one hold-down period before it starts anything.
         None => {
             record.last_remote_repair_at = Some(f.now);
             record.last_remote_repair_node_id = active.or(record.last_remote_repair_node_id);
@@ -79,13 +79,13 @@ pub fn hold_down(uid: &str, follower: bool, t: &Timings) -> i64 {
 }
 
 impl Pass<'_> {
-    /// A Follower looks again before each turn, also when one that it began had to wait with its launch. A launched
-    /// turn always ends.
+    /// A Follower checks again before each turn, and also if the launch of a started turn was delayed. A launched turn
+    /// always finishes.
     pub(super) fn must_yield_turn(&mut self) -> bool {
         self.facts.follower() && self.evidence.launches.unwrap_or(0) == 0 && self.must_yield()
     }
 
-    /// Another site's repair is too recent for a turn here; the notes say which.
+    /// Whether another site's repair is too recent to start a turn here. The notes record which one.
     pub(super) fn must_yield(&mut self) -> bool {
         let Some(record) = &self.coordination.record else { return false };
         let wait = hold_down(&self.facts.site.uid, self.facts.follower(), self.timings);

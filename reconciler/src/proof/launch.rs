@@ -17,9 +17,9 @@ pub enum LaunchOutcome {
 
 /// The status to write after a launch, given the status that was written before it.
 ///
-/// Tables: an accepted launch is recorded (`stageLaunchedAt`); anything else is not, and the next pass
-/// launches again. Blocks: the launch time is already there; the worker is adopted, or found lost.
-/// Returns the status unchanged when it is no longer about this launch.
+/// Tables: an accepted launch is recorded (`stageLaunchedAt`); anything else is not, and the next reconcile launches again.
+/// Blocks: the launch time is already there; the worker is adopted, or found lost. Returns the status unchanged when it is
+/// no longer about this launch.
 pub fn after_launch(written: &Redundancy, action: &Action, outcome: LaunchOutcome, now: Time) -> Redundancy {
     let mut next = written.clone();
     let Action::LaunchRepair { node, kind } = action else { return next };

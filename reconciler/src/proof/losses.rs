@@ -12,11 +12,11 @@ use crate::observe::evaluate::Room;
 pub(super) enum Loss {
     /// It is down.
     Down,
-    /// It was down between two passes: another Pod, another start, or worker IDs that fell.
+    /// It restarted between two reconciles: its Pod or restart count changed, or its worker IDs decreased.
     Restarted,
-    /// Another file system lies under it.
+    /// It runs on a different file system.
     OtherFileSystem,
-    /// It is missing writes for want of room.
+    /// It is missing writes because it has no free space.
     NoRoom,
 }
 
@@ -31,22 +31,22 @@ impl Loss {
     }
 }
 
-/// Whether the size of a file system is off by more than one part in so many.
+/// Whether the size of a file system changed by more than `1 / parts`.
 fn resized(then: Option<i64>, now: Option<i64>, parts: u64) -> bool {
     matches!((then, now), (Some(then), Some(now)) if then.abs_diff(now) > then.unsigned_abs() / parts)
 }
 
-/// Less than one part in so many is no other file system. The data sets of a ZFS pool share its free space: what is
-/// written to one shrinks the others, at a gigabyte a second and more.
+/// A size change of up to `1 / OTHER_SIZE` does not indicate another file system. ZFS datasets share their pool's free
+/// space, so writing to one shrinks the others, by a gigabyte per second or more.
 const OTHER_SIZE: u64 = 20;
 
-/// Whether its table syncs have failed since, which only those of a node do that reaches too few others, or
-/// its own writes, which only those of a full metadata disk do.
+/// Whether the node has new table errors. Its syncs fail only if it reaches too few peers, and its own writes only if its
+/// metadata disk is full.
 fn missed_items(then: &Incarnation, now: &Incarnation) -> bool {
     matches!((then.sync_errors, now.sync_errors), (Some(then), Some(now)) if now > then)
 }
 
-/// What differs from the end of its turn.
+/// What has changed since the end of the node's turn.
 fn changed(then: &Incarnation, now: &Incarnation) -> Option<Loss> {
     fn differs<T: PartialEq>(a: Option<T>, b: Option<T>) -> bool {
         matches!((a, b), (Some(a), Some(b)) if a != b)
@@ -75,7 +75,7 @@ fn loss(node: &NodeFacts, then: Option<&Incarnation>) -> Option<Loss> {
 }
 
 impl Pass<'_> {
-    /// Takes evidence back where it no longer holds. Runs in every pass, paused or not.
+    /// Discards evidence that is no longer valid. Runs in every reconcile, even while the proof is paused.
     pub(super) fn take_losses(&mut self) {
         let stood = self.was_true();
         if stood {
@@ -126,16 +126,16 @@ impl Pass<'_> {
         f.remote().any(|id| !f.up(id) || f.unseen.iter().any(|(_, unseen)| *unseen == id))
     }
 
-    /// Whether this proof was completed, and only waits to be true again: nothing is launched for it.
+    /// Whether this proof was completed, and is True or waiting to become True again. It launches no more repairs.
     pub(super) fn was_true(&self) -> bool {
         self.verification.phase == Phase::Verified
             || self.verification.phase == Phase::Settling
                 && self.verification.verified_at.is_some_and(|at| Some(at) > self.verification.started_at)
     }
 
-    /// A node that missed writes is not whole, and whoever made them tells at once; blocks in error show only two RPC
-    /// timeouts later. Nobody has to mend a link that failed for a moment: what is missing comes by the comparison of
-    /// tables that the nodes make by themselves, and the quiet period waits for that.
+    /// A node that missed writes is incomplete. The sender reports this immediately, whereas block errors appear only two
+    /// RPC timeouts later. A brief link failure needs no repair: Garage's periodic table sync delivers the missing items,
+    /// and the quiet period waits for it.
     fn take_missed_writes(&mut self, stood: bool) {
         if matches!(self.verification.phase, Phase::Idle | Phase::Pending) {
             return;
@@ -145,7 +145,7 @@ impl Pass<'_> {
                 (self.missed_before.get(id), self.facts.node(*id).and_then(|n| n.missed_writes));
             matches!((then, now), (Some(then), Some(now)) if now > *then)
         };
-        // Where nothing is launched any more, no tables turn follows a broken link either.
+        // A completed proof launches nothing, so no tables turn would repair a broken link.
         let cut = self
             .facts
             .unseen
@@ -166,7 +166,7 @@ impl Pass<'_> {
         self.drop_quiet_period();
     }
 
-    /// Whether a tables turn of another node is still to begin, which brings what this one lacks.
+    /// Whether another node has a tables turn ahead, which will push the items that this one lacks.
     fn is_pushed_to(&self, id: NodeId) -> bool {
         let e = &self.evidence;
         let begun = |other| self.verification.current_node_id == Some(other) && e.launches.unwrap_or(0) > 0;
@@ -176,13 +176,13 @@ impl Pass<'_> {
         })
     }
 
-    /// A finished proof falls. Coming back starts nothing.
+    /// Invalidates a completed proof if a node may have lost data. The node's return does not start a new proof.
     fn void(&mut self) {
         let f = self.facts;
-        // Being up is not reporting, and nothing else says that it has no block errors.
+        // Being up is not enough: only a node's own report shows that it has no block errors.
         let mut silent = f.local.iter().find(|id| !f.reporting(**id));
         if self.verification.phase != Phase::Verified {
-            // Who is silent in a quiet period costs that one.
+            // During a quiet period, a silent node restarts only that period.
             silent = None;
         } else if silent.is_none() {
             self.evidence.silent_since = None;
@@ -193,7 +193,7 @@ impl Pass<'_> {
             let node = f.node(*id)?;
             let why = if f.local.contains(id) {
                 let then = self.evidence.incarnations.get(id);
-                // In a federation other sites that are away cost a node as much.
+                // In a federation, an outage of another site causes the same errors.
                 let cut = then.is_some_and(|then| missed_items(then, &node.incarnation))
                     && f.remote().next().is_none();
                 loss(node, then)
@@ -201,7 +201,8 @@ impl Pass<'_> {
                     .or(cut.then_some("missed writes (it was cut off from its peers or had no free space)"))
                     .or((silent == Some(id)).then_some("did not answer"))
             } else {
-                // A remote node that is away voids nothing; one without room misses writes without an error.
+                // A remote node that is down does not invalidate the proof. One without free space misses writes without an
+                // error.
                 (node.up && node.room != Room::Enough).then_some(Loss::NoRoom.words())
             };
             Some((*id, why?))
@@ -215,8 +216,8 @@ impl Pass<'_> {
         }
     }
 
-    /// A local node may lack items now: it loses what it had, and the others must push to it again before
-    /// its blocks turn. A completed one that is down is deferred.
+    /// Discards the progress of a local node that may now lack items. The others must push to it again before its blocks
+    /// turn. A completed node that is down is deferred.
     pub(super) fn lose(&mut self, id: NodeId, loss: Loss) {
         let completed = self.verification.completed_node_ids.remove(&id);
         self.evidence.missed_node_ids.insert(id);
@@ -233,7 +234,7 @@ impl Pass<'_> {
             (self.verification.current_node_id == Some(id)).then_some(self.evidence.node_stage).flatten();
         match (stage, loss) {
             (Some(_), Loss::Down) => self.defer(id, DeferReason::Down),
-            // The stage is launched again. What it pushes is not touched by what it may lack itself.
+            // The stage is launched again. Items that the node may lack do not affect those that it pushes.
             (Some(NodeStage::Tables), Loss::Restarted | Loss::OtherFileSystem) => {
                 self.evidence.stage_launched_at = None;
                 self.evidence.idle_since = None;
@@ -264,8 +265,8 @@ impl Pass<'_> {
         }
     }
 
-    /// Two nodes that do not reach each other miss each other's writes without a word; what was pushed before does
-    /// not cover it. What a node of another site misses is that site's own.
+    /// Two nodes that cannot reach each other silently miss each other's writes, which earlier pushes do not cover. Writes
+    /// that a remote node misses are its own site's responsibility.
     fn take_broken_links(&mut self) {
         let (f, e) = (self.facts, &mut self.evidence);
         if f.unseen.is_empty() {
@@ -277,8 +278,8 @@ impl Pass<'_> {
         self.miss_in_stage();
     }
 
-    /// A cut that no pass saw is like a broken link that one did. While somebody is down, that may be all there is to
-    /// it; what is left of it shows when everybody is back.
+    /// Treats a partition between two reconciles like an observed broken link. While a node is down, its outage may explain
+    /// the errors, so they are evaluated once all nodes are back.
     fn take_unseen_cuts(&mut self) {
         let f = self.facts;
         if !f.storage.iter().all(|id| f.up(*id)) {
@@ -300,8 +301,7 @@ impl Pass<'_> {
         }
     }
 
-    /// Sizes that drift are recorded anew before they have drifted as far as another file system would be, and not in
-    /// every pass.
+    /// Updates a recorded size before it drifts far enough to indicate another file system, but not in every reconcile.
     fn follow_drift(&mut self) {
         for (id, then) in &mut self.evidence.incarnations {
             let Some(now) = self.facts.node(*id).map(|node| &node.incarnation) else { continue };
@@ -315,8 +315,8 @@ impl Pass<'_> {
         }
     }
 
-    /// The tables stage that runs may have missed somebody. It may be over, or paused, before the stage's own
-    /// observations show it: a node that restarted between two passes is up in both.
+    /// Records that the running tables stage may have missed a node. The stage's own observations may not show this before
+    /// it ends or pauses: a node that restarted between two reconciles is up in both.
     fn miss_in_stage(&mut self) {
         if self.evidence.node_stage == Some(NodeStage::Tables) && self.evidence.launches.unwrap_or(0) > 0 {
             self.evidence.peer_down_seen = Some(true);

@@ -28,7 +28,7 @@ impl Pass<'_> {
         self.databases.suspects(self.facts).next().is_some()
     }
 
-    /// Takes back what was proven of a suspect node. Tables turns continue if they can refill it.
+    /// Discards the evidence about a suspect node. Tables turns continue if they can refill it.
     pub(super) fn take_metadata_losses(&mut self) {
         if !self.suspects_metadata_loss() {
             // The time that the proof waited for its metadata is not a stall.

@@ -66,14 +66,14 @@ use crate::act::Action;
 pub use crate::compat::items::proof::Step;
 use crate::observe::GarageView;
 
-/// What the proof is set to. The product uses [`Settings::default`].
+/// The proof's settings. The operator uses [`Settings::default`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Settings {
     /// Waiting times.
     pub timings: Timings,
 }
 
-/// What one pass decided.
+/// What one reconcile decided.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ProofDecision {
     /// The next `status.redundancy`; `None` where it is to be absent. Equal to the previous one when
@@ -83,12 +83,13 @@ pub struct ProofDecision {
     pub condition: Option<Condition>,
     /// At most one launch, to be performed only after the status was written.
     pub actions: Vec<Action>,
-    /// So many seconds after a node missed a write Garage has made up for it, or lists the blocks that it could not get.
+    /// The seconds after a missed write by which Garage has either recovered it or listed the blocks that it could not
+    /// fetch.
     pub made_up_after: i64,
 }
 
-/// Whether the next pass must ask each local storage node for its own view: while a proof is active,
-/// in `Partial`, which may launch a retry, and while a federated site is verified (P21). Other reconciles do not ask.
+/// Whether the next reconcile must ask each local storage node for its own view: while a proof is active, in `Partial`,
+/// which may launch a retry, and while a federated site is verified (P21). Other reconciles do not ask.
 pub fn needs_peer_views(site: &Site, status: Option<&Redundancy>) -> bool {
     if site.needed_since.is_some() {
         return true;
@@ -101,8 +102,8 @@ pub fn needs_peer_views(site: &Site, status: Option<&Redundancy>) -> bool {
         || site.token.as_deref().is_some_and(|token| RequestToken::is_new(token, v.request_token.as_deref()))
 }
 
-/// Whether the next pass must read the nodes' metrics pages: they tell at once who missed a write, so a proof that stands
-/// rests on them like one that runs.
+/// Whether the next reconcile must read the nodes' metrics pages. They show missed writes immediately, so both a running and
+/// a completed proof depend on them.
 pub fn needs_metrics(site: &Site, status: Option<&Redundancy>) -> bool {
     let phase = status.and_then(|r| r.verification.as_ref()).map(|v| v.phase);
     phase == Some(Phase::Verified) || needs_peer_views(site, status)
@@ -118,17 +119,17 @@ pub fn needs_databases(site: &Site, status: Option<&Redundancy>) -> bool {
     needs_peer_views(site, status) || records.len() < local.unwrap_or(1) || !records.iter().all(is_complete)
 }
 
-/// Whether the next pass must read the blocks in error of every node from its own list: only a quiet period that may be over
-/// ends with them. Before that a block in error shows by the count of its node's workers too.
+/// Whether the next reconcile must read every node's block error list. Only the end of a quiet period requires the lists.
+/// Until then, the workers' counts are enough.
 pub fn needs_block_errors(status: Option<&Redundancy>, now: Time, settings: &Settings) -> bool {
     let v = status.and_then(|r| r.verification.as_ref()).filter(|v| v.phase == Phase::Settling);
     let since = v.and_then(|v| v.evidence.as_ref()?.quiet_since);
     since.is_some_and(|since| now.seconds_since(since) >= settings.timings.quiet_min)
 }
 
-/// Decides one pass. Pure: equal input gives equal output.
+/// Decides one reconcile. Pure: equal input gives equal output.
 ///
-/// `previous` is `status.redundancy` as this pass read it.
+/// `previous` is `status.redundancy` as this reconcile read it.
 pub fn step(
     site: &Site,
     garage: &GarageView,
@@ -172,8 +173,8 @@ pub fn step(
     pass.finish(previous)
 }
 
-/// A layout version lower than one already recorded is not believed. Snapshots that disagree pause an
-/// active proof; without one to pause, nothing can be said of a layout that changes while it is read.
+/// Rejects a layout version below the recorded one. Responses that disagree on the version pause an active proof. Without an
+/// active proof, a layout that changes while it is read counts as not observed.
 fn believed<'a>(facts: Facts<'a>, previous: Option<&Redundancy>) -> Result<Facts<'a>, String> {
     let v = previous.and_then(|r| r.verification.as_ref());
     let seen = facts.core.layout.version.min(facts.core.status_layout_version);

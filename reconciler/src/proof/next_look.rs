@@ -10,10 +10,10 @@ use super::timings::Timings;
 /// Seconds after the end of a scan by which Garage has handed over its findings (G24).
 const HANDED_OVER: i64 = 3;
 
-/// How long after a pass the wait of the running turn ends. `previous` is what that pass read, `next` what it wrote. `None`: the
-/// proof waits for something of which nobody knows the time, or for nothing.
+/// The time from this reconcile until the current turn's wait ends. `previous` is the status that was read, and `next` the
+/// one written. `None` if there is no wait, or its end is unknown.
 ///
-/// No rule rests on it: a look may come at any time.
+/// Safety does not depend on this value: a reconcile may happen at any time.
 pub fn next_look(
     previous: Option<&Redundancy>,
     next: Option<&Redundancy>,
@@ -23,7 +23,8 @@ pub fn next_look(
     let evidence = next?.verification.as_ref()?.evidence.as_ref()?;
     let end = match evidence.node_stage? {
         NodeStage::Tables => evidence.idle_since?.plus_seconds(timings.clean_gap),
-        // Its launch waits only for this write. One that does not go out then waits for somebody else, which may take hours.
+        // The launch waits only for this status write. If it does not follow, it is waiting for something else, which may
+        // take hours.
         NodeStage::Blocks if turn(previous) != turn(next) => now.plus_seconds(1),
         NodeStage::Blocks => evidence.repair_done_seen_at?.plus_seconds(HANDED_OVER),
         NodeStage::Pause => evidence.pause_until?,

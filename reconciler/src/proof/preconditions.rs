@@ -5,7 +5,7 @@ use crate::observe::evaluate::{self, Room};
 use holdfast_crds::status::{NodeStage, Phase};
 
 impl Pass<'_> {
-    /// Finds the first failing precondition of a proof that could otherwise go on.
+    /// Finds the first failing precondition of a proof that could otherwise continue.
     pub(super) fn check_preconditions(&mut self) {
         if !self.verification.phase.is_active() && self.verification.phase != Phase::Partial {
             return;
@@ -15,14 +15,14 @@ impl Pass<'_> {
         if ends_quiet {
             self.drop_quiet_period();
         }
-        // The two clean observations of a tables stage have nothing else between them.
+        // The two clean observations of a tables stage must be consecutive.
         if self.evidence.node_stage == Some(NodeStage::Tables) {
             self.evidence.idle_since = None;
         }
     }
 
     fn first_failing(&self) -> Option<(String, bool)> {
-        // Every wait of a proof is counted by the clock, and the quiet period by nothing else.
+        // Every wait of a proof depends on the clock, and the quiet period depends on nothing else.
         if let Some(why) = self.facts.site.clock {
             return Some((why.to_owned(), true));
         }

@@ -15,10 +15,10 @@ use super::rollback;
 use super::turns::Pass;
 use crate::observe::evaluate::{self, Room};
 
-/// Most entries of `nodes` and `deferredNodes`.
+/// The maximum length of `nodes` and `deferredNodes`.
 const MAX_NODES: usize = 256;
 
-/// The status of a pass, equal to the previous one where nothing is to be written.
+/// Builds the next status. It equals the previous one if no write is needed.
 pub(super) fn assemble(pass: &Pass<'_>, previous: Option<&Redundancy>) -> Redundancy {
     let f = pass.facts;
     let count = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
@@ -63,8 +63,8 @@ pub(super) fn without_verification(
     with_progress(next, nodes, previous, false, f, settings)
 }
 
-/// `nodes` is rewritten only when a value changed, at most once in 60 s unless something else of
-/// redundancy changes in the same pass. `lastProgressAt` moves in steps of 60 s.
+/// `nodes` is rewritten only when a value changed, at most once in 60 s unless something else of redundancy changes in the
+/// same reconcile. `lastProgressAt` moves in steps of 60 s.
 fn with_progress(
     mut next: Redundancy,
     nodes: Vec<NodeRedundancy>,
@@ -130,9 +130,9 @@ fn observe_nodes(
         .map(|(id, n)| {
             let b = before.get(id);
             let workers = n.workers.as_ref();
-            // With nothing in its queue a worker only looked: that is no news, and an idle site would be written for it.
+            // A busy worker with an empty queue is only polling. Recording that would cause status writes on an idle site.
             let was_idle = b.is_some_and(|b| b.resync_queue_length == Some(0) && b.resync_idle == Some(true));
-            // Garage compares its tables every ten minutes by itself. An idle site would be written for that, too.
+            // Garage syncs its tables automatically every ten minutes, which would also cause status writes on an idle site.
             let had_compared = at_rest && b.is_some_and(|b| b.metadata_sync_partitions == Some(0));
             let adopted = proof.and_then(|(v, adopted)| adopted.filter(|_| v.current_node_id == Some(*id)));
             NodeRedundancy {
@@ -175,12 +175,12 @@ fn observe_nodes(
         .collect()
 }
 
-/// Later than any clock, in seconds.
+/// An offset in seconds that exceeds any clock error.
 const CENTURY: i64 = 100 * 365 * 86_400;
 
-/// Who had no room under a Garage that does not notice a failed block write, and since when no
-/// scrub has looked. The time moves only when a scrub ended while there was still no room. By a clock that is wrong it is
-/// later than any scrub, until one that is right tells it.
+/// The nodes that ran out of space on a Garage version that ignores failed block writes, each with the time after which a
+/// scrub is needed. That time advances only if a scrub ended while the disk was still full. While the clock is untrusted, it
+/// is set later than any scrub, and corrected afterwards.
 pub(super) fn unscrubbed(f: &Facts<'_>, previous: Option<&Redundancy>) -> BTreeMap<NodeId, Time> {
     let before: BTreeMap<NodeId, Time> = previous
         .map(|r| r.nodes.iter().filter_map(|n| Some((n.node_id, n.no_room_seen_at?))).collect())

@@ -8,17 +8,17 @@ use holdfast_crds::status::{Evidence, Phase, Time};
 use super::facts::{Facts, NodeFacts};
 use super::turns::{Flow, Pass};
 
-/// What a quiet observation showed of the nodes whose own comparison of tables is waited for.
+/// The observed state of the nodes whose periodic table sync the quiet period waits for.
 ///
-/// The resync workers of local nodes are not among it: 0 errors are required of each, so a baseline of theirs could say
-/// nothing else, and 2048 zeroes (256 nodes with Garage's eight workers) would make the status too large.
+/// The resync workers of local nodes are excluded. Each must have 0 errors, so a baseline would add nothing, and 2048 zeroes
+/// (256 nodes with Garage's eight workers) would make the status too large.
 struct Compared {
-    /// Errors of the five sync workers of each, and failed sync calls of local ones: what must not move during the quiet
-    /// period.
+    /// The errors of each node's five sync workers, and the failed sync calls of local nodes. They must not change during
+    /// the quiet period.
     errors: BTreeMap<String, i64>,
-    /// One whose sync workers are not idle and empty.
+    /// A node whose sync workers are not idle and empty.
     busy: Option<NodeId>,
-    /// One whose Merkle and insert queues are not known to be empty.
+    /// A node whose Merkle and insert queues are not known to be empty.
     unhashed: Option<NodeId>,
 }
 
@@ -28,25 +28,25 @@ impl Pass<'_> {
         self.facts.quiet_period(self.timings)
     }
 
-    /// Whose own comparison of tables the quiet period waits for: that of other sites, from which a repair here pulls
-    /// nothing; and once a local node missed writes that no repair brings, everybody's.
+    /// The nodes whose periodic table sync the quiet period waits for. These are the remote nodes, from which a local repair
+    /// pulls nothing, or all nodes once a local node has missed writes that no repair delivers.
     fn compared(&self) -> BTreeSet<NodeId> {
         if self.compares_all() { self.facts.storage.clone() } else { self.facts.remote().collect() }
     }
 
-    /// A tables repair leaves some tables out, uploads that are not finished among them. Once the member that is out of service is
-    /// wiped nobody can ask it again, so a whole comparison of everything is waited for.
+    /// A tables repair skips some tables, including unfinished uploads. A member that is out of service cannot supply them
+    /// once it is wiped, so the proof waits for a full sync of all tables.
     fn compares_all(&self) -> bool {
         self.evidence.missed_writes_node_id.is_some() || self.facts.without.is_some()
     }
 
-    /// What of the quiet period they need for it, in seconds.
+    /// The seconds that this table sync adds to the quiet period.
     fn comparison(&self) -> i64 {
         let needed = self.compares_all() || self.facts.remote().next().is_some();
         if needed { self.timings.anti_entropy } else { 0 }
     }
 
-    /// Its end, while it runs, as far as it is known.
+    /// The expected end of the running quiet period.
     pub(super) fn quiet_end(&self) -> Option<Time> {
         let passed = self.evidence.quiet_since?.plus_seconds(self.comparison());
         Some(
@@ -81,8 +81,8 @@ impl Pass<'_> {
             }
         };
         if let Some(what) = unheard(self.facts, &compared) {
-            // A late answer loses no evidence, and this pass judges nothing. After a minute without one nobody knows
-            // what it would have shown.
+            // A late response discards no evidence, but this reconcile cannot advance. After a minute of silence, the node's
+            // state is unknown.
             if self.silent_for() >= self.timings.late_answer {
                 self.drop_quiet_period();
             }
@@ -90,15 +90,15 @@ impl Pass<'_> {
             return Flow::Wait;
         }
         self.evidence.silent_since = None;
-        // They speak of the end of this quiet period: with another one, or before its end, they are void.
+        // These IDs are valid only after the end of the current quiet period.
         let busy_so_far = std::mem::take(&mut self.evidence.resync_busy_node_ids);
         let f = self.facts;
         let waits_for = |id: NodeId| Some(format!("the table sync of {}", called(f, id)));
         let unchanged = now.errors == self.evidence.sync_error_baselines;
         let running = self.evidence.quiet_since.filter(|_| unchanged).and_then(|t| self.elapsed_since(t));
         let Some(elapsed) = running else {
-            // It begins when everybody is idle and has hashed all that it has: a pass that runs already may have gone
-            // past what is missing here, and one that begins now does not see what is not hashed.
+            // The period starts when all nodes are idle and have hashed all their items. A sync that is already running may
+            // be past the missing items, and a new one skips items that are not hashed yet.
             self.drop_quiet_period();
             match (now.busy, now.unhashed) {
                 (Some(id), _) => self.notes.waits_for = waits_for(id),
@@ -115,7 +115,7 @@ impl Pass<'_> {
         if elapsed < self.comparison() {
             return Flow::Wait;
         }
-        // A pass of each of them began in the meantime; idle now, it has ended.
+        // Each node has started a sync since then. All are idle now, so those syncs have finished.
         if now.busy.is_none() {
             self.evidence.remote_passes_seen_at.get_or_insert(self.now);
         }
@@ -141,11 +141,11 @@ impl Pass<'_> {
         Flow::Wait
     }
 
-    /// A local node whose resync workers were busy in every pass since the quiet period was over.
+    /// A local node whose resync workers were busy in every reconcile since the quiet period was over.
     ///
-    /// When it began, every check that the proof made necessary was queued for a time before its end. So a node that is
-    /// seen idle after its end has made them all. On a site that is written to, new checks become due all the time, so
-    /// that its nodes are never all idle in every pass.
+    /// When the period began, every check that the proof requires was scheduled before its end. A node that is observed idle
+    /// after the end has therefore run them all. Under write load new checks become due constantly, so the nodes are never
+    /// all idle in every reconcile.
     fn with_checks_due(&mut self, busy_so_far: &BTreeSet<NodeId>) -> Option<NodeId> {
         let f = self.facts;
         let open = |id: &&NodeId| f.workers(**id).is_none_or(|w| !w.resync.nothing_due());
@@ -169,7 +169,8 @@ impl Pass<'_> {
             self.verification.was_whole = Some(true);
         }
         let done = std::mem::take(&mut self.evidence);
-        // What each node was shows a restart; block errors must be able to go back to Settling without a launch.
+        // Keep the incarnations to detect restarts, and the finished turns so that block errors can return to Settling
+        // without a launch.
         self.evidence = Evidence {
             tables_done_node_ids: done.tables_done_node_ids,
             incarnations: done.incarnations,
@@ -180,7 +181,7 @@ impl Pass<'_> {
     }
 }
 
-/// The first node that is up and did not answer, or did not say whom it sees, as what is waited for.
+/// Describes the wait for the first node that is up but did not respond or did not report its peers.
 fn unheard(f: &Facts<'_>, compared: &BTreeSet<NodeId>) -> Option<String> {
     if let Some(id) = f.local.iter().find(|id| !f.reporting(**id)) {
         return Some(format!("node {} to answer", id.short()));
@@ -192,11 +193,11 @@ fn unheard(f: &Facts<'_>, compared: &BTreeSet<NodeId>) -> Option<String> {
     Some(format!("{} to list its sync workers", called(f, *id)))
 }
 
-/// Whether nothing in this pass shows a local node that is not quiet, or in a federation another one that is away.
-/// The error says who, in fixed words.
+/// Checks that every local node is quiet and, in a federation, that every remote node is up. The error is a stable message
+/// that names the node.
 ///
-/// That the sync workers of one that is compared are busy is no disturbance: two of the five begin a pass every ten seconds
-/// and the others every ten minutes, so that a period in which nobody is ever seen busy does not come.
+/// Busy sync workers are not a disturbance. Two of the five start a sync every ten seconds and the others every ten minutes,
+/// so no period would be free of them.
 fn quiet(f: &Facts<'_>, e: &Evidence, compared: &BTreeSet<NodeId>) -> Result<Compared, String> {
     for id in &f.local {
         if let Some(node) = f.node(*id) {
@@ -221,8 +222,8 @@ fn quiet(f: &Facts<'_>, e: &Evidence, compared: &BTreeSet<NodeId>) -> Result<Com
             continue;
         };
         seen.errors.insert(id.to_string(), tables.all_errors());
-        // A comparison goes past a peer that it does not reach, and only its metrics page tells. One that cannot be read now
-        // and then tells it the next time.
+        // A sync skips an unreachable peer, which only the metrics page shows. If the page is unreadable now, the next read
+        // shows the failure.
         let calls = format!("{id}/calls");
         let failed = f.node(id).filter(|_| f.local.contains(&id)).and_then(|node| node.sync_rpc_errors);
         if let Some(failed) = failed.or_else(|| e.sync_error_baselines.get(&calls).copied()) {
@@ -238,7 +239,7 @@ fn quiet(f: &Facts<'_>, e: &Evidence, compared: &BTreeSet<NodeId>) -> Result<Com
     Ok(seen)
 }
 
-/// A node in a message, and that it is another site's.
+/// Names a node in a message, and marks it if it is remote.
 fn called(f: &Facts<'_>, id: NodeId) -> String {
     let whose = if f.local.contains(&id) { "node" } else { "remote storage node" };
     format!("{whose} {}", id.short())
@@ -249,7 +250,7 @@ fn quiet_node(id: NodeId, node: &NodeFacts, e: &Evidence) -> Result<(), String> 
     if node.block_errors.is_some_and(|blocks| blocks > 0) {
         return Err(format!("the block errors on node {short} to clear"));
     }
-    // A restart shows by its Pod; while there is none, nothing vouches for the process.
+    // Restarts are detected through the Pod, so without one the process cannot be verified.
     if e.incarnations.get(&id).is_none_or(|i| i.pod_uid.is_some() && node.incarnation.pod_uid.is_none()) {
         return Err(format!("the Pod of node {short}"));
     }
@@ -261,10 +262,10 @@ fn quiet_node(id: NodeId, node: &NodeFacts, e: &Evidence) -> Result<(), String> 
         return Err(format!("node {short} to list its block resync workers"));
     }
     for (_, errors) in &workers.resync.persistent_errors {
-        // A gauge, stale until the worker wakes: none beside those that only wait to be deleted is required, not only an
-        // unchanged number.
+        // This gauge is stale until the worker runs again, so an unchanged value is not enough. It must count only blocks
+        // that await deletion.
         if errors.is_none_or(|errors| errors > node.waiting_deletions) {
-            // Not one is listed. Garage goes on counting those of a queue that it was made to forget, until it restarts.
+            // The list is empty. After a queue was cleared, Garage keeps counting its errors until it restarts.
             return Err(format!(
                 "the block error count of node {short} to reach zero (it lists no errors; if this \
                  persists, restart its Garage)"

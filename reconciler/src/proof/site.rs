@@ -16,7 +16,7 @@ pub struct Site {
     pub name: String,
     /// Its UID.
     pub uid: String,
-    /// It has a storage tier and is no `connectTo` handle.
+    /// It has a storage tier and is not a `connectTo` handle.
     pub storage_tier: bool,
     /// `spec.layoutManagement.siteRole`.
     pub site_role: SiteRole,
@@ -40,18 +40,18 @@ pub struct Site {
     pub members: Option<Vec<Member>>,
     /// The Pod of each local Garage identity, where one is there.
     pub pods: BTreeMap<NodeId, PodFacts>,
-    /// Who else has a member or the layout in hand, the first of them.
+    /// The first other operation that controls a member or the layout.
     pub busy: Option<Busy>,
-    /// The member that is in somebody's hands: a hold took it away, or brings it back.
+    /// The member under maintenance: a hold has stopped it or is restoring it.
     pub serviced: Option<NodeId>,
     /// It is out of service, and its process was seen to end.
     pub is_out: bool,
-    /// Why nothing may be counted by this process' clock in this pass.
+    /// Why this process's clock cannot be trusted in this reconcile.
     pub clock: Option<&'static str>,
-    /// There is no Kubernetes: `members` are the nodes that are asked at an address of their own, and a proof is asked for by a
-    /// command.
+    /// Standalone mode, without Kubernetes: `members` are the nodes that are queried at their own addresses, and a command
+    /// requests the proof.
     pub alone: bool,
-    /// The `FullyReplicated` condition as it stands.
+    /// The stored `FullyReplicated` condition.
     pub condition: Option<PreviousCondition>,
 }
 
@@ -89,7 +89,7 @@ pub struct PodFacts {
     pub started_at: Option<Time>,
 }
 
-/// Somebody has a member or the layout in hand. The words are fixed and go into the condition.
+/// An operation that controls a member or the layout. Its description is stable and appears in the condition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Busy {
     /// What it is, e.g. "a storage drain is active".
@@ -98,7 +98,7 @@ pub struct Busy {
     pub moves_data: bool,
 }
 
-/// The `FullyReplicated` condition that the last pass wrote.
+/// The `FullyReplicated` condition that the last reconcile wrote.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PreviousCondition {
     /// `True`, `False` or `Unknown`.

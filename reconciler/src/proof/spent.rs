@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use holdfast_crds::status::{NodeStage, Phase, Redundancy};
 
-/// The time of one proof, by what it waited for. Shown, it is a row of seconds below [`Self::HEADING`].
+/// The duration of one proof, by what it waited for. It is displayed as a row of seconds below [`Self::HEADING`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Spent {
-    /// Tables repairs, until the first clean look.
+    /// Tables repairs, until the first clean observation.
     pub tables: Duration,
     /// From there to the second one (P7).
     pub gaps: Duration,
     /// Blocks repairs, until their findings are handed over (P8).
     pub blocks: Duration,
-    /// The rests after them (P9).
+    /// The pauses after them (P9).
     pub rests: Duration,
     /// The quiet period (P14).
     pub quiet: Duration,
-    /// Everything else, such as a node that was put off.
+    /// Everything else, such as waiting for a deferred node.
     pub other: Duration,
 }
 
@@ -26,7 +26,7 @@ impl Spent {
     /// The names of the columns.
     pub const HEADING: &str = " tables    gaps  blocks   rests   quiet   other  in all";
 
-    /// Counts a time during which this status stood.
+    /// Adds time that was spent in this status.
     pub fn add(&mut self, status: Option<&Redundancy>, time: Duration) {
         let verification = status.and_then(|status| status.verification.as_ref());
         let evidence = verification.and_then(|v| v.evidence.as_ref());
@@ -41,7 +41,7 @@ impl Spent {
         *part += time;
     }
 
-    /// All of it.
+    /// The total.
     pub fn in_all(&self) -> Duration {
         self.parts().iter().sum()
     }

@@ -17,7 +17,7 @@ impl Pass<'_> {
             Some(old) != hash.as_ref() && *old == of_the_full_operator(&self.facts.core.layout)
         });
         let changed = match (&self.verification.topology_hash, &hash) {
-            // The first layout with storage roles is a baseline, and one without is none.
+            // The first layout with storage roles becomes the baseline.
             (None, _) => None,
             _ if is_of_another => None,
             (Some(_), None) => Some(Difference::Nodes),
@@ -28,7 +28,7 @@ impl Pass<'_> {
             (self.verification.was_whole, self.verification.others_were_whole) = (None, None);
         }
         self.follow_service();
-        // A higher version with an equal hash is followed.
+        // A higher version with the same hash is only recorded.
         self.verification.layout_version = version;
 
         let token = self
@@ -44,7 +44,7 @@ impl Pass<'_> {
             self.restart(Trigger::NodeChanged);
         } else if is_of_another {
             match self.verification.trigger.filter(|_| self.verification.phase.is_active()) {
-                // It was asked for there, and nobody had an answer yet.
+                // The proof was requested from the other operator, which did not finish it.
                 Some(trigger) => self.restart(trigger),
                 None => self.stop(
                     "another operator ran the last proof and did not record which processes it covered",
@@ -68,7 +68,7 @@ impl Pass<'_> {
                 }
                 (_, Some(trigger)) => {
                     self.restart(trigger);
-                    // What it launched last may not show yet.
+                    // The last launched repair may not be visible yet.
                     self.notes.waits_for = Some(
                         "the next reconciliation, because the proof's evidence cannot be read and the \
                          proof restarts"
@@ -91,8 +91,8 @@ impl Pass<'_> {
         })
     }
 
-    /// Whoever has a disk in his hands may change what is on it, and only a new proof of all tells then. Until that one, the
-    /// others of the first such member were whole, and those of a second one were not.
+    /// Maintenance may change a disk's contents, which only a new proof of all nodes can verify. Until then, the peers of
+    /// the first maintained member count as complete, but those of a second one do not.
     fn follow_service(&mut self) {
         if let Some(serviced) = self.facts.site.serviced {
             self.doubt_only(serviced);
@@ -108,7 +108,8 @@ impl Pass<'_> {
         }
     }
 
-    /// A member is out of service since the last pass, or back: what was proven is about others than those that count now.
+    /// Handles a member that went out of service or returned since the last reconcile. The existing evidence covers a
+    /// different set of nodes.
     fn leave_out(&mut self) {
         let (before, now) = (self.verification.without_node_id, self.facts.without);
         self.verification.without_node_id = now;
@@ -117,7 +118,7 @@ impl Pass<'_> {
         }
         let finished = self.was_true() || self.verification.others_verified_at.is_some();
         if let Some(trigger) = self.verification.trigger.filter(|_| !finished) {
-            // It was asked for, and goes on about those who are there.
+            // The request is still open, so the proof restarts with the current nodes.
             self.restart(trigger);
         } else {
             let why = |id: NodeId, what: &str| format!("storage node {} {what} the last proof", id.short());
@@ -139,7 +140,7 @@ impl Pass<'_> {
             && (!self.facts.federated || role == SiteRole::Writer)
     }
 
-    /// Begins a proof from nothing. `verifiedAt`, the token and the baseline stay.
+    /// Starts a proof from scratch. Keeps `verifiedAt`, the token and the baseline.
     pub(super) fn restart(&mut self, trigger: Trigger) {
         self.verification = Verification {
             phase: Phase::Pending,
@@ -160,7 +161,7 @@ impl Pass<'_> {
         self.deferred.clear();
     }
 
-    /// A proof that no longer speaks of this layout goes, with its evidence and its lists.
+    /// Discards a proof that no longer applies to this layout, with its evidence and lists.
     pub(super) fn stop(&mut self, why: &str) {
         if self.verification.phase != Phase::Idle || self.verification.verified_at.is_some() {
             self.notes.idle_because = Some(why.to_owned());

@@ -8,8 +8,7 @@ use super::turns::{Flow, MAX_LAUNCHES, Pass};
 use super::workers::{REPAIRED_TABLES, Tables, Workers};
 use crate::act::{Action, RepairKind};
 
-/// What every launched stage waits for: the sync, Merkle and insert queues of its node. On a site that is written to it may
-/// take long.
+/// Every launched stage waits for its node's sync, Merkle and insert queues. Under write load this may take a long time.
 const EMPTY_QUEUES: &str = "its table queues to stay empty";
 
 impl Pass<'_> {
@@ -39,7 +38,7 @@ impl Pass<'_> {
         let pairs = || baselines.iter().zip(tables.errors);
         let failed_calls = f.node(node).and_then(|n| n.sync_rpc_errors);
         let fell = |then: Option<i64>, now: i64| then.is_none_or(|then| now < then);
-        // A counter below its baseline (or without one) is another process than the one launched on.
+        // A counter that is below its baseline, or has none, indicates a restart since the launch.
         if fell(self.evidence.worker_baseline, workers.highest_id)
             || pairs().any(|(then, now)| fell(*then, now))
             || matches!((self.evidence.sync_rpc_error_baseline, failed_calls), (Some(then), Some(now)) if now < then)
@@ -48,7 +47,7 @@ impl Pass<'_> {
             return self.launch_tables(node, workers);
         }
         let missed = self.evidence.peer_down_seen == Some(true);
-        // A failed sync call is a peer that was missed, though everybody was there at every look.
+        // A failed sync call means that a peer was missed, although all nodes were up in every observation.
         let failed = !missed
             && matches!((self.evidence.sync_rpc_error_baseline, failed_calls), (Some(then), Some(now)) if now > then);
         if !missed && !failed && pairs().any(|(then, now)| then.is_some_and(|then| now > then)) {
@@ -68,12 +67,12 @@ impl Pass<'_> {
 
         let synced = tables.idle_and_empty && self.elapsed_since(launched_at).is_some();
         match self.evidence.idle_since.filter(|_| synced).and_then(|t| self.elapsed_since(t)) {
-            // Not a turn for the list of rechecks: a link that fails in every pass would fill it for ever.
+            // Relaunch instead of scheduling a recheck: a link that fails in every sync would cause rechecks forever.
             Some(s) if s >= self.timings.clean_gap && failed => return self.launch_tables(node, workers),
             Some(s) if s >= self.timings.clean_gap => return self.finish_tables(node, failed_calls),
             Some(_) => {}
-            // What was there at the launch was hashed by then, and what came since went to everybody at once. So empty
-            // queues need to be seen but once more: on a site that is written to, most looks show something.
+            // Items from before the launch were already hashed, and later ones were written to all nodes. The queues
+            // therefore need to be observed empty only once more. Under write load, they rarely are.
             None => {
                 self.evidence.idle_since = (synced && workers.metadata_queue == Some(0)).then_some(self.now);
             }
@@ -103,8 +102,8 @@ impl Pass<'_> {
             self.notes.waits_for = Some(format!("node {} to list its five sync workers", node.short()));
             return Flow::Wait;
         };
-        // A pass compares Merkle trees: items that are not in this node's yet are passed over without a word, however
-        // soon they are hashed after it.
+        // A sync compares Merkle trees. It silently skips items that are not in this node's tree yet, however soon they are
+        // hashed afterwards.
         if workers.metadata_queue != Some(0) {
             self.notes.waits_for = Some(format!("the metadata queues of node {}", node.short()));
             return Flow::Wait;
@@ -120,8 +119,8 @@ impl Pass<'_> {
         if let Some(facts) = facts {
             self.evidence.incarnations.insert(node, facts.incarnation.clone());
         }
-        // A node that restarts quickly during another's stage may be missed without a trace: who
-        // it was when the stage began shows it.
+        // A node that restarts quickly during another node's stage may be missed without a trace. Recording its incarnation
+        // now reveals the restart.
         for id in &self.facts.local {
             if let Some(other) = self.facts.node(*id).filter(|n| n.up && n.reporting) {
                 self.evidence.incarnations.entry(*id).or_insert_with(|| other.incarnation.clone());
@@ -133,7 +132,7 @@ impl Pass<'_> {
         Flow::Wait
     }
 
-    /// Somebody is not there, or is not seen by somebody, at this observation of the stage.
+    /// Records the nodes that are down, or unreachable from a peer, in this observation of the stage.
     fn note_missed(&mut self, node: NodeId) {
         if let Some(missed) = self.facts.missed_by(node) {
             self.evidence.peer_down_seen = Some(true);

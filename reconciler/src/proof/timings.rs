@@ -1,11 +1,11 @@
 //! The waiting times of the proof and of a rollout. The operator uses [`Timings::default`]; only the test environment
 //! shortens them.
 
-/// The waiting times of the proof and of a roll, in seconds. Defaults are the product's own.
+/// The waiting times of the proof and of a rollout, in seconds. The operator uses the defaults.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Timings {
-    /// Least time between the two clean observations of a tables stage. More than the 20 s after
-    /// which a restarted Garage begins its own full sync, so both cannot lie before it.
+    /// The minimum time between the two clean observations of a tables stage. A restarted Garage starts a full sync after 20
+    /// s. This is longer, so they cannot both precede that sync.
     pub clean_gap: i64,
     /// Longest pause after a blocks turn.
     pub pause: i64,
@@ -13,47 +13,46 @@ pub struct Timings {
     pub retry: i64,
     /// Grace for a node that is up but missing from the answers in a launched stage.
     pub silence: i64,
-    /// An answer that is missing for less than this costs no quiet period.
+    /// A response that is missing for less than this does not restart the quiet period.
     pub late_answer: i64,
     /// A blocks launch is lost only after this ...
     pub lost_launch: i64,
-    /// ... and this many passes in which the node reported without a new worker.
+    /// ... and this many reconciles in which the node reported without a new worker.
     pub lost_passes: i32,
-    /// The findings of a scan have left the deferred worker after this, where it still has something.
+    /// After this time, a scan's findings have left the deferred worker even if its queue is not empty.
     pub findings: i64,
-    /// Garage's default `rpc_timeout`, where neither Garage nor the spec says one.
+    /// Garage's default `rpc_timeout`, used if neither Garage nor the spec provides one.
     pub rpc_timeout: i64,
     /// Margin over 2 x rpcTimeout in the quiet period.
     pub quiet_margin: i64,
-    /// Least quiet period.
+    /// The minimum quiet period.
     pub quiet_min: i64,
     /// One anti-entropy interval of the other sites and a margin (scope `Local`).
     pub anti_entropy: i64,
     /// Hold-down after another site's repair.
     pub hold_down: i64,
-    /// Least offset that a Follower adds to it.
+    /// The minimum offset that a Follower adds to it.
     pub follower_offset_min: i64,
-    /// Largest offset that a Follower adds to it.
+    /// The maximum offset that a Follower adds to it.
     pub follower_offset_max: i64,
     /// Without progress for this long a proof is stalled; also the window of growing block errors.
     pub stalled: i64,
-    /// Least time between two rewrites of progress.
+    /// The minimum time between two progress updates.
     pub progress_step: i64,
     /// A node counts as up only this long after its container's start.
     pub settled_start: i64,
-    /// Between the word that a roll takes a member next and the deletion of its Pod. A machine without power is seen to be away
+    /// The time between announcing a rollout's next member and deleting its Pod. A machine without power is detected as down
     /// within two minutes.
     pub leaves: i64,
 }
 
 impl Timings {
-    /// Length of the quiet period with this RPC timeout of Garage, in seconds: a missing block shows two of them late.
+    /// The quiet period for this RPC timeout, in seconds. A missing block is reported after two timeouts.
     pub fn quiet_period(&self, rpc_timeout: i64) -> i64 {
         (2 * rpc_timeout + self.quiet_margin).max(self.quiet_min)
     }
 
-    /// For test beds only, with a Garage whose `rpc_timeout` is a few seconds: every wait is long enough for
-    /// what it waits for there, and for nothing else.
+    /// Only for test environments in which Garage's `rpc_timeout` is a few seconds. The waits are too short anywhere else.
     pub fn short() -> Self {
         Self {
             clean_gap: 4,

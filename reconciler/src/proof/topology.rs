@@ -32,7 +32,7 @@ pub fn topology_hash(layout: &Layout) -> Option<String> {
     })
 }
 
-/// The same layout as the full operator of this API group hashes it, in text: what it left in status is a baseline like ours.
+/// The layout's hash as garage-operator computes it. A hash that it left in the status is accepted as a baseline.
 pub fn of_the_full_operator(layout: &Layout) -> String {
     let (mut ids, mut roles) = (Sha256::new(), Sha256::new());
     for (id, role) in layout.roles.iter().filter(|(_, role)| role.is_storage()) {

@@ -28,9 +28,9 @@ const PHASES: [Phase; 7] = [
 /// What happens, in the words of the page.
 struct Event {
     what: &'static str,
-    /// It happens to the world, before the pass.
+    /// A change to the simulated site before the reconcile.
     to: fn(&mut World),
-    /// It happens in the pass.
+    /// A fault during the reconcile.
     fault: PassFault,
 }
 
@@ -121,7 +121,7 @@ fn events() -> Vec<Event> {
     ]
 }
 
-/// A site in this phase, by a story that gets there.
+/// Runs a scenario that brings a site to this phase.
 fn world_in(phase: Phase) -> World {
     let mut w = World::new(Garage::new(7, GarageVersion::V250, 3, 0), SiteRole::Unset);
     for _ in 0..3 {
@@ -130,7 +130,7 @@ fn world_in(phase: Phase) -> World {
     w.run(120, 60).unwrap();
     if phase != Phase::Idle {
         if phase == Phase::Pending {
-            // Somebody has the layout in hand: the request waits.
+            // Another operation controls the layout, so the request waits.
             w.garage.layout.staged = true;
         }
         if phase == Phase::Partial {
@@ -148,7 +148,7 @@ fn world_in(phase: Phase) -> World {
     panic!("{phase:?} was not reached: {:?}, {:?}", w.phase(), w.site.condition);
 }
 
-/// What the next pass makes of the event, and where ten minutes of it lead.
+/// The result of the event after one reconcile, and after ten minutes.
 fn outcome(before: &World, event: &Event) -> (String, String) {
     let mut w = before.clone();
     w.garage.advance(60);
@@ -169,7 +169,7 @@ fn outcome(before: &World, event: &Event) -> (String, String) {
     (next, said(phase, &last))
 }
 
-/// The phase, bold where it is another, and the condition.
+/// The phase, in bold if it changed, and the condition.
 fn said(before: Phase, step: &ProofDecision) -> String {
     let Some(redundancy) = step.redundancy.as_ref() else {
         return "`status.redundancy` and the condition are removed".to_owned();

@@ -17,7 +17,7 @@ use crate::act::Action;
 /// Launches that a stage may use.
 pub(super) const MAX_LAUNCHES: i32 = 3;
 
-/// One pass at work: the facts, the working copy of the proof, and what it found out on the way.
+/// The state of one evaluation: the facts, the working copy of the proof, and notes for the condition.
 #[derive(Debug)]
 pub(super) struct Pass<'a> {
     pub(super) facts: &'a Facts<'a>,
@@ -30,39 +30,39 @@ pub(super) struct Pass<'a> {
     pub(super) coordination: Coordinated,
     pub(super) actions: Vec<Action>,
     pub(super) notes: Notes,
-    /// Nodes that had no room under a Garage that does not notice it, and were not scrubbed since.
+    /// Nodes that ran out of space on a Garage version that ignores failed writes, and have not been scrubbed since.
     pub(super) unscrubbed: BTreeMap<NodeId, Time>,
-    /// Writes that each node had missed at the last look.
+    /// The writes that each node had missed at the last observation.
     pub(super) missed_before: BTreeMap<NodeId, i64>,
     /// The record of each node's metadata database.
     pub(super) databases: Databases,
 }
 
-/// What a pass found out that is not kept in status but shown in the condition.
+/// Findings that appear in the condition but are not otherwise stored.
 #[derive(Debug, Default)]
 pub(super) struct Notes {
-    /// The first failing precondition, in words.
+    /// Describes the first failing precondition.
     pub(super) precondition: Option<String>,
     /// The proof cannot continue because metadata may be lost.
     pub(super) metadata_loss: bool,
-    /// The site waits for another one, in words.
+    /// Describes the wait for another site.
     pub(super) other_site: Option<String>,
     /// The adopted repair or a sync worker reported errors in this attempt.
     pub(super) worker_errors: Option<String>,
-    /// What the turn waits for, in words.
+    /// Describes what the turn waits for.
     pub(super) waits_for: Option<String>,
-    /// Why the phase became `Idle` in this pass.
+    /// Why the phase became `Idle` in this reconcile.
     pub(super) idle_because: Option<String>,
     /// A stage or turn was finished.
     pub(super) progressed: bool,
 }
 
-/// Whether a pass has more to decide.
+/// Whether a reconcile has more to decide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Flow {
-    /// Look again: something was finished, deferred or begun.
+    /// Evaluate again, because something was finished, deferred or started.
     Again,
-    /// The rest is for a later pass.
+    /// The rest is for a later reconcile.
     Wait,
 }
 
@@ -97,7 +97,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Puts the working copy together again: status, condition, actions.
+    /// Converts the working copy into the status, the condition and the actions.
     pub(super) fn finish(mut self, previous: Option<&Redundancy>) -> ProofDecision {
         self.watch_block_errors();
         let redundancy = progress::assemble(&self, previous);
@@ -111,7 +111,7 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Goes to a phase; its start is kept when it is already there.
+    /// Enters a phase. Keeps the start time if the phase does not change.
     pub(super) fn enter(&mut self, phase: Phase) {
         if self.verification.phase != phase {
             self.verification.phase = phase;
@@ -125,13 +125,13 @@ impl<'a> Pass<'a> {
         (s >= 0).then_some(s)
     }
 
-    /// Whether a wait of so many seconds still has to end then. An end that is further away than that was written by a
-    /// clock that was wrong, and is none.
+    /// Whether a wait of the given length is still running. An end further ahead than that length came from a wrong clock,
+    /// and is ignored.
     fn is_ahead(&self, end: Option<Time>, wait: i64) -> bool {
         end.is_some_and(|t| self.now < t && t <= self.now.plus_seconds(wait))
     }
 
-    /// Runs the turns as far as this pass can take them. At most one launch comes of it.
+    /// Advances the turns as far as this observation allows. Produces at most one launch.
     pub(super) fn run(&mut self) {
         let runs = matches!(
             self.verification.phase,
@@ -143,7 +143,8 @@ impl<'a> Pass<'a> {
         );
         let waits =
             self.notes.metadata_loss || self.notes.precondition.is_some() || self.notes.waits_for.is_some();
-        // A precondition pauses in place. Without the nodes' own views nothing can be judged; the next pass has them.
+        // A failed precondition pauses the proof. Nothing can be evaluated without the nodes' own views, which the next
+        // reconcile reads.
         if !runs || waits || self.facts.blind.is_none() || self.verification.others_verified_at.is_some() {
             return;
         }
@@ -259,7 +260,7 @@ impl<'a> Pass<'a> {
         None
     }
 
-    /// Rechecks, once every storage node is up and seen, and nobody is deferred for being away.
+    /// Rechecks start once every storage node is up and reachable, and none is deferred as unavailable.
     fn next_recheck(&self) -> Option<NodeId> {
         let away = self.deferred.values().any(|d| d.reason != DeferReason::RepairFailed);
         self.evidence
@@ -287,10 +288,10 @@ impl<'a> Pass<'a> {
         None
     }
 
-    /// A blocks repair deletes what the node has no references for, so every other local node that is
-    /// there must have pushed its items first, in a turn in which this node was not missed. One that has just come back is
-    /// there, though it does not count as up yet; and one that answers for itself is there, though the node that
-    /// speaks for all does not see it: that one may be the one that is cut off.
+    /// A blocks repair deletes the blocks that the node has no references for. Every other available local node must
+    /// therefore have pushed its items first, in a turn that did not miss this node. A node that has just restarted is
+    /// available, although it does not count as up yet. So is a node that responds directly but that the trusted endpoint
+    /// does not see, because that endpoint may be the partitioned one.
     pub(super) fn may_scan(&self, node: NodeId) -> bool {
         let missed = self.evidence.missed_node_ids.contains(&node);
         let there = |other: &NodeId| {
@@ -321,13 +322,13 @@ impl<'a> Pass<'a> {
             .find(|id| self.facts.workers(*id).is_some_and(|w| w.running_repair().is_some()))
     }
 
-    /// Puts the turn of a node off that is down or does not report.
+    /// Defers the turn of a node that is down or does not report.
     pub(super) fn defer_absent(&mut self, node: NodeId) {
         let reason = if self.facts.up(node) { DeferReason::NotReporting } else { DeferReason::Down };
         self.defer(node, reason);
     }
 
-    /// Puts a node's turn off. Its evidence does not carry over.
+    /// Defers a node's turn. Its evidence does not carry over.
     pub(super) fn defer(&mut self, node: NodeId, reason: DeferReason) {
         let failed_scan =
             reason == DeferReason::RepairFailed && self.evidence.node_stage == Some(NodeStage::Blocks);
@@ -340,7 +341,7 @@ impl<'a> Pass<'a> {
             // A node whose scan failed has still pushed its items: the others need not wait for it.
             self.evidence.tables_done_node_ids.remove(&node);
             self.evidence.tables_recheck_node_ids.remove(&node);
-            // One that only answers late may restart before its next turn, and nothing else would show that.
+            // A node that is only slow to respond may restart before its next turn, and nothing else would reveal that.
             if reason != DeferReason::NotReporting {
                 self.evidence.incarnations.remove(&node);
             }
@@ -350,7 +351,7 @@ impl<'a> Pass<'a> {
         self.deferred.insert(node, DeferredNode { node_id: node, reason, since: self.now, retry_after });
     }
 
-    /// Ends the current turn: everything that belongs to one stage goes.
+    /// Ends the current turn and clears the state of its stage.
     pub(super) fn clear_turn(&mut self) {
         if self.verification.current_node_id.is_none() && self.evidence.node_stage.is_none() {
             return;
@@ -371,14 +372,14 @@ impl<'a> Pass<'a> {
         e.silent_since = None;
     }
 
-    /// For how many seconds a node has been up but missing from the answers; this pass is without one.
+    /// Records that a node is up but missing from the responses, and returns for how many seconds it has been.
     pub(super) fn silent_for(&mut self) -> i64 {
         let since = self.evidence.silent_since.filter(|t| *t <= self.now).unwrap_or(self.now);
         self.evidence.silent_since = Some(since);
         self.now.seconds_since(since)
     }
 
-    /// Up but missing from the answers of a launched stage: five minutes without one defer it.
+    /// Handles a node that is up but does not respond during a launched stage. After five minutes it is deferred.
     pub(super) fn silent(&mut self, node: NodeId) -> Flow {
         if self.silent_for() >= self.timings.silence {
             self.defer_absent(node);

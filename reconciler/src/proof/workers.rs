@@ -9,11 +9,11 @@ const BLOCK_REPAIR: &str = "Block repair worker";
 const DEFERRED_RESYNC: &str = "Block resync queue deferred worker";
 const RESYNC_PREFIX: &str = "Block resync worker #";
 
-/// Most that waits in the deferred worker of a Garage that keeps up: it hands over what it has after 2 s, and
-/// sooner once there are more than this (2.5.0).
+/// The longest deferred queue of a Garage that keeps up. Garage 2.5.0 flushes it after 2 s, or sooner if it exceeds this
+/// length.
 const DEFERRED_BATCH: i64 = 1024;
 
-/// One node's workers, digested. What was not observed is `None`, never 0.
+/// A summary of one node's workers. A value that was not observed is `None`, never 0.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Workers {
     /// The highest worker ID; it falls only with a restart.
@@ -31,7 +31,7 @@ pub struct Workers {
 /// The five `<table> sync` workers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tables {
-    /// Errors of what writes their items and Merkle trees down.
+    /// The errors of the workers that write the tables' items and Merkle trees.
     pub write_errors: i64,
     /// All five are idle with an empty queue.
     pub idle_and_empty: bool,
@@ -42,7 +42,7 @@ pub struct Tables {
 }
 
 impl Tables {
-    /// Sum of the errors of all five, and of what writes their items down.
+    /// The errors of all five sync workers, plus the write errors.
     pub fn all_errors(&self) -> i64 {
         self.errors.iter().fold(self.write_errors, |sum, n| sum.saturating_add(*n))
     }
@@ -57,8 +57,8 @@ pub struct Repair {
     pub done: bool,
     /// Its failed steps.
     pub errors: i64,
-    /// Garage's words for how far it is, at most 64 bytes: the percentage, then the phase or the
-    /// iterator position, since the percentage stays 0.00% through the whole first part.
+    /// Garage's progress text, at most 64 bytes: the percentage, then the phase or iterator position, because the percentage
+    /// stays at 0.00% throughout the first phase.
     pub progress: String,
 }
 
@@ -82,21 +82,20 @@ impl Resync {
         self.deferred.is_none_or(|queue| queue == Some(0))
     }
 
-    /// What the deferred worker has is no more than what it hands over within seconds. On a site that is written to
-    /// it always has something: every reference that comes or goes passes through it.
+    /// Whether the deferred queue is short enough to be flushed within seconds. Under write load it is never empty, because
+    /// every added or removed reference goes through it.
     pub fn deferred_flows(&self) -> bool {
         self.deferred.is_none_or(|queue| queue.is_some_and(|queue| queue <= DEFERRED_BATCH))
     }
 
-    /// Nothing is due: every check whose time has come was made.
+    /// Whether every check that is due has run.
     pub fn nothing_due(&self) -> bool {
         self.idle == Some(true) && self.deferred_flows()
     }
 }
 
 impl Workers {
-    /// Digests a worker list; `None` where it contradicts itself (an ID twice): such a node counts as
-    /// not reporting.
+    /// Summarizes a worker list. `None` if an ID appears twice, in which case the node counts as not reporting.
     pub fn read(list: &[Worker]) -> Option<Self> {
         let mut out = Self::default();
         let mut ids: Vec<u64> = list.iter().map(|w| w.id).collect();
@@ -203,7 +202,7 @@ fn words(worker: &Worker) -> String {
         if !out.is_empty() {
             out.push(' ');
         }
-        // Garage's words, shortened so that the position, which moves, stays within 64 bytes.
+        // Shortens Garage's text so that the changing position fits within 64 bytes.
         out.push_str(line.strip_prefix("Currently in ").unwrap_or(line));
     }
     let end = (0..=out.len().min(64)).rev().find(|&i| out.is_char_boundary(i)).unwrap_or(0);

@@ -46,18 +46,18 @@ use problem::Condition;
 // Other crates use these modules.
 pub use {members::identity, runtime::lifecycle, runtime::speed};
 
-/// What the shell remembers between passes. It spares calls; losing it costs nothing else.
+/// What the controller remembers between reconciles. It saves calls, and losing it has no other effect.
 #[derive(Debug, Clone, Default)]
 pub struct Memory {
     /// What each running process answered to `GetNodeInfo?node=self` (see [`identity::unread`]).
     pub identities: BTreeMap<Incarnation, NodeId>,
     /// Worker variables that were set on a process since its start, with their values.
     pub variables: BTreeMap<Incarnation, BTreeMap<String, String>>,
-    /// What the API server refused of the last pass, by object: told in the next.
+    /// The writes that the API server rejected in the last reconcile, by object. The next one reports them.
     pub refused: BTreeMap<String, String>,
-    /// Whether each run was seen to serve, so that not everybody is asked in every pass.
+    /// Whether each process was observed to serve, so that not every node is queried in every reconcile.
     pub seen: resources::clients::Seen,
-    /// What clients had asked of each node at an earlier look.
+    /// Each node's client request counters at an earlier observation.
     pub requests: BTreeMap<NodeId, Requests>,
     /// The claims that the API server refused to expand, by name.
     pub unexpanded: BTreeMap<String, Expansion>,
@@ -89,7 +89,7 @@ pub struct Incarnation {
 
 /// What [`step`](crate::operate::step) decides from.
 pub struct Input<'a> {
-    /// What this pass saw.
+    /// What this reconcile saw.
     pub observation: &'a Observation,
     /// What the processes answered.
     pub memory: &'a Memory,
@@ -104,9 +104,9 @@ pub struct Input<'a> {
 /// What [`step`](crate::operate::step) decided.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SitePlan {
-    /// What to do, in this order. Each one is safe on its own; after a failure the rest may go on.
+    /// The actions, in order. Each is safe on its own, so the rest may continue after a failure.
     pub actions: Vec<Action>,
-    /// Which actions set a worker variable: index in `actions` -> run of the process. The shell notes the
+    /// The process for each action that sets a worker variable, by its index in `actions`. The controller records the
     /// executed ones in [`Memory::variables`].
     pub variables: BTreeMap<usize, Incarnation>,
     /// Which actions expand a claim, by their index in `actions`.
@@ -121,30 +121,30 @@ pub struct SitePlan {
     pub requests: BTreeMap<NodeId, Requests>,
     /// `NodeLocalPoolsReady`; `None` removes it (no pools, or not managed here).
     pub condition: Option<Condition>,
-    /// What a roll has to know; `None` where pools are not run here.
+    /// The inputs of a rollout. `None` if this operator does not manage the members.
     pub rolling: Option<rollout::Pools>,
     /// The next `status.runningConfig`; `None` removes it.
     pub running: Option<RunningConfig>,
-    /// What the pools fill in the GarageCluster's status; `None` leaves those fields alone.
+    /// The members' fields in the GarageCluster's status. `None` leaves them unchanged.
     pub status: Option<report::status::ClusterPart>,
-    /// Conditions that another operator left: where this product runs the whole site, nobody renews them.
+    /// Conditions that another operator left, and that nothing updates once this operator runs the whole site.
     pub left_behind: &'static [&'static str],
     /// What the status lost with an earlier GarageCluster, and gets back.
     pub recovered: recovery::Past,
     /// The entries that the ledger in Garage lacks.
     pub ledger: Vec<crate::garage::ledger::Entry>,
-    /// Another pass is due then at the latest, because time alone changes something.
+    /// The longest delay until the next reconcile, because a timer expires then.
     pub wake_after: Option<jiff::SignedDuration>,
 }
 
 impl SitePlan {
-    /// Asks for another pass within this time.
+    /// Asks for another reconcile within this time.
     pub(crate) fn wake_within(&mut self, time: jiff::SignedDuration) {
         self.wake_after = Some(self.wake_after.map_or(time, |other| other.min(time)));
     }
 
-    /// Whether a pass has to look soon at what became of the actions. Two members that cannot reach each other are introduced in
-    /// every pass, and are no reason for one.
+    /// Whether the effects of the actions must be observed soon. Connection attempts do not count: they are repeated in
+    /// every reconcile while two members cannot reach each other.
     pub fn changes_anything(&self) -> bool {
         self.actions.iter().any(|action| !matches!(action, Action::ConnectNodes { .. }))
     }

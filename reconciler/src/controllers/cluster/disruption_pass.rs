@@ -10,7 +10,7 @@ use crate::observe::Observation;
 use crate::status::Parts;
 use crate::{proof, site};
 
-/// Judges whether one more node may go; `None` for a cluster without storage of its own.
+/// Decides whether one more node may go down. `None` for a cluster without its own storage.
 pub(super) fn judge(
     observation: &Observation,
     site: &proof::Site,
@@ -52,7 +52,7 @@ pub(super) fn shared_machine(
     )
 }
 
-/// Puts it into the pass's one status write.
+/// Adds the decision to this reconcile's status write.
 pub(super) fn add_to_status(step: Option<&DisruptionDecision>, parts: &mut Parts) -> Result<(), Error> {
     parts.remember("disruption", step.and_then(|step| step.record.as_ref())).map_err(Error::Status)?;
     parts.set_or_remove(ConditionType::DisruptionAllowed, step.map(|step| step.condition.clone()));

@@ -29,7 +29,7 @@ impl Cluster {
     }
 }
 
-/// Figures of one site.
+/// The metrics of one site.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Figures {
     redundancy: Option<Redundancy>,
@@ -43,7 +43,7 @@ pub(super) struct Figures {
 }
 
 impl Figures {
-    /// Takes over what a status write says; what it leaves alone stays.
+    /// Applies a status write. Values that it does not contain are kept.
     pub(super) fn take(&mut self, parts: &Parts) {
         if let Some(redundancy) = parts.records.get("redundancy") {
             self.redundancy = redundancy.clone().and_then(|value| serde_json::from_value(value).ok());
@@ -62,12 +62,12 @@ impl Figures {
         }
     }
 
-    /// Whether a pass has said anything of it.
+    /// Whether any reconcile has reported on this site.
     pub(super) fn is_known(&self) -> bool {
         !self.conditions.is_empty()
     }
 
-    /// Takes over the status of the members.
+    /// Records the status of the members.
     pub(super) fn members<'a>(&mut self, nodes: impl Iterator<Item = &'a GarageNode>) {
         let of = |node: &GarageNode| {
             let snapshots = node.status.as_ref()?.snapshots.clone()?;
@@ -76,7 +76,7 @@ impl Figures {
         self.snapshots = nodes.filter_map(of).collect();
     }
 
-    /// Takes over what the last pass saw of the disks.
+    /// Records the disk usage from the last observation.
     pub(super) fn room(&mut self, view: &GarageView) {
         self.without_room = without_room(view);
     }
@@ -93,7 +93,7 @@ fn without_room(view: &GarageView) -> Option<i64> {
     i64::try_from(full).ok()
 }
 
-/// Labels: the site's, and further ones. (The derived form takes no borrowed words.)
+/// The site's labels plus additional ones. The derived encoder does not accept borrowed strings.
 fn labels<'a, const N: usize>(site: &'a Cluster, more: [(&'a str, &'a str); N]) -> Vec<(&'a str, &'a str)> {
     let mut labels = vec![("namespace", site.namespace.as_str()), ("cluster", site.cluster.as_str())];
     labels.extend(more);
@@ -154,10 +154,10 @@ impl Collector for Sites {
     }
 }
 
-/// A figure of one site; absent where it is not known.
+/// Reads one metric of a site. `None` if it is unknown.
 type Read = fn(&Figures) -> Option<i64>;
 
-/// Name, what it is, where it comes from.
+/// The name, help text and source of each metric.
 const PER_SITE: &[(&str, &str, Read)] = &[
     (
         "fully_replicated",

@@ -13,7 +13,7 @@ use crate::caches::{self, ClusterMeta, Wakes};
 use crate::controllers::Context;
 use crate::lease::Leadership;
 
-/// A reconciler whose passes somebody else begins.
+/// A reconciler that its caller drives.
 pub struct Passes {
     shared: Arc<Shared>,
     clusters: Store<ClusterMeta>,
@@ -41,7 +41,7 @@ impl Passes {
         self.clusters.state().iter().map(|c| ObjectRef::from(&**c).into_kind_unchecked(())).collect()
     }
 
-    /// One pass over `cluster`.
+    /// Reconciles `cluster` once.
     ///
     /// # Errors
     /// As the loop would log it.

@@ -12,10 +12,10 @@ use crate::clock::Clock;
 use crate::status::{self, Parts};
 use crate::{proof, site};
 
-/// How many seconds another writer's change of what is ours keeps us from acting (`AnotherController`).
+/// The seconds for which the operator takes no action after another writer changed its fields (`AnotherController`).
 pub(super) const CONTESTED: i64 = 600;
 
-/// What a process remembers of a cluster between passes. Losing it costs calls, never correctness.
+/// What a process remembers of a cluster between reconciles. Losing it costs calls, never correctness.
 #[derive(Default)]
 pub(super) struct Memory {
     /// The cluster that this belongs to. A cluster that is recreated under the same name is a different one.
@@ -24,11 +24,11 @@ pub(super) struct Memory {
     pub pool: site::Memory,
     /// The status that our last write left.
     pub last: Option<Value>,
-    /// Until when somebody else's writes keep us from acting, in seconds since the epoch.
+    /// The end of the pause that another writer caused, in seconds since the epoch.
     pub contested_until: i64,
     /// Fields that did not survive a write, and when it is tried again.
     pub pruned: Option<(Vec<String>, i64)>,
-    /// Copies of metadata that a roll asked for.
+    /// The metadata snapshots that a rollout requested.
     pub copies: rollout_pass::Copies,
     /// When the ledger in Garage is read again.
     pub ledger_due: Option<Timestamp>,
@@ -38,7 +38,7 @@ pub(super) struct Memory {
 }
 
 impl Memory {
-    /// Whether what is ours was changed by a write that is not ours while we lead.
+    /// Detects that another writer changed the operator's status fields while this process leads.
     pub fn notice_another_hand(&mut self, raw: &Value, now: Timestamp) {
         if status::was_changed_by_another(self.last.as_ref(), &raw["status"]) {
             tracing::warn!(
@@ -53,8 +53,8 @@ impl Memory {
         self.barred(now).is_some()
     }
 
-    /// H13: why nothing may be done now. The proof is told, since it counts a repair that was never sent as one that was lost, and three of
-    /// them as a failed repair.
+    /// H13: why no action is allowed now. The proof must know, because it would count an unsent repair as lost, and three of
+    /// those as a failed repair.
     pub fn barred(&self, now: Timestamp) -> Option<proof::Busy> {
         let what = if self.contested_until > now.as_second() {
             "another controller changed this status within the last 10 minutes (see the condition AnotherController)"
@@ -66,7 +66,7 @@ impl Memory {
         Some(proof::Busy { what: what.to_owned(), moves_data: false })
     }
 
-    /// Conditions about our own standing.
+    /// Adds the conditions about the operator's own ability to act.
     pub fn add_to_status(&mut self, parts: &mut Parts, now: Timestamp) {
         let contested = self.contested_until > now.as_second();
         let contested = contested.then(|| {

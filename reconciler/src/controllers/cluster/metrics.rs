@@ -23,7 +23,7 @@ struct Pass {
     result: &'static str,
 }
 
-/// Figures of all passes of this process.
+/// The metrics of all reconciles in this process.
 #[derive(Debug, Clone)]
 pub struct Metrics {
     passes: Family<Pass, Counter>,
@@ -96,7 +96,7 @@ impl Metrics {
         }
     }
 
-    /// What a pass says of the site; without `news` only where nothing is known of it yet.
+    /// Records a site's status. Without `news`, it does so only if the site has no metrics yet.
     pub(super) fn said(&self, namespace: &str, cluster: &str, parts: &Parts, news: bool) {
         self.figures(Cluster::new(namespace, cluster), |figures| {
             if news || !figures.is_known() {
@@ -105,7 +105,7 @@ impl Metrics {
         });
     }
 
-    /// Drops the figures of a cluster that is gone.
+    /// Removes the metrics of a deleted cluster.
     pub(super) fn forget(&self, namespace: &str, cluster: &str) {
         let labels = Cluster::new(namespace, cluster);
         self.calls.remove(&labels);
@@ -120,7 +120,7 @@ impl Metrics {
     }
 }
 
-/// Answers that did not come.
+/// Counts the missing responses.
 fn silences(view: &GarageView) -> u64 {
     let missing = [
         usize::from(view.core.is_err()),

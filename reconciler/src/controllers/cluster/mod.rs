@@ -46,40 +46,40 @@ pub(crate) use service_pass::add_to_status;
 pub use measured::Passes;
 pub use metrics::Metrics;
 
-/// Passes under way at once. Each is mostly waiting; the bound is for the API servers' sake.
+/// The maximum number of concurrent reconciles. They mostly wait for I/O, so the limit is there to protect the API servers.
 const CONCURRENCY: u16 = 8;
-/// Wakes within this time of the first make one pass. Counted from the last, as the queue itself would, a busy cluster
-/// would put every pass off for good.
+/// Triggers within this time of the first are merged into one reconcile. The queue's own debounce counts from the last,
+/// which would starve a busy cluster.
 const GATHER: Duration = Duration::from_millis(300);
-/// A pass comes at least this often, also when nothing happens: a proof falls when a node was down.
+/// The longest time between reconciles. An idle site needs them too, because an outage invalidates its proof.
 const IDLE: Duration = Duration::from_secs(60);
-/// After a pass that failed.
+/// The delay after a failed reconcile.
 const FAILED: Duration = Duration::from_secs(10);
 /// Deadline of one read of the API server.
 const READ_DEADLINE: Duration = Duration::from_secs(5);
 
-/// What the reconciler is told (flags of `serve`).
+/// The reconciler's settings, from the flags of `serve`.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Pools.
+    /// The settings for members.
     pub pools: site::Settings,
-    /// Shortened waiting times (test beds only).
+    /// Shortened waiting times, for test environments only.
     pub short_waits: bool,
 }
 
-/// Why a pass did not come to its end. The next one tries again; nothing is lost.
+/// Why a reconcile failed. The next one retries, and nothing is lost.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The API server could not be read.
     #[error("{0} could not be read from the API server")]
     Read(&'static str),
-    /// What the pass rests on could not be read.
+    /// The inputs of the reconcile could not be read.
     #[error("{0}")]
     Load(String),
-    /// The status could not be written; nothing was done that rests on it.
+    /// The status could not be written. No action that depends on it was performed.
     #[error("the status could not be written: {0}")]
     Status(String),
-    /// Leadership ran out in the middle; nothing more was written.
+    /// Leadership expired during the reconcile. Nothing more was written.
     #[error("the leader lease is about to expire")]
     NotLeading,
 }
@@ -91,7 +91,7 @@ impl From<NotLeading> for Error {
 }
 
 impl Error {
-    /// The same in one word: the rest may quote what a server said.
+    /// The kind of error as one word. The full message may quote a server's response.
     const fn word(&self) -> &'static str {
         match self {
             Self::Read(_) => "not read",
@@ -102,13 +102,13 @@ impl Error {
     }
 }
 
-/// What all passes share.
+/// What all reconciles share.
 struct Shared {
     context: Context,
     stores: Stores,
     settings: Settings,
     metrics: Metrics,
-    /// Per cluster what spares calls; losing it costs nothing else.
+    /// Per-cluster state that saves calls. Losing it has no other effect.
     memories: Mutex<HashMap<ObjectRef<GarageCluster>, Arc<AsyncMutex<memory::Memory>>>>,
 }
 
@@ -123,7 +123,7 @@ impl Shared {
         memories.entry(cluster.clone()).or_default().clone()
     }
 
-    /// Forgets a cluster that is gone, and its figures.
+    /// Drops the state and metrics of a deleted cluster.
     fn forget(&self, cluster: &ObjectRef<GarageCluster>) {
         self.memories.lock().unwrap_or_else(PoisonError::into_inner).remove(cluster);
         self.metrics.forget(cluster.namespace.as_deref().unwrap_or_default(), &cluster.name);
@@ -143,7 +143,7 @@ pub async fn run_in(
     let (clusters, stores, mut wakes) =
         caches::start(&context.client, namespace.as_deref(), &kinds, &mut watches);
     while let Err(kind) = caches::filled(&clusters, &stores, &mut wakes, Duration::from_secs(30)).await {
-        // The watches say why; this says what waits for them.
+        // The watches log the cause. This logs what is waiting for them.
         tracing::error!(
             kind,
             "cannot reconcile yet: this kind could not be listed; see the error of its watch"
@@ -157,7 +157,7 @@ pub async fn run_in(
     loop {
         tokio::select! {
             pass = passes.next() => match pass {
-                // Without a pass: it is gone from the cache.
+                // Without a reconcile: it is gone from the cache.
                 Some(Err(kube::runtime::controller::Error::ObjectNotFound(gone))) => {
                     shared.forget(&gone.into_kind_unchecked(()));
                 }
@@ -187,8 +187,8 @@ pub async fn run(
     }
 }
 
-/// Turns wakes into requests; a wake of all is one for each cluster. Each is woken once to begin with: the wakes of the
-/// first listing were thrown away.
+/// Converts triggers into one request per affected cluster. Every cluster is requested once at the start, because the
+/// triggers of the initial listing were discarded.
 fn requests(
     wakes: Wakes,
     clusters: Store<ClusterMeta>,
@@ -208,7 +208,7 @@ fn requests(
     })
 }
 
-/// A wake and those that come soon after it; `None`: there will be no more.
+/// The next trigger and those that follow shortly after it. `None` if the channel is closed.
 async fn gathered(wakes: &mut Wakes) -> Option<Vec<Wake>> {
     let mut all = vec![wakes.recv().await?];
     tokio::time::sleep(GATHER).await;

@@ -15,7 +15,7 @@ use crate::observe::{
 };
 use crate::{disruption, load, proof, proof_input, site};
 
-/// Reads everything; new processes are asked who they are.
+/// Reads all inputs, including the identity of each new process.
 pub(super) async fn observe(
     shared: &Shared,
     cluster: Arc<GarageCluster>,
@@ -38,11 +38,12 @@ pub(super) async fn observe(
             let proving = proof::needs_peer_views(&site, previous);
             let serving =
                 maintenance::subject(&view.cluster).is_some() || maintenance::removal::is_active(&view);
-            // One node's view hides a broken link between two others: a hold, a refill and whoever lets a machine go ask everybody.
+            // One node's view hides a broken link between two others, so holds, refills and `DisruptionAllowed` query every
+            // node.
             let everybody = serving || disruption::needs_peer_views(&view.cluster);
             let refilling = shared.settings.pools.manage && site::runtime::speed::is_refilling(&view);
             let metrics = proof::needs_metrics(&site, previous) || everybody || refilling;
-            // Whom clients are sent to is judged by its own view too.
+            // Client routing also depends on each member's own view.
             let unsure = shared.settings.pools.manage
                 && site::resources::clients::is_unsure(&view, &memory.pool, Timestamp::now());
             let peer_views = proving || everybody || unsure;
@@ -54,7 +55,7 @@ pub(super) async fn observe(
             let ask = Ask { peer_views, metrics, rpc_timeouts: proving, block_errors, databases };
             let known = recorded_version(&view.cluster);
             let limits = Limits::default();
-            // Its answers would be most of a pass's memory while it waits for anything else.
+            // Its responses would otherwise dominate a reconcile's memory during every other wait.
             let read = Box::pin(observe_garage(&shared.context.http, &endpoints, known, ask, &limits));
             let mut garage = read.await;
             if shared.settings.pools.manage {
@@ -83,7 +84,7 @@ pub(super) async fn pairs(shared: &Shared, view: &KubernetesView) -> Option<Pair
     }
 }
 
-/// Without a process that could be asked.
+/// The view when no process can be queried.
 fn nothing_to_ask(view: &KubernetesView) -> GarageView {
     let what = if view.pods.is_empty() {
         "any Garage Pod (there is none)"
@@ -93,7 +94,7 @@ fn nothing_to_ask(view: &KubernetesView) -> GarageView {
     GarageView::not_observed(NotObserved { what: what.to_owned() })
 }
 
-/// The highest layout version that status records: an endpoint that answers from an older one is not believed.
+/// The highest layout version in the status. An endpoint with an older one is not trusted.
 pub(super) fn recorded_version(cluster: &GarageCluster) -> Option<LayoutVersion> {
     let status = cluster.status.as_ref()?;
     let proven = status.redundancy.as_ref().and_then(|r| r.verification.as_ref()?.layout_version);

@@ -27,17 +27,17 @@ use crate::site::resources::eviction;
 use crate::status::Parts;
 use crate::{disruption, load, maintenance, operate, proof, proof_input, rollout, site};
 
-/// When the next pass is due.
+/// When the next reconcile is due.
 pub(super) enum Next {
     /// The cluster is gone.
     Gone,
-    /// Nothing is under way.
+    /// No operation is in progress.
     Idle,
-    /// Something is.
+    /// An operation is in progress.
     Active(Duration),
 }
 
-/// Reads, decides, writes down what was decided, does it.
+/// Reads, decides, stores the decision, and then acts on it.
 pub(super) async fn run(
     cluster: &ObjectRef<GarageCluster>,
     shared: &Shared,
@@ -65,8 +65,8 @@ pub(super) async fn run(
         return Err(Error::Load(why));
     }
     if is_deleted {
-        // Owned objects go by garbage collection; nothing is launched or changed on the way out, which another
-        // controller's finalizer can make long.
+        // Garbage collection deletes the owned objects. Nothing is launched or changed during the deletion, which another
+        // controller's finalizer can prolong.
         let finalizers = live.cluster.metadata.finalizers.as_deref().unwrap_or_default();
         let waits = waits_for("garagecluster", &namespace, &name, finalizers);
         let why = waits.map_or_else(String::new, |waits| format!(": {waits}"));
@@ -92,7 +92,7 @@ pub(super) async fn run(
         return Err(Error::Load(why.clone()));
     }
     if !is_stored && live.raw["status"].is_null() {
-        // What came with a new cluster is spent on record before a member is activated.
+        // The requests that a new cluster was created with must be recorded as spent before a member is activated.
         return Ok(Next::Active(AFTER_ACTION));
     }
     if memory.may_not_act(now) {
@@ -140,24 +140,25 @@ async fn release_finalizers(shared: &Shared, live: &Live) -> Result<Next, Error>
     Ok(next)
 }
 
-/// What a pass decided about one cluster.
+/// What a reconcile decided about one cluster.
 struct Decided {
     pools: site::SitePlan,
     proof: proof::ProofDecision,
     /// When a wait of the proof ends.
     proof_due: Option<Duration>,
     service: maintenance::ServiceStep,
-    /// Whether the API server has judged what the service would write. Until then its record and its condition stay as they are.
+    /// Whether the API server has evaluated the dry run of the maintenance writes. Until then, the record and the condition
+    /// stay unchanged.
     is_evaluated: bool,
     disruption: Option<disruption::DisruptionDecision>,
     rollout: Option<rollout::RolloutDecision>,
     removal: maintenance::removal::Outcome,
-    /// All that is said of it, for the one write of a pass.
+    /// The contents of this reconcile's status write.
     parts: Parts,
     places: Places,
 }
 
-/// Each part decides in its turn, and may look at what those before it decided.
+/// Runs the planners in order. Each may use the decisions of the earlier ones.
 async fn decide(
     shared: &Shared,
     live: &Live,
@@ -197,7 +198,7 @@ async fn decide(
     let mut service = maintenance::step(&maintained, Time::new(now));
     let mut is_evaluated = true;
     if !service.checks.is_empty() {
-        // Where nobody said no because an object changed since it was read, it is asked again.
+        // A dry run that is inconclusive, because an object changed after it was read, is repeated.
         let judged = service_pass::check(shared, &service.checks).await?;
         is_evaluated = judged.is_some();
         service = maintenance::step(&maintenance::Input { dry_run: judged, ..maintained }, Time::new(now));
@@ -278,8 +279,8 @@ async fn decide(
     })
 }
 
-/// Does what was decided, after it was written, and says whether anything was done. Where a newer status was found instead of ours, only
-/// the pools' actions are: they do not rest on it.
+/// Performs the actions after the status write, and returns whether any ran. If a newer status prevented the write, only the
+/// site's actions run, because they do not depend on it.
 async fn carry_out(
     shared: &Shared,
     live: &Live,
@@ -292,8 +293,8 @@ async fn carry_out(
     if decided.is_evaluated {
         service_pass::publish(shared, live, service, places).await?;
     }
-    // A member's service goes first, while what this pass saw is young: `SkipDeadNodes` acknowledges for every node that is down when it
-    // runs.
+    // Maintenance goes first, while the observation is fresh: `SkipDeadNodes` acknowledges for every node that is down when
+    // it runs.
     let mut acted = false;
     if is_stored && !service.actions.is_empty() {
         let clients = clients(shared, &observation.kubernetes, memory);
@@ -314,7 +315,7 @@ async fn carry_out(
 }
 
 impl Decided {
-    /// When somebody has to look again.
+    /// When the next reconcile is due.
     fn next(&self, acted: bool) -> Next {
         let pools_ready = self.parts.conditions.get(ConditionType::NodeLocalPoolsReady.as_str());
         let verification = self.proof.redundancy.as_ref().and_then(|r| r.verification.as_ref());
@@ -337,7 +338,7 @@ impl Decided {
     }
 }
 
-/// Performs the pools' actions and then at most one launch. Returns whether somebody has to look soon at what became of them.
+/// Performs the site's actions and then at most one launch. Returns whether their effects must be observed soon.
 async fn act(
     shared: &Shared,
     observation: &Observation,
@@ -355,7 +356,7 @@ async fn act(
     for (index, action) in pools.actions.iter().enumerate() {
         let outcome = shared.context.perform(action, &clients).await?;
         if let Outcome::NotExecuted(Refusal::Denied { target, message }) = &outcome {
-            // What is said of a Secret may quote it.
+            // An error about a Secret may quote its contents.
             let why = if target.starts_with(Kind::Secret.as_str()) { "see its audit log" } else { message };
             memory.pool.refused.insert(target.clone(), why.to_owned());
         }
@@ -378,7 +379,7 @@ async fn act(
     Ok(pools.changes_anything() || !launches.is_empty())
 }
 
-/// The write that follows a launch: on the fresh object, and only if nobody else's evidence came between.
+/// Records a launch on the fresh object, unless another writer has changed the evidence.
 async fn record_launch(
     shared: &Shared,
     live: &Live,
@@ -404,7 +405,7 @@ async fn record_launch(
     write(shared, &fresh, &parts, memory, now).await.map(|_| ())
 }
 
-/// Where actions go: Kubernetes, and the processes that this pass could ask.
+/// The clients for actions: Kubernetes, and the Garage processes that this reconcile could query.
 fn clients(shared: &Shared, view: &KubernetesView, memory: &Memory) -> Clients<Endpoints> {
     let running = load::endpoints(view, &memory.pool);
     shared.context.clients(running)

@@ -44,7 +44,7 @@ pub enum Stored {
     Gone,
     /// A GarageCluster.
     Whole(Live),
-    /// One with a value that this release does not know: its metadata alone, and the field.
+    /// It has a value that this release does not know. Contains only its metadata, and the field's path.
     Unreadable(Live, String),
 }
 
@@ -88,7 +88,7 @@ pub async fn stored(client: &Client, namespace: &str, name: &str) -> Result<Stor
     if let Ok(cluster) = GarageCluster::deserialize(&raw) {
         return Ok(Stored::Whole(Live { raw, cluster: Arc::new(cluster), answered_at }));
     }
-    // Only now, since it notes every key on its way.
+    // Only after a failure, because tracking the path records every key.
     let read = serde_path_to_error::deserialize::<_, GarageCluster>(&raw);
     let field = read.err().map(|error| error.path().to_string()).unwrap_or_default();
     let mut cluster = GarageCluster::new(name, GarageClusterSpec::default());

@@ -87,7 +87,7 @@ pub(super) async fn look(shared: &Shared, view: &KubernetesView, now: Timestamp)
     NamedPod::Cached { is_there }
 }
 
-/// What a person asked for and what goes before a roll.
+/// A request from the administrator that takes priority over a rollout.
 fn first(
     cluster: &GarageCluster,
     service: Option<&NodeLocalService>,
@@ -116,7 +116,7 @@ fn first(
     verification.is_some_and(|v| v.phase.is_active()).then(|| asked("a proof is running".to_owned()))
 }
 
-/// All storage nodes of the layout, where some are no members of these pools: another site may roll as well.
+/// All storage nodes of the layout, if some are not members of this site. Another site may then run a rollout too.
 fn shared_with(pools: &Pools, observation: &Observation) -> BTreeSet<NodeId> {
     let Ok(core) = &observation.garage.core else { return BTreeSet::new() };
     let own: BTreeSet<NodeId> = pools.members.iter().flatten().filter_map(|member| member.node).collect();
@@ -124,25 +124,25 @@ fn shared_with(pools: &Pools, observation: &Observation) -> BTreeSet<NodeId> {
     if all.is_subset(&own) { BTreeSet::new() } else { all }
 }
 
-/// What a roll looks at beside the site.
+/// The inputs of a rollout, in addition to the observation.
 pub(super) struct Input<'a> {
-    /// What the pools tell; `None` where they are not run here.
+    /// The state of the members. `None` if this operator does not manage them.
     pub(super) pools: Option<&'a Pools>,
-    /// Whether one more node may go.
+    /// Whether one more node may go down.
     pub(super) disruption: Option<&'a disruption::DisruptionDecision>,
-    /// The hold or the replacement as this pass leaves it.
+    /// The hold or replacement after this reconcile.
     pub(super) service: Option<&'a NodeLocalService>,
-    /// What this pass decided about the proof.
+    /// What this reconcile decided about the proof.
     pub(super) proof: &'a proof::ProofDecision,
-    /// What [`look`] found.
+    /// The result of [`read_named_pod`].
     pub(super) named: NamedPod,
-    /// Copies of metadata.
+    /// The metadata snapshots.
     pub(super) copies: &'a Copies,
     /// Waiting times.
     pub(super) timings: &'a proof::Timings,
 }
 
-/// Decides one pass; `None` where the pools are not run here.
+/// Decides the next step. `None` if this operator does not manage the members.
 pub(super) fn judge(observation: &Observation, input: &Input<'_>, now: Timestamp) -> Option<RolloutDecision> {
     let pools = input.pools?;
     if pools.members.is_some() {
@@ -201,8 +201,8 @@ fn after_upgrade(
     MemberRollout { settled_generation, ..record.clone() }
 }
 
-/// Puts it into the pass's one status write. Where the pools are another operator's, so is the condition, and what this product
-/// left of it goes.
+/// Adds the decision to this reconcile's status write. If another operator manages the members, it owns the condition, and
+/// what this operator wrote is removed.
 pub(super) fn add_to_status(
     live: &Live,
     step: Option<&RolloutDecision>,
@@ -218,7 +218,7 @@ pub(super) fn add_to_status(
     };
     parts.remember("memberRollout", Some(&step.record)).map_err(Error::Status)?;
     parts.set(ConditionType::StorageRolloutReady, step.condition.clone());
-    // Whoever lets machines go is told before the Pod is deleted.
+    // Reboot tools must see this before the Pod is deleted.
     let next = step.record.member.as_ref().filter(|member| member.phase != RenewalPhase::Returning);
     let allowed = ConditionType::DisruptionAllowed;
     if let Some(next) = next
@@ -230,7 +230,7 @@ pub(super) fn add_to_status(
     Ok(())
 }
 
-/// Does what was decided, after it was written. Whether anything was done.
+/// Performs the actions after the status write. Returns whether any ran.
 pub(super) async fn act(
     shared: &Shared,
     live: &Live,
@@ -252,7 +252,7 @@ pub(super) async fn act(
     }
     let namespace = observation.kubernetes.cluster.namespace().unwrap_or_default();
     let Some(action) = step.action(&namespace) else { return Ok(step.copy.is_some()) };
-    // A request that came since this pass began goes first, and so does whoever leads since.
+    // A request or a new leader that appeared during this reconcile takes priority.
     let Some(fresh) = read::live(&shared.context.client, &namespace, &live.cluster.name_any()).await? else {
         return Ok(false);
     };
@@ -275,7 +275,7 @@ fn is_on_record(step: &RolloutDecision, fresh: &Live) -> bool {
     fresh.cluster.status.as_ref().and_then(|status| status.member_rollout.as_ref()) == Some(&step.record)
 }
 
-/// An Event for each reason that is new, and for each member that is renewed.
+/// Publishes an Event for each new reason and each restarted member.
 async fn publish(shared: &Shared, live: &Live, step: &RolloutDecision, places: &Places) -> Result<(), Error> {
     let Condition { reason, message, .. } = &step.condition;
     let kind = ConditionType::StorageRolloutReady.as_str();

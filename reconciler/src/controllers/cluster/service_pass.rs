@@ -14,11 +14,11 @@ use crate::maintenance::{self, ServiceStep};
 use crate::node_names::Places;
 use crate::status::Parts;
 
-/// So often a request is tried to be kept in one pass.
+/// The maximum number of attempts to protect a request in one reconcile.
 const KEEP_TRIES: usize = 3;
 
-/// Asks the API server, and with it every admission webhook, whether it would accept writes that are to come.
-/// `None`: an object changed since it was read, or it has no time to say.
+/// Dry-runs the upcoming writes against the API server and its admission webhooks. `None` if an object changed after it was
+/// read, or the server is too busy to answer.
 pub(super) async fn check(shared: &Shared, checks: &[Action]) -> Result<Option<Result<(), String>>, Error> {
     for action in checks {
         match shared.context.write(action).await? {
@@ -32,10 +32,10 @@ pub(super) async fn check(shared: &Shared, checks: &[Action]) -> Result<Option<R
     Ok(Some(Ok(())))
 }
 
-/// Keeps the requests that Flux would take away, before anything rests on them. What became of it is read again.
+/// Protects the requests that Flux would remove, before anything depends on them. Then reads the object again.
 pub(super) async fn protect_from_flux(shared: &Shared, mut live: Live) -> Result<Live, Error> {
     let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
-    // Somebody else may write at that very moment.
+    // Another client may write concurrently.
     for _ in 0..KEEP_TRIES {
         let Some(action) = maintenance::keep(&live.cluster, &live.raw) else { break };
         match shared.context.write(&action).await? {
@@ -56,7 +56,7 @@ pub(super) async fn protect_from_flux(shared: &Shared, mut live: Live) -> Result
     Ok(live)
 }
 
-/// Puts the step into the pass's one status write.
+/// Adds the decision to this reconcile's status write.
 pub(crate) fn add_to_status(step: &ServiceStep, parts: &mut Parts) -> Result<(), Error> {
     parts.remember("nodeLocalService", step.service.as_ref()).map_err(Error::Status)?;
     let spent = Some(&step.spent).filter(|spent| !spent.is_empty());
@@ -67,7 +67,7 @@ pub(crate) fn add_to_status(step: &ServiceStep, parts: &mut Parts) -> Result<(),
     Ok(())
 }
 
-/// An Event and a line in the log for each reason that is new: what a person waits for is told once.
+/// Publishes one Event and one log line for each new reason.
 pub(super) async fn publish(
     shared: &Shared,
     live: &Live,
@@ -108,21 +108,21 @@ pub(super) async fn publish(
     Ok(())
 }
 
-/// Whether a person has to do something about it.
+/// Whether the reason requires manual action.
 fn asks_for_a_person(kind: &str, reason: &str) -> bool {
     explain(kind, reason).is_some_and(|explanation| explanation.urgency == Urgency::Act)
 }
 
-/// Performs the step's actions in their order, and ends at the first that was not executed. Right before, the
-/// requests are read once more: one that changed since this pass began is judged by the next pass.
+/// Performs the actions in order, and stops at the first that was not executed. It first reads the requests again, and
+/// leaves one that has changed to the next reconcile.
 pub(super) async fn act(
     shared: &Shared,
     live: &Live,
     step: &ServiceStep,
     clients: &Clients<Endpoints>,
 ) -> Result<bool, Error> {
-    // R7: the cluster's memory is locked for the whole pass, so one hand of this process is on its layout; and a
-    // layout that several GarageClusters share is federated, where admission lets no service begin.
+    // R7: the cluster's memory is locked for the whole reconcile, so only one task of this process changes its layout. A
+    // layout that several GarageClusters share is federated, and admission rejects maintenance there.
     let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
     let Some(fresh) = read::live(&shared.context.client, &namespace, &name).await? else { return Ok(false) };
     if !live.has_same_requests(&fresh, Disruptive::Maintenance) {
@@ -135,7 +135,7 @@ pub(super) async fn act(
         if let Outcome::Executed(Answer::Skipped(acked)) = &outcome
             && let Some(other) = acked.iter().find(|id| Some(**id) != replaced.map(|r| r.old_node_id))
         {
-            // The layout history is what counts; but somebody else was down at that very moment.
+            // The layout history is authoritative, but another node was down at that moment.
             tracing::warn!(node = %other.short(), "skipping dead nodes also acknowledged the layout for a node other than the replaced one");
         }
         if !outcome.executed() {

@@ -14,7 +14,7 @@ use super::{Error, Shared};
 use crate::act::{self, Action, Answer, Outcome, Refusal};
 use crate::status::{self, AfterConflict, Parts, StatusWrite};
 
-/// H14: writes the status once. False when somebody's newer evidence stands instead.
+/// H14: writes the status once. Returns false if another writer's newer evidence was kept instead.
 pub(super) async fn write(
     shared: &Shared,
     live: &Live,
@@ -51,7 +51,7 @@ pub(super) async fn write(
                         keep(shared, live, &due, stored, memory, now).await;
                         Ok(true)
                     }
-                    // Twice in a row: the next pass sees what came of it.
+                    // A second conflict. The next reconcile reads the result.
                     Written::Conflict => Ok(false),
                 },
             }
@@ -77,7 +77,7 @@ async fn write_once(
         Outcome::NotExecuted(Refusal::Conflict(_)) => Ok(Written::Conflict),
         Outcome::NotExecuted(refusal) => Err(Error::Status(refusal.to_string())),
         unclear => {
-            // What stands now may be this write: it is nobody else's for that.
+            // The write may have succeeded, and must not be mistaken for an external one.
             memory.last = None;
             Err(Error::Status(match unclear {
                 Outcome::Unknown(why) => why,
@@ -87,7 +87,7 @@ async fn write_once(
     }
 }
 
-/// Remembers what was stored, and says so when a field of ours was cut.
+/// Remembers what was stored, and reports pruned fields.
 async fn keep(
     shared: &Shared,
     live: &Live,
@@ -119,7 +119,7 @@ async fn keep(
     memory.last = Some(stored["status"].clone());
 }
 
-/// H12: what a cluster says that is not observed any more, since nobody knows whether it still holds.
+/// H12: the status of a cluster that is no longer observed, whose conditions may be out of date.
 pub(super) fn unwatched(status: &Value, why: &str) -> Parts {
     let mut parts = Parts::default();
     let stands = |kind: ConditionType| {

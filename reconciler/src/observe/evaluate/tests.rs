@@ -164,7 +164,7 @@ fn a_staged_removal_of_an_id_without_a_role_is_no_change_and_everything_else_is(
     assert_eq!(settled(&site), Err(Unsettled::StagedRole(node(0x33))));
     site.layout.staged = vec![StagedChange { id: node(0x55), role: Some(role()) }];
     assert_eq!(settled(&site), Err(Unsettled::StagedRole(node(0x55))));
-    // What a staging call leaves that ran after the version was made: the role as it is.
+    // A staging call that ran after the version was applied leaves a staged copy of the current role.
     let (own, same) = site.layout.roles.iter().next().map(|(id, role)| (*id, role.clone())).unwrap();
     site.layout.staged = vec![StagedChange { id: own, role: Some(same.clone()) }];
     assert_eq!(settled(&site), Ok(()));
@@ -250,7 +250,7 @@ fn a_view_that_is_missing_or_not_healthy_is_named() {
     assert!(all_healthy(None, &all, &all).is_err(), "nobody was asked");
 }
 
-/// Its address went with its Pod, so that the others keep a connection that nobody answers.
+/// The address disappeared with the Pod, so the peers keep a dead connection.
 #[test]
 fn a_node_that_counts_as_up_and_answers_nobody_is_not_heard() {
     let view = |answered: &[u64], within: u64| {

@@ -39,7 +39,7 @@ async fn observe(fakes: &[&Fake], known: Option<u64>, ask: Ask) -> GarageView {
     view
 }
 
-/// Whether a node told both its workers and its block errors: what the proof calls reporting.
+/// Whether a node returned both its workers and its block errors, which the proof calls reporting.
 fn told(view: &GarageView, id: u8) -> bool {
     matches!(view.workers.get(&node(id)), Some(Ok(_)))
         && matches!(view.block_errors.get(&node(id)), Some(Ok(_)))
@@ -77,7 +77,8 @@ async fn a_pass_makes_five_calls_at_three_nodes_and_at_thirty() {
 
 #[tokio::test]
 async fn a_node_without_a_role_tells_its_room_itself_until_its_peers_have_heard_of_it() {
-    // Who answers at the address of node 3, whether that has a role, whether node 1 sees it up; and whether its room is known.
+    // The columns: the identity at node 3's address, whether it has a role, whether node 1 sees it up, and whether its free
+    // space is known.
     for (answers, has_role, is_up, known) in
         [(3, false, true, true), (2, false, true, false), (3, true, true, false), (3, false, false, false)]
     {
@@ -144,7 +145,7 @@ async fn blocks_in_error_are_listed_only_by_a_node_that_counts_some_or_where_all
     counts(&fake, 7);
     let view = observe(&[&fake], Some(1), Ask::default()).await;
     assert_eq!(lists(&fake)[1..], [list_of(2)]);
-    // They were just found, or made up for: the list is the truth.
+    // The errors have just appeared or been resolved. The list is authoritative.
     assert_eq!(view.block_errors[&node(2)], Ok([].into_iter().collect()));
 }
 
@@ -259,7 +260,7 @@ async fn what_did_not_answer_is_told_in_words_that_stay() {
     fake.set("GetClusterHealth", Reply::Hang);
     assert_eq!(what(&observe(&[&fake], None, Ask::default()).await), "GetClusterHealth: no answer in time");
 
-    // What Garage 1.x says to every call under /v2/.
+    // The response of Garage 1.x to every call under /v2/.
     fake.set_all(&Reply::Body(400, json!({"code": "InvalidRequest", "message": "unknown"}).to_string()));
     assert!(
         what(&observe(&[&fake], None, Ask::default()).await).starts_with("this Garage is older than 2.0.0")
@@ -351,7 +352,7 @@ async fn a_node_that_is_cut_off_alone_does_not_speak_for_the_site() {
     for (seen, speaker, calls) in [
         ([1, 2, 2], 2, 10),
         ([2, 1, 2], 1, 5),
-        // Nobody knows better.
+        // No endpoint has a better view.
         ([1, 1, 1], 1, 15),
         ([0, 1, 1], 2, 15),
     ] {
@@ -405,7 +406,7 @@ async fn a_broken_link_between_two_others_shows_in_their_own_views() {
         ]
     );
     assert_eq!(view.calls, 9);
-    // A pass that did not ask knows nobody's view.
+    // Views that were not requested are unknown.
     let view = observe(&fakes, Some(1), Ask::default()).await;
     assert_eq!(evaluate::peers_missed(view.peer_views.as_ref(), all.iter().copied(), &all).len(), 3);
 }
@@ -445,7 +446,7 @@ fn garage_calls_a_site_whole_whenever_its_list_shows_every_node_up() {
 async fn a_view_counts_for_the_node_that_gave_it_and_for_the_believed_layout_only() {
     let (a, b, c) = (Fake::start(1, 3).await, Fake::start(2, 3).await, Fake::start(1, 3).await);
     b.edit("GetClusterStatus", |v| v["layoutVersion"] = json!(0));
-    // At node 3's address node 1 answers: the Pod there came back as somebody else.
+    // Node 1 responds at node 3's address, because that Pod restarted with another identity.
     let view = observe(&[&a, &b, &c], Some(1), Ask { peer_views: true, ..Ask::default() }).await;
     let views = view.peer_views.unwrap();
     assert!(views[&node(1)].is_ok());

@@ -139,12 +139,12 @@ fn a_site_without_blocks_is_proven_without_a_blocks_repair() {
     assert!(message(&w).contains("references no block"), "{}", message(&w));
 }
 
-/// A site whose observations are edited by hand.
+/// A site whose observations the test edits.
 struct Edited {
     w: World,
     /// Whether the metadata is on the data file system.
     shared: bool,
-    /// When the oldest bucket was created, if Garage tells.
+    /// When the oldest bucket was created, if Garage reports it.
     oldest_bucket: Option<i64>,
     message: String,
 }
@@ -256,7 +256,7 @@ fn deleted_objects_are_no_loss() {
     assert_eq!(site.sees(500_000, 500_000, 500), None);
     site.restart();
     assert_eq!(site.sees(100_000, 100_000, 130), None);
-    // `verify` alone knows that it is the same process.
+    // Only `verify` knows that it is the same process.
     let mut site = Edited::new(true);
     site.w.site.alone = true;
     assert_eq!(site.sees(100_000, 100_000, 500), None);

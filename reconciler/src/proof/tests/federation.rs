@@ -143,7 +143,7 @@ fn a_follower_whose_turn_waits_with_its_launch_still_yields_to_another_site() {
     until(&mut w, Phase::Verified, 200);
 }
 
-/// Settles with a remote node that is seen at work in the passes that `busy` picks, for so many minutes.
+/// Settles with a remote node that is seen at work in the reconciles that `busy` picks, for so many minutes.
 fn settles(minutes: usize, busy: impl Fn(usize) -> bool) -> (World, i64) {
     let mut w = federated(SiteRole::Writer);
     w.request("one");
@@ -203,7 +203,7 @@ fn who_was_idle_before_a_remote_error_began_a_new_quiet_period_is_looked_at_agai
         w.calm().unwrap();
     }
     w.garage.nodes[1].queue[15] = i64::MAX;
-    // A remote pass failed: what it should have brought comes with the next one.
+    // A remote sync failed. The next one delivers its items.
     w.garage.nodes[2].sync_errors += 1;
     for _ in 0..60 {
         w.garage.advance(60);

@@ -53,7 +53,7 @@ fn a_node_that_crashes_in_every_scan_is_given_up_after_three_launches_until_a_ne
     until(&mut w, Phase::Verified, 90);
 }
 
-/// Everybody is up, answers and sees everybody, and calls to one peer fail all the same.
+/// All nodes are up, respond and see each other, but calls to one peer still fail.
 #[test]
 fn a_node_whose_table_syncs_fail_in_every_pass_is_given_up_after_three_and_the_peer_is_named() {
     let mut w = world();

@@ -290,7 +290,7 @@ fn what_is_not_hashed_when_a_tables_turn_begins_is_waited_for() {
     assert_eq!((w.garage.missing(2), w.launched), (0, 12));
 }
 
-/// Node 0's tables repair was just launched, and no metrics page tells whom it misses.
+/// Node 0's tables repair was just launched, and no metrics page shows which peers it misses.
 fn the_first_tables_repair_runs() -> World {
     let mut w = world();
     w.garage.metrics = false;
@@ -337,7 +337,7 @@ fn a_node_that_is_missed_while_a_precondition_pauses_anothers_stage_was_missed_b
     }
 }
 
-/// A node is cut off while nobody looks; when the product is back, everything is idle and everybody up.
+/// A node is partitioned while the operator is down. When the operator returns, all nodes are up and idle.
 fn cut_off_while_nobody_looks(w: &mut World) {
     w.garage.cut(0, 2);
     w.garage.cut(1, 2);

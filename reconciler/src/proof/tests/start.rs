@@ -78,7 +78,7 @@ fn a_rest_as_long_as_it_took_and_of_two_minutes_at_most_follows_each_blocks_turn
     }
 }
 
-/// Measured with 100 objects of 8 KB a second: 14 of 90 looks showed no Merkle queue with something in it.
+/// Measured with 100 objects of 8 KB per second: all Merkle queues were empty in 14 of 90 observations.
 #[test]
 fn a_tables_turn_ends_where_there_is_something_to_hash_at_most_looks() {
     let mut w = world();
@@ -175,7 +175,7 @@ fn who_was_idle_after_one_quiet_period_is_looked_at_again_after_the_next() {
     let mut w = world();
     w.request("one");
     until(&mut w, Phase::Settling, 60);
-    // The pass at its end sees node 0 idle and node 1 busy.
+    // The reconcile at its end sees node 0 idle and node 1 busy.
     w.garage.advance(700);
     w.garage.nodes[1].queue[15] = w.garage.now;
     w.calm().unwrap();
@@ -311,7 +311,7 @@ fn with_the_flag_off_a_running_requested_proof_stops_when_the_layout_changes() {
     assert!(message(&w).starts_with("the layout changed"), "an hour later too: {}", message(&w));
 }
 
-/// Its hash is never ours, so that the first pass saw a change that nobody made, and began repairs where that is switched on.
+/// The other operator hashes layouts differently. That must not count as a topology change, which could start repairs.
 #[test]
 fn a_site_that_another_operator_proved_is_a_baseline_and_starts_nothing() {
     let mut w = verified();

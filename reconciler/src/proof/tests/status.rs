@@ -64,7 +64,7 @@ fn progress_is_rewritten_at_most_once_a_minute() {
     assert!(w.writes - writes <= 2, "P19: {}", w.writes - writes);
 }
 
-/// Garage's workers look into their empty queues now and then, and are busy for that moment.
+/// Garage's workers poll their empty queues periodically, and appear busy while they do.
 #[test]
 fn a_worker_that_looks_into_an_empty_queue_is_no_news() {
     let mut w = verified();

@@ -15,15 +15,15 @@ const LEASE: i64 = 25;
 struct Proof {
     world: World,
     faults: Faults,
-    /// How often a pass comes, in seconds.
+    /// The reconcile interval in seconds.
     every: i64,
     /// How a launch fails that did not take effect.
     unheard: LaunchFault,
     /// When it was asked for.
     asked: i64,
-    /// The last write arrives only now: this pass read before it, and its own is refused.
+    /// The previous write arrives late: this reconcile read before it, so its own write is rejected.
     stale: bool,
-    /// A tables repair runs later than its launch: no turn of ours any more, and Garage does not tell it from its own.
+    /// A tables repair runs late. It no longer belongs to a turn, and Garage does not distinguish it from a periodic sync.
     late_tables: bool,
 }
 
@@ -51,9 +51,9 @@ impl Proof {
         }
     }
 
-    /// One pass. What it writes and launches is counted, and fails as planned.
+    /// One reconcile. What it writes and launches is counted, and fails as planned.
     fn pass(&mut self) -> Result<(), Broken> {
-        // A pass every few seconds would make the long waits of a proof long here too.
+        // A reconcile every few seconds would make the long waits of a proof long here too.
         let waits = self.world.phase() == Phase::Settling;
         self.world.garage.advance(if waits { 60 } else { self.every });
         if std::mem::take(&mut self.stale) {
@@ -99,7 +99,7 @@ impl Proof {
         Ok(())
     }
 
-    /// Until it is verified; what must hold at every moment is looked at by each pass.
+    /// Runs until the proof is verified, and checks the invariants in every reconcile.
     fn run(mut self, about: &dyn std::fmt::Debug) -> Self {
         for _ in 0..600 {
             self.pass().unwrap_or_else(|broken| panic!("{about:?}: {broken:?}"));
@@ -116,8 +116,8 @@ impl Proof {
         self.world.garage.nodes.iter().filter(|node| !node.remote)
     }
 
-    /// What the proof says is what Garage did: on each node a whole tables repair, one clean scan, and then a quiet
-    /// period. No launch more than one for each fault, and none afterwards.
+    /// Asserts that Garage did what the proof claims: a full tables repair and one clean scan on each node, then a quiet
+    /// period. Each fault may cause one extra launch, and none may follow the proof.
     fn assert_proven(mut self, about: &dyn std::fmt::Debug, faults: usize) {
         for (x, node) in self.local().enumerate() {
             assert!(node.sync_began >= self.asked && !node.syncing(), "{about:?}: no tables repair on {x}");
@@ -143,7 +143,7 @@ impl Proof {
     }
 }
 
-/// What a proof is before each of its passes when nothing fails, and when it is verified.
+/// The states of a proof without faults: before each reconcile, and once verified.
 fn calm(remote: usize, every: i64) -> Vec<Proof> {
     let mut passes = vec![Proof::new(remote, every)];
     while passes[passes.len() - 1].world.phase() != Phase::Verified {
@@ -159,7 +159,7 @@ fn made(passes: &[Proof]) -> usize {
     passes[passes.len() - 1].faults.made() + 1
 }
 
-/// Runs a proof with these faults, from the pass of the first.
+/// Runs a proof with these faults, from the reconcile of the first.
 fn sweep(passes: &[Proof], plan: &[(usize, Fault)], unheard: LaunchFault) {
     let before = passes.iter().rev().find(|proof| proof.faults.made() <= plan[0].0).unwrap();
     let mut proof = Proof { unheard, ..before.clone() };
@@ -208,8 +208,8 @@ fn whichever_two_writes_or_launches_fail_and_however_it_ends_verified_by_one_cle
     }
 }
 
-/// A node that does not answer, or does not say whom it sees, counts as missed by the stage that ends in this pass and by
-/// the one that begins in it: each has another turn.
+/// A node that does not answer, or does not say whom it sees, counts as missed by the stage that ends in this reconcile and
+/// by the one that begins in it: each has another turn.
 #[test]
 fn whichever_read_fails_it_ends_verified_by_one_clean_scan_of_each_node() {
     let nodes = (0..3).flat_map(|x| [ReadFault::Silent(x), ReadFault::NoView(x)]);

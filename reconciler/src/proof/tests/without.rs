@@ -114,7 +114,7 @@ fn the_return_of_the_member_and_the_loss_of_another_end_what_was_proven_without_
     w.garage.start(0, false);
     w.run(60, 60).unwrap();
     assert_eq!(v(&w).others_verified_at, None, "it may have missed something");
-    // The second one that is serviced without a proof of all between: the first one's disk was in somebody's hands.
+    // A second member is maintained without a full proof in between, so the first member's disk may have changed.
     w.garage.start(2, true);
     (w.site.serviced, w.site.is_out) = (None, false);
     w.run(600, 60).unwrap();
@@ -123,7 +123,7 @@ fn the_return_of_the_member_and_the_loss_of_another_end_what_was_proven_without_
     assert_eq!(v(&w).others_were_whole, None);
 }
 
-/// A proof that runs when its member is taken out goes on about the others, and about everybody when it is back.
+/// A running proof restarts without a member that goes out of service, and with all members when it returns.
 #[test]
 fn a_proof_that_runs_begins_anew_when_a_member_goes_out_or_comes_back() {
     let mut w = world();

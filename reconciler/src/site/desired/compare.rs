@@ -39,8 +39,8 @@ pub fn has_texts(found: &Value, wanted: &Value) -> bool {
     wanted.as_object().is_none_or(|wanted| wanted.iter().all(|(key, value)| found.get(key) == Some(value)))
 }
 
-/// What the API server stores as absent. Not `false` and 0: where it keeps them they say something else than nothing,
-/// such as `runAsUser: 0`.
+/// Whether the API server stores this value as absent. `false` and 0 are excluded, because they can be meaningful, as in
+/// `runAsUser: 0`.
 fn is_left_out(value: &Value) -> bool {
     match value {
         Value::Null => true,

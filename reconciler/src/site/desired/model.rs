@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::garage::Version;
 
-/// What the process is told about pools (flags of `serve`).
+/// The settings for members, from the flags of `serve`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     /// `pools.manage`.
@@ -69,13 +69,13 @@ pub struct Site {
     pub local_days: bool,
     /// `imagePullPolicy`.
     pub image_pull_policy: Option<String>,
-    /// `imagePullSecrets`, as they stand.
+    /// `imagePullSecrets`, unchanged.
     pub image_pull_secrets: Option<Value>,
     /// `serviceAccountName`.
     pub service_account_name: Option<String>,
     /// `logging`.
     pub logging: Logging,
-    /// `updateStrategy` leaves the members' Pods to a person.
+    /// `updateStrategy` leaves restarting the members' Pods to the administrator.
     pub by_hand: bool,
     /// Worker variables of `spec.workers`.
     pub worker_variables: BTreeMap<&'static str, String>,
@@ -354,7 +354,7 @@ pub struct ServiceInput {
     pub labels: BTreeMap<String, String>,
     /// `annotations`.
     pub annotations: BTreeMap<String, String>,
-    /// `loadBalancerIP`, `loadBalancerSourceRanges`, `externalTrafficPolicy`, as they stand.
+    /// `loadBalancerIP`, `loadBalancerSourceRanges` and `externalTrafficPolicy`, unchanged.
     pub rest: Vec<(&'static str, Value)>,
 }
 
@@ -380,7 +380,7 @@ pub struct SecretSources {
     pub consul: BTreeMap<&'static str, SecretKey>,
 }
 
-/// What garage.toml says beside the data directories, in its order there. A value that is `None` leaves no line.
+/// The settings in garage.toml other than the data directories, in file order. `None` omits the line.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TomlInput {
     /// `db_engine`.

@@ -23,8 +23,8 @@ const NEVER_DEFAULTED: [&str; 7] = [
 /// Parts of the `garage` container that the API server never adds.
 const NEVER_DEFAULTED_IN_CONTAINER: [&str; 3] = ["resources", "securityContext", "envFrom"];
 
-/// Whether a DaemonSet or StatefulSet has the wanted template. The comparison is by content, because the full operator computes another
-/// `pod-spec-hash` for the same Pod.
+/// Whether a DaemonSet or StatefulSet has the wanted template. The comparison is by content, because garage-operator
+/// computes another `pod-spec-hash` for the same Pod.
 pub(crate) fn is_current(found: &Value, wanted: &Value) -> bool {
     let (have, want) = (&found["spec"]["template"], &wanted["spec"]["template"]);
     let annotations = |template: &Value| without(&template["metadata"]["annotations"], &[POD_SPEC_HASH]);

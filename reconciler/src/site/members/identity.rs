@@ -24,8 +24,8 @@ pub fn incarnation(pod: &Pod) -> Option<Incarnation> {
     })
 }
 
-/// The Pods whose process was not asked for its identity yet, with the run to file the answer under.
-/// In steady state there are none, so that the calls of a pass do not grow with the nodes.
+/// The Pods whose identity has not been read yet, each with the key under which to store it. In steady state there are none,
+/// so the calls per reconcile do not grow with the number of nodes.
 pub fn unread<'a>(kubernetes: &'a KubernetesView, memory: &Memory) -> Vec<(&'a Pod, Incarnation)> {
     kubernetes
         .pods

@@ -120,7 +120,7 @@ impl Record {
         self.value["status"]["inLayout"].as_bool().unwrap_or(false)
     }
 
-    /// Whether another operator has this member in its hands.
+    /// The annotation with which another operator works on this member.
     pub fn external_operation(&self) -> Option<&'static str> {
         let set = |key: &str| self.annotation(key).is_some_and(|value| !value.is_empty() && value != "false");
         if self.is_to_be_removed {

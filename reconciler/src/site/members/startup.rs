@@ -121,8 +121,8 @@ pub(crate) fn not_running(pair: &Pair, node: &str, pod: &Pod) -> NotRunning {
     }
     let status = pod.status.as_ref();
     let container = status.and_then(|s| s.container_statuses.iter().flatten().find(|c| c.name == "garage"));
-    // Once the container was made, its volumes were mounted. A container that is being made again after its
-    // Node restarted has a history, and its volumes are mounted again.
+    // A container that was created had its volumes mounted. One that is being recreated after its Node restarted has a
+    // history, but its volumes must be mounted again.
     let state = container.and_then(|container| container.state.as_ref());
     let waiting =
         state.and_then(|state| state.waiting.as_ref()).and_then(|waiting| waiting.reason.as_deref());

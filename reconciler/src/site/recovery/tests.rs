@@ -150,7 +150,7 @@ fn settle_without(world: &mut World, outdated: NodeId) {
         world.write_status(&step);
         step.actions.iter().for_each(|action| world.perform(action));
         world.controllers();
-        // The world counts only those as connected that another was told of.
+        // In the simulation, a node is connected only after it was introduced to another.
         world.connected.extend(identities.into_values().filter(|id| *id == SECOND && *id != outdated));
     }
 }

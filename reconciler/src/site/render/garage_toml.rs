@@ -1,4 +1,4 @@
-//! garage.toml, its keys in the full operator's order (N2).
+//! garage.toml, its keys in garage-operator's order (N2).
 
 use super::toml::{Document, quoted};
 use crate::site::desired::model::{Pool, TomlInput};

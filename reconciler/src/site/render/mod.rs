@@ -1,5 +1,4 @@
-//! What a site consists of, rendered exactly as the full operator of this API group does it, so that it can take
-//! a site over or hand it over (N2).
+//! Renders a site's objects exactly as garage-operator does, so that a site can move between the two operators (N2).
 
 pub mod config;
 pub mod garage_toml;

@@ -94,8 +94,8 @@ pub(crate) fn template(site: &Site, parts: &Parts<'_>) -> Value {
     })
 }
 
-/// Tells Pods of an older configuration. The init container's image and added capabilities are left out: they depend on the operator's
-/// release, and an upgrade of the operator makes no member outdated.
+/// Identifies Pods with an older configuration. The init container's image and added capabilities are excluded: they depend
+/// on the operator's release, and upgrading the operator must not make a member outdated.
 fn hash(spec: &Value) -> String {
     let mut spec = spec.clone();
     for init in spec.get_mut("initContainers").and_then(Value::as_array_mut).into_iter().flatten() {
@@ -140,7 +140,7 @@ fn pod_spec(site: &Site, parts: &Parts<'_>) -> Value {
     put(&mut spec, "securityContext", template.security_context.clone());
     put(&mut spec, "serviceAccountName", launch.service_account_name.clone());
     put(&mut spec, "imagePullSecrets", launch.image_pull_secrets.clone());
-    // Ours runs last: what a user's own do may be to mount the disk that it looks at.
+    // The operator's init container runs last, because a user's may mount the disk that it reads.
     let ours = site.own_image.iter().map(|image| postpone_lifecycle(site, template, image));
     let inits: Vec<Value> = template.init_containers.iter().cloned().chain(ours).collect();
     put(&mut spec, "initContainers", Some(inits).filter(|inits| !inits.is_empty()));
@@ -151,7 +151,7 @@ fn pod_spec(site: &Site, parts: &Parts<'_>) -> Value {
     Value::Object(spec)
 }
 
-/// What runs before each start of the Pod, so that a member that was away undoes nothing (N23).
+/// The init container that keeps a member from undoing changes that were made while it was down (N23).
 fn postpone_lifecycle(site: &Site, template: &PodTemplate, image: &str) -> Value {
     let mut args = vec![POSTPONE_LIFECYCLE, METADATA_MOUNT];
     if site.local_days {
@@ -213,7 +213,7 @@ fn has_capability(context: Option<&Value>, name: &str) -> bool {
     context["privileged"] == true || is_granted && !lists("drop", name)
 }
 
-/// The environment in the full operator's order (N2).
+/// The environment in garage-operator's order (N2).
 fn env(launch: &Launch, template: &PodTemplate, secrets: &Mounted) -> Vec<Value> {
     let mut env = vec![json!({
         "name": "GARAGE_NODE_HOST",

@@ -79,9 +79,9 @@ pub fn headless(site: &Site) -> Object {
     )
 }
 
-/// The disruption budget, where `storage.podDisruptionBudget` is on, for this many members; else why it cannot be made
-/// (N18). Of a DaemonSet's Pods Kubernetes computes no percentage and no `maxUnavailable`, so it always is a whole
-/// `minAvailable`.
+/// The disruption budget for this many members if `storage.podDisruptionBudget` is enabled, or why it is invalid (N18). It
+/// always uses an integer `minAvailable`, because Kubernetes supports neither a percentage nor `maxUnavailable` for a
+/// DaemonSet's Pods.
 pub fn disruption_budget(site: &Site, members: usize) -> Option<Result<Object, String>> {
     let fewest = fewest_available(site.disruption_budget.as_ref()?, members);
     Some(fewest.map(|fewest| budget(&site.id, &site.id.name, fewest)))

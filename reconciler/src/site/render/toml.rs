@@ -1,5 +1,5 @@
-//! Writing garage.toml: one order of keys, the one of the full operator (N2), because the
-//! file's hash names the ConfigMap and decides whether a Pod is current.
+//! Writes garage.toml with its keys in garage-operator's order (N2), because the file's hash names the ConfigMap and decides
+//! whether a Pod is current.
 
 use std::fmt::Write as _;
 
@@ -48,7 +48,7 @@ impl Document {
         self
     }
 
-    /// A line as it stands.
+    /// Appends a line verbatim.
     pub fn raw(&mut self, line: &str) -> &mut Self {
         self.0.push_str(line);
         self.0.push('\n');

@@ -71,8 +71,8 @@ pub fn from_problems(mut problems: Vec<Problem>, members: usize) -> Condition {
     }
 }
 
-/// Adds how many members run an older template: with `OnDelete` a Pod takes the new one when it is
-/// deleted, which is left to a person.
+/// Adds how many members run an older template. With `OnDelete`, a Pod gets the new one only when the administrator deletes
+/// it.
 pub(crate) fn note_outdated(condition: &mut Condition, members: &Roster<'_>) {
     let outdated = members
         .all
@@ -144,7 +144,7 @@ pub fn note_ignored(condition: &mut Condition, annotations: &BTreeMap<String, St
     }
 }
 
-/// Whether a person must act before anything goes on.
+/// Whether progress requires manual action.
 pub const fn is_failure(reason: PoolsReason) -> bool {
     matches!(
         reason,
@@ -157,8 +157,8 @@ pub const fn is_failure(reason: PoolsReason) -> bool {
     )
 }
 
-/// The other ways in which a member or the layout is in somebody's hands. While there is one, no Node is
-/// activated and no layout is written (N4).
+/// Another operator's operations on a member or the layout. While there is one, no Node is activated and no layout is
+/// written (N4).
 pub(crate) fn external_operations(cluster: &ClusterView, records: &BTreeMap<Pair, Record>) -> Vec<Problem> {
     let mut hands: Vec<Problem> = cluster
         .other_operations()
@@ -187,7 +187,7 @@ pub(crate) fn external_operations(cluster: &ClusterView, records: &BTreeMap<Pair
     hands
 }
 
-/// Names every member that is not there yet. Answers when time alone will change what is said.
+/// Reports every member that is not ready yet. Returns when a timer will next change the report.
 pub(crate) fn waiting(
     members: &Roster<'_>,
     input: &Input<'_>,

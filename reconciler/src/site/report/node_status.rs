@@ -66,8 +66,8 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
     {
         status.insert("nodeId".into(), id.to_string().into());
     }
-    // A GarageNode that was deleted and made again: what its Node still records, or no replacement could name the
-    // identity that is to go.
+    // A recreated GarageNode gets the identity that its Node still records. Otherwise no replacement could name the old
+    // identity.
     let is_pinned = member.pair.garage_node().is_some() || record.pin() == member.recorded;
     // N123: an empty disk can report its identity before the other members show whose role it lacks.
     let is_superseded = record.node_id().is_some() && !record.in_layout() && record.pin().is_none();
@@ -91,7 +91,7 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
     if let Some(generation) = record.value["metadata"]["generation"].as_i64() {
         status.insert("observedGeneration".into(), generation.into());
     }
-    // Also of one that ended before it could tell its peers.
+    // This includes a process that exited before it could report to its peers.
     let newest = member.pod.and_then(image::started).max(record.newest_version());
     let told = |newest: Version| ("newestVersion".to_owned(), newest.to_string().into());
     status.extend(newest.clone().map(told));
@@ -130,7 +130,8 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
                 status.insert(key.into(), room(partition, &record.value["status"][key]));
             }
         }
-        // Written once, when the connection goes: a time that moves with every pass would be a write each.
+        // Written once, when the connection is lost. A time that advanced with every reconcile would cause a write each
+        // time.
         let just_gone =
             record.value["status"]["connected"] == true || record.value["status"]["lastSeen"].is_null();
         if !connected
@@ -178,8 +179,8 @@ fn readiness(member: &Member<'_>, connected: bool, in_layout: bool) -> Condition
     Condition::yes(NodeReadyReason::NodeReady, "connected and in the layout".to_owned())
 }
 
-/// A file system's room. The bytes available move all the time; they are rewritten when the percentage
-/// or the size changes.
+/// A file system's usage. The available bytes change constantly, so they are rewritten only when the percentage or the size
+/// changes.
 fn room(partition: Partition, before: &Value) -> Value {
     let used = partition.total.saturating_sub(partition.available);
     let percent = used.saturating_mul(100).checked_div(partition.total).unwrap_or(0);

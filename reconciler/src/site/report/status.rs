@@ -24,8 +24,8 @@ pub use crate::status_merge::whole;
 pub struct ClusterPart {
     /// Fields that are written as soon as they change.
     pub fields: Map<String, Value>,
-    /// Counters, which change all the time: written along with something else, never by themselves once
-    /// they are there. `null` removes one: unknown is absent.
+    /// Counters that change constantly. Once stored, they are updated only together with another change. `null` removes one
+    /// that is unknown.
     pub counters: Map<String, Value>,
     /// Conditions beside `NodeLocalPoolsReady`.
     pub conditions: Vec<(ConditionType, Condition)>,
@@ -189,7 +189,7 @@ fn counters(core: &Core, input: &Input<'_>, now: Timestamp) -> Map<String, Value
     counters
 }
 
-/// Seconds as Garage counts them. Whatever it says, a time that far away can be written.
+/// Converts seconds from Garage, capped so that a time this far away can be serialized.
 pub fn seconds(counted: u64) -> SignedDuration {
     const CENTURY: u32 = 100 * 365 * 86_400;
     SignedDuration::from_secs(u32::try_from(counted).unwrap_or(CENTURY).min(CENTURY).into())

@@ -26,12 +26,12 @@ const FAILS: SignedDuration = SignedDuration::from_secs(5);
 /// How long a member is connected before clients are sent to it. It reads keys, buckets and their permissions from its own
 /// tables, and its peers fill these every 10 s.
 const FILLED: SignedDuration = SignedDuration::from_secs(15);
-/// A live node is heard at least every 16 s. One that is not is looked at again soon, so that clients leave it when Garage
-/// calls it down and not a minute later.
+/// A live node is heard at least every 16 s. A silent one is checked again soon, so that clients leave it when Garage marks
+/// it down and not a minute later.
 const HEARD_WITHIN: u64 = 20;
 const SOON: SignedDuration = SignedDuration::from_secs(5);
 
-/// What each run of a process was seen to do in every pass since when.
+/// Whether each process has been serving or failing, and since when.
 pub type Seen = BTreeMap<Incarnation, Streak>;
 
 /// What a run does, and since when it does so.
@@ -81,7 +81,7 @@ pub fn is_unsure(kubernetes: &KubernetesView, memory: &Memory, now: Timestamp) -
     })
 }
 
-/// What a pass knows of a Pod.
+/// Whether a Pod can serve clients, according to this reconcile.
 enum Judged {
     /// It serves.
     Serves(Incarnation),
@@ -149,13 +149,13 @@ pub(crate) fn plan(
             }
         }
     }
-    // The last endpoint stays: a Service that sends to nobody helps nobody.
+    // Keep the last endpoint, because a Service without endpoints is never better.
     if stays {
         step.actions.extend(leave.into_iter().map(|pod| send(pod, false)));
     }
 }
 
-/// It is the next that a roll renews.
+/// Whether a rollout restarts this member next.
 fn is_renewed(input: &Input<'_>, pod: &Pod) -> bool {
     let renewed = input.observation.kubernetes.cluster.renewed_member();
     renewed.is_some_and(|renewed| pod.metadata.uid.as_deref() == Some(renewed.pod_uid.as_str()))
@@ -167,7 +167,7 @@ fn is_of_storage(pod: &Pod) -> bool {
 
 /// Up, with a role, with a quorum in its own view, and with a database that it can read.
 fn judge(pod: &Pod, input: &Input<'_>) -> Judged {
-    // Its container ended or is being made anew.
+    // Its container has exited or is being recreated.
     let Some(run) = identity::incarnation(pod) else { return Judged::Away };
     let garage = &input.observation.garage;
     let (Some(id), Ok(core)) = (input.memory.identities.get(&run), &garage.core) else {
@@ -182,7 +182,7 @@ fn judge(pod: &Pod, input: &Input<'_>) -> Judged {
     match garage.peer_views.as_ref().and_then(|views| views.get(id)) {
         Some(Ok(own)) if own.health.partitions_quorum < own.health.partitions => Judged::Away,
         Some(Ok(_)) => Judged::Serves(run),
-        // Nobody is asked once all are known to serve.
+        // No node is queried once all are known to serve.
         _ if input.memory.seen.get(&run).is_some_and(|seen| seen.serves) => Judged::Serves(run),
         _ => Judged::Unknown,
     }
@@ -203,7 +203,7 @@ pub fn wrong_with_database(garage: &GarageView, core: &Core, id: NodeId) -> Opti
     })
 }
 
-/// The member as a person calls it.
+/// The member's name in messages.
 fn name(pod: &Pod) -> String {
     pods::member_of(pod).map_or_else(|| format!("Pod {}", pod.name_any()), |member| member.to_string())
 }

@@ -112,7 +112,7 @@ impl Guard {
             has_role(identity::incarnation(pod).and_then(|run| input.memory.identities.get(&run).copied()))
         });
         let nodes = || view.garage_nodes.iter().flat_map(|it| it.values()).filter(|it| it.member().is_some());
-        // A member that never got a role is not missed by anybody.
+        // Nothing depends on a member that never got a role.
         let with_role = nodes().filter(|node| has_role(node.node_id())).count().max(serving.len());
         let running = others.iter().filter(|pod| pods::ran_on(pod).is_some()).count();
         let counted = if with_role == 0 { running } else { with_role };

@@ -26,17 +26,17 @@ pub struct Ready {
     pub mounted: Mounted,
     /// The 32 bytes of the RPC secret, where garage.toml holds a Consul token (its hash is keyed).
     pub token_key: Option<[u8; 32]>,
-    /// The Consul token, which stands in garage.toml.
+    /// The Consul token, which is written into garage.toml.
     pub consul_token: Option<String>,
 }
 
-/// Where the secrets stand.
+/// The state of the site's Secrets.
 pub enum Plan {
     /// All there; further actions may bring records up to date.
     Ready(Ready, Vec<Action>),
-    /// Actions first; the rest follows in a later pass.
+    /// Actions first; the rest follows in a later reconcile.
     Making(Vec<Action>),
-    /// A person must act: message of the condition.
+    /// Manual action is required. Contains the condition's message.
     Refused(String),
 }
 
@@ -52,8 +52,8 @@ pub fn shared_config(site: &Site, ready: &Ready) -> Object {
     config::shared(&site.id, &text, ready.token_key.as_ref())
 }
 
-/// Names of the Secrets that a pass must read for this site. Called again with what was read so far, it
-/// names those that can only be known then.
+/// Names of the Secrets that a reconcile must read for this site. Called again with what was read so far, it names those
+/// that can only be known then.
 pub fn to_read(site: &Site, have: &BTreeMap<String, Arc<Secret>>) -> BTreeSet<String> {
     let secrets = &site.secrets;
     let own = if secrets.rpc.is_some() { site.id.rpc_secret_snapshot() } else { site.id.rpc_secret() };

@@ -8,13 +8,13 @@ use crate::site::Input;
 use crate::site::members::member::{Member, Process, Roster};
 use crate::site::recovery::Recovery;
 
-/// Most members that are told of others in one pass, beside the answering one: each may take seconds to try an address
-/// that leads nowhere.
+/// The maximum number of members, besides the responding one, that are asked to connect in one reconcile. Each may spend
+/// seconds on an unreachable address.
 const TOLD: usize = 4;
 
-/// Tells the answering node of every running member that it does not see up, and where it does not know
-/// who answers, the first member of all others. Garage passes addresses on by itself, but of a member that came back
-/// at another one it may pass on the old one: two such members are told of each other.
+/// Connects the responding node to every running member that it does not see up. If the responding node is unknown, connects
+/// the first member to all others. Garage gossips addresses, but may spread the old one of a member whose address changed,
+/// so two such members are connected directly.
 pub(crate) fn plan(
     members: &Roster<'_>,
     apart: &[Apart<'_>],
@@ -52,8 +52,8 @@ pub(crate) fn plan(
 /// A member, and those that it does not see.
 pub(crate) type Apart<'a> = (&'a Member<'a>, Vec<&'a Member<'a>>);
 
-/// Who does not see whom, by the members' own views, although the answering node sees both up. Each two are named once, by
-/// whoever is asked first.
+/// The members that do not see each other according to their own views, although the responding node sees both up. Each link
+/// is listed once, under the member that is queried first.
 pub(crate) fn apart<'a>(members: &'a Roster<'_>, input: &Input<'_>) -> Vec<Apart<'a>> {
     let garage = &input.observation.garage;
     let (Ok(core), Some(views)) = (&garage.core, &garage.peer_views) else { return Vec::new() };
@@ -65,7 +65,7 @@ pub(crate) fn apart<'a>(members: &'a Roster<'_>, input: &Input<'_>) -> Vec<Apart
         .collect();
     let sees = |viewer: &NodeId, id: &NodeId| match views.get(viewer) {
         Some(Ok(view)) => view.up.contains(id),
-        // Who did not answer has said nothing.
+        // A missing view is no evidence of a broken link.
         _ => true,
     };
     let mut apart = Vec::new();
@@ -84,8 +84,8 @@ pub(crate) fn apart<'a>(members: &'a Roster<'_>, input: &Input<'_>) -> Vec<Apart
     apart
 }
 
-/// The process of a member that runs and has told its identity, and what its peers have to know of it. A removed identity is
-/// never introduced, because it would send its outdated tables to the others (D11).
+/// A running member's process, once its identity is known, and what its peers need to connect. A removed identity is never
+/// introduced, because it would send its outdated tables to the others (D11).
 fn process<'a>(member: &'a Member<'_>, input: &Input<'_>) -> Option<(&'a Process, Peer)> {
     let process = member.process.as_ref()?;
     let id = process.id.filter(|id| !input.observation.kubernetes.cluster.has_removed(*id))?;

@@ -77,7 +77,7 @@ pub(crate) fn plan(
         {
             continue;
         }
-        // Persisted in a pass of its own before the first layout write, so that a role never lacks its record.
+        // Persisted in a reconcile of its own before the first layout write, so that a role never lacks its record.
         if member.record.and_then(crate::site::members::record::Record::node_id) != Some(id) {
             continue;
         }
@@ -102,10 +102,10 @@ pub(crate) fn plan(
     if due.is_empty() && staged_in_vain {
         return;
     }
-    // Before what is staged is judged: a replacement stages its own two changes.
+    // This precedes the check of staged changes, because a replacement stages two of its own.
     if let Some(service) = cluster.service_in_progress() {
         let waits = !due.is_empty();
-        // A member that returns from a hold without its role, which another hand took, waits for nothing else.
+        // A member that returns from a hold after another client removed its role waits for nothing else.
         let returning = cluster.returning_member().and_then(|pair| members.all.get(&pair)?.identity());
         due.retain(|change| Some(change.id) == returning && !core.layout.roles.contains_key(&change.id));
         if due.is_empty() || !staged_in_vain {
@@ -131,7 +131,7 @@ pub(crate) fn plan(
         ));
         return;
     }
-    // Two sites that each made a first layout could never become one.
+    // Two sites that each created a first layout could never be merged.
     if let Some(why) = cluster.layout_is_elsewhere() {
         if due.iter().any(|change| !core.layout.roles.contains_key(&change.id)) {
             let message = format!("members are not in the layout, and {why}");
@@ -224,7 +224,7 @@ pub(crate) fn plan(
         }
     };
 
-    // The same node in every try, whoever answers this pass: a call without an answer may still run there.
+    // Use the same node for every attempt, whichever responded in this reconcile: an unanswered call may still run there.
     let own = ours.iter().map(|(_, change)| change.id).filter(|id| is_up(id));
     let at = own.filter(|id| storage.is_empty() || storage.contains(id)).min().or(core.answering);
     let mut staged = core.layout.staged.clone();

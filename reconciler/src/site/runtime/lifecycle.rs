@@ -13,8 +13,8 @@ pub const FILE: &str = "lifecycle_worker_state";
 /// No note of Garage's is as long.
 pub const LONGEST: usize = 256;
 
-/// What stands before the day: Garage's mark of the format, a MessagePack map of one entry, its key, and the head of a
-/// text of ten bytes.
+/// The bytes before the date: Garage's format marker, a MessagePack map of one entry, its key, and the header of a ten-byte
+/// string.
 const BEFORE_THE_DAY: &[u8] = b"G09lwp\x81\xaelast_completed\xaa";
 
 /// The tables of a member that returned are compared within minutes, and filled within hours.
@@ -25,7 +25,7 @@ const EASTERNMOST: SignedDuration = SignedDuration::from_hours(14);
 /// What becomes of the note.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Note {
-    /// The new one: done up to and with this day. Garage goes on when it is over.
+    /// The new record: completed up to and including this day. Garage resumes after it.
     Later(Vec<u8>, Date),
     /// It stays: it names a day that is late enough.
     LateEnough(Date),

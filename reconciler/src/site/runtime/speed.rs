@@ -27,7 +27,7 @@ const TRANQUILITY: &str = "resync-tranquility";
 
 /// So many blocks take Garage half a minute at its own pace. For fewer nothing is changed.
 const FEW: u64 = 500;
-/// A member lacks many blocks when it has so many times as many to look for as its peers.
+/// A member is far behind if its resync queue is this many times as long as its peers'.
 const FAR: u64 = 4;
 /// By so many blocks the queues of whole nodes differ for as long as clients write. Garage's own pace brings them in two seconds.
 const STRAY: u64 = 20;
@@ -35,14 +35,14 @@ const STRAY: u64 = 20;
 const TRIES: u64 = 7;
 /// So many seconds a speed stays before the next higher one is tried.
 const CALM: i64 = 600;
-/// So many requests tell how clients fare.
+/// The number of requests that is needed to assess the impact on clients.
 const ENOUGH: u64 = 20;
 /// Clients suffer when their requests take twice as long as before, and so many milliseconds longer,
 const LONGER: u64 = 10;
 /// or when more than one in so many fails.
 const FAILS: u64 = 100;
-/// While a member is refilled, and for so long after its identity was replaced, it is looked at again soon: its blocks are looked for two
-/// RPC timeouts later.
+/// A member is polled frequently during a refill and for this long after its identity was replaced, because its blocks are
+/// checked two RPC timeouts later.
 const REPLACED: i64 = 700;
 const SOON: SignedDuration = SignedDuration::from_secs(5);
 
@@ -64,7 +64,7 @@ impl Policy for Site {
     }
 }
 
-/// What the members still have to look for.
+/// The members' pending block checks.
 struct Checks<'a> {
     core: &'a Core,
     left: BTreeMap<NodeId, Left>,
@@ -85,14 +85,14 @@ fn none_will_come(errors: &BlockErrors) -> bool {
     errors.listed && errors.some.iter().all(|block| block.error_count >= TRIES)
 }
 
-/// How a member stands among its peers.
+/// A member's backlog compared with its peers'.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Standing {
     /// It lacks many blocks.
     Behind,
     /// It is getting them.
     Between,
-    /// All that it had to look for was looked for.
+    /// It has run all its block checks.
     Whole,
 }
 
@@ -111,7 +111,7 @@ impl<'a> Checks<'a> {
             let queue = of("Block resync worker").filter_map(|worker| worker.queue_length).max()?;
             let deferred: u64 =
                 of("Block resync queue deferred").filter_map(|worker| worker.queue_length).sum();
-            // What nobody could give is tried again for ever.
+            // A block that no peer could supply is retried forever.
             let failed = evaluate::counted_errors(workers).unwrap_or(0);
             let idle =
                 of("Block resync worker").all(|worker| worker.state == crate::observe::WorkerState::Idle);
@@ -123,8 +123,8 @@ impl<'a> Checks<'a> {
         Some(Self { core, left })
     }
 
-    /// R20. What clients write is looked for on every node that has it, so a member without a backlog has as much to look for as its
-    /// peers. `None`: not known.
+    /// R20. A client's write is checked on every node that stores it, so a member without a backlog has as many pending
+    /// checks as its peers. `None` if unknown.
     fn standing(&self, id: NodeId) -> Option<Standing> {
         let own = self.left.get(&id)?;
         let capacity = |id: NodeId| self.core.layout.roles.get(&id)?.capacity.filter(|bytes| *bytes > 0);
@@ -165,16 +165,17 @@ pub fn needs_variables(kubernetes: &KubernetesView, garage: &GarageView) -> BTre
 /// How clients fare.
 #[derive(Debug, Clone, Copy)]
 struct Clients {
-    /// Some node told.
+    /// At least one node reported its requests.
     watched: bool,
     /// What they asked since the nodes started.
     ever: Requests,
-    /// And since the last look.
+    /// The same since the last observation.
     lately: Requests,
 }
 
 impl Clients {
-    /// Also what the next look compares with: few requests say nothing, so it goes on counting from the same moment.
+    /// Also returns the baseline for the next observation. Too few requests are not significant, so the baseline is then
+    /// kept.
     fn look(
         before: &BTreeMap<NodeId, Requests>,
         now: &BTreeMap<NodeId, Requests>,
@@ -228,7 +229,8 @@ fn value(speed: RefillSpeed, name: &str, before: &str) -> String {
     set.to_string()
 }
 
-/// Decides for every member. What comes back goes on the status of its GarageNode; who is not in it keeps what is there.
+/// Decides for every member. Returns the new refill status of each GarageNode. A member without an entry keeps its current
+/// one.
 pub(crate) fn plan(
     site: &Site,
     members: &Roster<'_>,
@@ -296,7 +298,7 @@ fn begin(
         return None;
     }
     let changed = |name: &str| {
-        // R21: what the spec names is set by it alone.
+        // R21: a variable that the spec names is set only from the spec.
         let before = variables.get(name).filter(|_| !site.fixes(name))?;
         let mut set = [RefillSpeed::Fast, RefillSpeed::Slow].map(|speed| value(speed, name, before)).to_vec();
         set.retain(|value| value != before);
@@ -315,7 +317,8 @@ fn begin(
     })
 }
 
-/// What the status says next, and which variables are set now: only to what it says already. `None`: all is as it was.
+/// The next status, and the variables to set now, which only get values that the status already records. `None` once
+/// everything is restored.
 fn go_on(
     site: &impl Policy,
     mut refill: Refill,
@@ -324,7 +327,8 @@ fn go_on(
     clients: Clients,
     now: Time,
 ) -> (Option<Refill>, Vec<(String, String)>) {
-    // A value that is neither the one before nor ours is somebody's, and so is one that the spec names by now.
+    // A value that is neither the original nor the operator's belongs to another writer, as does one that the spec now
+    // names.
     refill.worker_variables.retain(|changed| {
         !site.fixes(changed.name.as_str())
             && variables.get(&changed.name).is_some_and(|value| changed.is_ours(value))
@@ -356,7 +360,7 @@ fn follow_clients(refill: &mut Refill, asked: RefillSpeed, clients: Clients, now
     if refill.request_millis.is_none() && clients.ever.answered >= ENOUGH {
         refill.request_millis = millis(clients.ever.mean());
     }
-    // Where nobody tells how clients fare, it stays careful.
+    // Without client metrics, keep the cautious speed.
     let most = if clients.watched { asked } else { asked.min(Slow) };
     let calm = !(0..CALM).contains(&now.seconds_since(refill.speed_since));
     let next = match refill.speed {

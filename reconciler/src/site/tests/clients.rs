@@ -46,7 +46,7 @@ impl Site {
         step(&input, self.at)
     }
 
-    /// One pass, 20 s after the last.
+    /// One reconcile, 20 s after the last.
     fn pass(&mut self, change: impl FnOnce(&mut BTreeMap<NodeId, Result<PeerView, Silence>>)) {
         self.at += SignedDuration::from_secs(20);
         let mut observation = self.world.observe_views();
@@ -91,7 +91,7 @@ fn the_service_selects_members_that_serve_as_soon_as_they_are_known() {
     assert_eq!(site.service()["selector"][LABEL], "true");
     assert_ne!(site.service()["publishNotReadyAddresses"], true, "Kubernetes takes out those that died");
     assert!(site.plan(&site.world.observe_views()).actions.is_empty());
-    // Nobody is asked for more than the calls of a pass once all are known.
+    // Once all members are known, a reconcile makes only its standard calls.
     let observation = site.world.observe_views();
     let mut memory = site.world.memory(&observation);
     assert!(is_unsure(&observation.kubernetes, &memory, site.at));
@@ -129,7 +129,7 @@ fn clients_leave_a_member_that_is_held_that_lost_its_role_or_reaches_nobody() {
 fn what_is_not_observed_changes_no_endpoint_and_the_last_one_stays() {
     let mut site = Site::new();
     site.passes(3);
-    // The product began anew, and nobody answers for himself.
+    // The operator has restarted, and no node reports its own view.
     site.seen.clear();
     site.pass(|views| views.values_mut().for_each(|view| *view = Err(Silence::TimedOut)));
     assert_eq!(site.sent_to(), PODS);

@@ -153,7 +153,7 @@ fn a_pod_that_comes_back_with_another_address_is_reconnected() {
     );
 }
 
-/// The third one passes on where each of them was before, so that they would look for each other there for ever.
+/// The third member gossips their old addresses, so they would never find each other.
 #[test]
 fn two_members_that_do_not_see_each_other_are_introduced_by_one_call() {
     let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);

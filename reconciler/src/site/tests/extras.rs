@@ -45,7 +45,7 @@ fn they_stand_where_the_full_operator_has_them() {
     assert_eq!(world.plan().actions, []);
 }
 
-/// What the API server adds to an object by itself is no difference; what a user takes away is one.
+/// A default that the API server adds is not a difference, but a field that the user removes is.
 #[test]
 fn what_is_taken_out_of_one_again_goes_from_the_workload() {
     let mut world = site(&template());

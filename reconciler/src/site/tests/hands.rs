@@ -35,7 +35,7 @@ fn a_daemon_set_that_was_removed_from_over_its_pods_is_made_again_with_their_act
         });
         selector(&made.unwrap()).clone()
     };
-    // Those of a DaemonSet that was removed with them end by themselves, and must not be started beside.
+    // The Pods of a DaemonSet that was deleted with them terminate automatically, and no new Pod may start beside them.
     assert!(created(&world).to_string().contains("rollout-adoption-fenced"));
     for pod in &pods {
         world.edit(Kind::Pod, pod, |pod| pod["metadata"]["ownerReferences"] = json!([]));
@@ -81,7 +81,7 @@ fn two_members_whose_garage_nodes_would_have_one_name_are_told_apart() {
     assert_eq!(world.get(Kind::Node, "1").unwrap()["metadata"]["labels"], json!({"disk": "other"}));
 }
 
-/// No version settles without its gateways, and until then neither a proof nor a hold goes on.
+/// No version settles without its gateways, and until then neither a proof nor a hold continues.
 #[test]
 fn the_layout_is_not_changed_while_a_gateway_is_down() {
     let mut world = site();

@@ -117,7 +117,7 @@ fn a_suspended_cluster_is_left_alone_and_says_so() {
     assert!(world.plan().actions.is_empty());
 }
 
-/// One reading of the annotation: the proof launches nothing on a member that the pools leave alone.
+/// The proof and the member planners interpret the annotation alike: neither acts on a suspended member.
 #[test]
 fn a_suspended_member_is_left_alone_by_the_pools_and_by_all_else() {
     let name = "site-a-node-local-fast-kn-1";
@@ -470,7 +470,7 @@ fn a_selector_that_somebody_narrowed_is_set_back() {
     }
 }
 
-/// Of a DaemonSet's Pods Kubernetes computes nothing else, and says `SyncFailed` for ever.
+/// Kubernetes supports no other form for a DaemonSet's Pods, and would report `SyncFailed` forever.
 #[test]
 fn a_disruption_budget_is_a_whole_number_of_members_that_must_stay() {
     let mut world = site();
@@ -569,7 +569,7 @@ fn a_gated_pod_of_an_older_template_is_made_anew() {
     assert_eq!(world.plan().condition.unwrap().status, ConditionStatus::True);
 }
 
-/// Two sites that each made a first layout can never become one.
+/// Two sites that each created a first layout could never be merged.
 #[test]
 fn only_the_writer_of_a_federation_changes_the_layout() {
     for (management, remote, words) in [
@@ -596,7 +596,7 @@ fn only_the_writer_of_a_federation_changes_the_layout() {
     }
 }
 
-/// Nobody ends the Pod of a machine that is off: the others must not wait for it.
+/// A Pod on a powered-off machine never finishes terminating, so the others must not wait for it.
 #[test]
 fn a_new_daemon_set_does_not_wait_for_a_pod_that_is_ending() {
     let mut world = site();

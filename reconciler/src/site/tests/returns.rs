@@ -48,7 +48,7 @@ fn each_pod_of_a_pool_runs_this_program_before_garage_with_no_right_but_to_the_m
             "volumeMounts": [{"name": "metadata", "mountPath": "/data/metadata"}],
         })
     );
-    // What the API server adds by itself is no difference.
+    // A default that the API server adds is not a difference.
     world.edit(Kind::DaemonSet, SET, |set| {
         let container = &mut set["spec"]["template"]["spec"]["initContainers"][0];
         container["resources"] = json!({});
@@ -157,7 +157,7 @@ fn a_disk_that_is_not_mounted_is_told_from_a_garage_that_is_about_to_start() {
         (json!({"waiting": {"reason": "PodInitializing"}}), json!({"terminated": {"exitCode": 0}}));
     assert_eq!(shown(waits.clone(), json!({})), PoolsReason::MarkerMissing);
     assert_eq!(shown(ended.clone(), json!({})), PoolsReason::WaitingForMembers);
-    // Its Node restarted: what the containers did before says nothing of now.
+    // Its Node restarted, so the containers' earlier states are obsolete.
     assert_eq!(shown(ended, json!({"terminated": {"exitCode": 255}})), PoolsReason::MarkerMissing);
 }
 

@@ -17,7 +17,7 @@ use crate::site::{Input, SitePlan};
 
 const MEMBER: u8 = 0x33;
 
-/// A settled site of which one member has so many blocks to look for.
+/// A settled site in which one member has this many pending block checks.
 fn site(blocks: u64) -> World {
     let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
     world.settle();
@@ -62,7 +62,7 @@ fn a_member_that_lacks_many_blocks_is_sped_up_once_that_is_written_down_and_slow
     world.queues.insert(id(MEMBER), 400);
     world.settle();
     assert_eq!(settings(&world), ["8", "0"]);
-    // As much to look for as its peers, who have what clients write.
+    // It has as many pending checks as its peers, all caused by client writes.
     world.queues.insert(id(MEMBER), 45);
     world.settle();
     assert_eq!((settings(&world), refill(&world)), (["1".to_owned(), "2".to_owned()], None));
@@ -123,7 +123,7 @@ fn what_is_not_observed_changes_no_speed() {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
-    /// Whoever is killed, and whenever: the product forgets all but the status, and Garage keeps its settings on its disk.
+    /// After a crash at any point, the operator has only the status, and Garage has the settings on its disk.
     #[test]
     fn killed_after_any_write_the_settings_are_put_back(picks in prop::collection::vec(0usize..8, 1..20), stop in 0u32..6) {
         let mut world = site(2000);
@@ -183,7 +183,7 @@ fn a_site_may_ask_for_a_slow_refill_or_for_none_at_any_time() {
     assert_eq!((settings(&world), refill(&world)), (["1".to_owned(), "2".to_owned()], None));
 }
 
-/// A site whose passes remember what clients had asked before.
+/// A site whose reconciles remember what clients had asked before.
 struct Watched {
     world: World,
     before: BTreeMap<NodeId, Requests>,
@@ -199,7 +199,7 @@ impl Watched {
             requests.millis += answered * each;
             requests.failed += failed;
         }
-        // What is decided on the first look is done on the next ones.
+        // The first reconcile decides, and the following ones act.
         for _ in 0..3 {
             let observation = self.world.observe();
             let planned = self.plan(&observation);

@@ -1,4 +1,4 @@
-//! Names and hashes that the full operator computes for the same site, and everything rendered as snapshots.
+//! Names and hashes that garage-operator computes for the same site, and everything rendered as snapshots.
 
 use holdfast_crds::names;
 use serde_json::Value;
@@ -16,7 +16,7 @@ fn shown(value: &Value) -> Value {
     value
 }
 
-/// The full operator has no default for snapshots.
+/// garage-operator has no default for snapshots.
 fn without_snapshots() -> World {
     let mut cluster = super::world::cluster();
     cluster["spec"]["storage"]["metadataAutoSnapshotInterval"] = "".into();

@@ -112,7 +112,7 @@ fn another_major_version_is_taken_only_where_a_person_renews_the_pods() {
     assert_eq!(image(world.get(Kind::DaemonSet, SET).unwrap()), "dxflrs/garage:v3.0.0");
 }
 
-/// It ended before it could tell anybody of its version.
+/// It exited before it could report its version.
 #[test]
 fn a_garage_that_ended_at_once_has_been_on_the_disk_too() {
     let mut world = site();

@@ -35,7 +35,7 @@ pub fn keep(
             *choice.image = asked;
             continue;
         };
-        // Members of two major versions do not work together: all start the other one at once, and a person sees to that.
+        // Two major versions cannot run together. All members must switch at once, which the administrator does manually.
         let is_other = |image: &str| Version::of_image(image).is_some_and(|other| !other.works_with(version));
         let is_older = is_before(&asked, version);
         if !is_older && (by_hand || !is_other(&asked)) {
@@ -84,7 +84,7 @@ impl AskedImage {
     }
 }
 
-/// Whether an image certainly has an older Garage. One whose tag names no version is believed.
+/// Whether an image certainly has an older Garage. An image whose tag has no version is accepted.
 pub fn is_before(image: &str, version: &Version) -> bool {
     Version::of_image(image).is_some_and(|of_image| of_image.is_before(version))
 }
@@ -110,7 +110,7 @@ pub(crate) fn newest(
     newest
 }
 
-/// What has run in the Pod of a member, as far as its image says it. One that ended has been on the disk too.
+/// The version that ran in a member's Pod, according to its image. A process that has exited has used the disk too.
 fn ran(pod: &Pod) -> Option<(Pair, Version)> {
     Some((pods::member_of(pod)?, started(pod)?))
 }

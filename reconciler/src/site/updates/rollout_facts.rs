@@ -14,8 +14,8 @@ use crate::site::members::member::{Member, Roster};
 use crate::site::pods;
 use crate::site::problem::Problem;
 
-/// Reads it. `planned` is what this pass is about to do: a workload that is yet to follow the spec makes nobody current, and a
-/// layout that changes needs everybody.
+/// Collects the rollout's inputs. `planned` holds this reconcile's actions: no member is current while its workload awaits
+/// an update, and a layout change needs every member.
 pub(crate) fn read(
     site: &Site,
     members: &Roster<'_>,
@@ -24,7 +24,7 @@ pub(crate) fn read(
     problems: &[Problem],
 ) -> Pools {
     let follows = |action: &Action| match action {
-        // Without its Secrets no workload is looked at.
+        // No workload is evaluated without its Secrets.
         Action::Create(object) | Action::Update(object) => {
             matches!(object.kind, Kind::DaemonSet | Kind::StatefulSet | Kind::Secret)
         }

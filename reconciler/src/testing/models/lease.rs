@@ -38,11 +38,11 @@ enum Bug {
     CountsFromTheAnswer,
     /// A write may begin as long as the lease holds, however long it takes.
     IgnoresTheDeadline,
-    /// Another's lease is taken over without having watched it stand still for its duration.
+    /// Another replica's lease is taken over before it was observed unchanged for its duration.
     DoesNotWatch,
     /// The lease is given back while a write is under way.
     GivesBackTooEarly,
-    /// A leader believes its clock more than the lease.
+    /// A leader trusts its clock more than the lease.
     BelievesItsClock,
 }
 
@@ -97,7 +97,7 @@ enum Activity {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Process {
     me: String,
-    /// Its own clock, and whether that stands still with all else on its machine.
+    /// Its own clock, and whether that is paused with its machine.
     clock: Duration,
     paused: bool,
     seen: Option<Seen>,
@@ -151,7 +151,7 @@ enum Action {
     EndsWork(usize),
     /// The process is killed and another one takes its place.
     Killed(usize),
-    /// It is told to end.
+    /// It is asked to shut down.
     Stopped(usize),
     Paused(usize),
     Resumed(usize),
@@ -189,7 +189,7 @@ impl Election {
         ends_in_time(state.processes[at].clock, deadline, state.processes[at].until)
     }
 
-    /// Whether no clock ever stood still: a paused leader cannot know that it is none until it reads the lease.
+    /// Whether no clock was ever paused. A paused leader cannot know that it lost the lease until it reads it.
     fn in_time(state: &State) -> bool {
         state.processes.iter().all(|process| process.clock == state.now)
     }
@@ -214,7 +214,7 @@ impl Election {
         };
     }
 
-    /// Nothing fails any more: somebody leads soon.
+    /// Once the faults stop, a replica soon becomes the leader.
     fn settles(&self, state: &State) -> bool {
         let mut state = state.clone();
         for _ in 0..12 {

@@ -18,7 +18,7 @@
 //! `cargo test --workspace --lib -- model --nocapture` prints how many states each model explored. `HOLDFAST_MODEL_FAULTS` and
 //! `HOLDFAST_MODEL_END` extend the search beyond the time limit of a test. The longest runs need optimized code: `tests/simulation.sh`,
 //! which `make test` runs.
-// States are small and many, and a model says each action on its own.
+// States are small and numerous, and a model lists each action separately.
 #![allow(clippy::large_enum_variant, clippy::match_same_arms, clippy::option_option)]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
@@ -36,7 +36,7 @@ use std::time::Instant;
 
 use stateright::{Checker, HasDiscoveries, Model};
 
-/// How far a model looks: the end of its clock, and how many faults a run may have.
+/// The bounds of a model: the end of its clock, and the number of faults per run.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Bounds {
     pub(crate) end: i64,
@@ -44,7 +44,7 @@ pub(crate) struct Bounds {
 }
 
 impl Bounds {
-    /// What is looked at within seconds; `HOLDFAST_MODEL_FAULTS` and `HOLDFAST_MODEL_END` look further.
+    /// Bounds that are explored within seconds. `HOLDFAST_MODEL_FAULTS` and `HOLDFAST_MODEL_END` extend them.
     pub(crate) fn of(end: i64, faults: u8) -> Self {
         fn set<T: std::str::FromStr>(name: &str) -> Option<T> {
             std::env::var(name).ok()?.parse().ok()
@@ -91,11 +91,11 @@ pub(crate) fn is_sample<S: Hash>(state: &S) -> bool {
     hasher.finish().is_multiple_of(16)
 }
 
-/// So many states fit into memory; a model with more is not taken for looked at.
+/// The number of states that fit in memory. A model with more does not count as explored.
 const MOST: usize = 20_000_000;
 
-/// Looks at every state; fails when a property does not hold, or when there are fewer states than `at_least`: a model
-/// that explores nothing proves nothing.
+/// Explores every state. Fails if a property is violated, or if there are fewer states than `at_least`, because a model that
+/// explores nothing proves nothing.
 pub(crate) fn check<M>(name: &str, model: M, at_least: usize)
 where
     M: Model + Send + Sync + 'static,
@@ -103,7 +103,7 @@ where
     M::Action: Debug + Clone + PartialEq,
 {
     let begun = Instant::now();
-    // Examples are found early; the rest is looked at all the same.
+    // Examples are found early, but the remaining states are still explored.
     let never = HasDiscoveries::AllOf(["no such property"].into());
     let checker = model.checker().threads(2).finish_when(never).target_state_count(MOST).spawn_bfs().join();
     let (states, depth, took) = (checker.unique_state_count(), checker.max_depth(), begun.elapsed());

@@ -27,7 +27,7 @@ enum Bug {
     BelievesTheCache,
 }
 
-/// A member as it is, or as a pass sees it.
+/// A member as it is, or as a reconcile sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Seen {
     /// Its Pod's number; 0 is none.
@@ -53,11 +53,11 @@ enum Pass {
 struct World {
     now: i64,
     members: [Seen; 3],
-    /// Who lacks what was written while it was away.
+    /// The members that lack writes from their downtime.
     lacks: [bool; 3],
     /// What the caches show.
     seen: [Seen; 3],
-    /// The runs that were seen last, and since when somebody has yet to catch up.
+    /// The last observed processes, and since when a member has been catching up.
     known: [u8; 3],
     catching_up: bool,
     generation: i64,
@@ -107,7 +107,7 @@ fn uid(index: usize, pod: u8) -> String {
 }
 
 impl World {
-    /// Whether one more may go, as far as a pass sees.
+    /// Whether one more member may go down, according to the observation.
     fn is_allowed(&self) -> bool {
         !self.catching_up && self.seen.iter().all(|member| member.pod > 0 && member.up)
     }
@@ -119,7 +119,7 @@ impl World {
         Some((member, has(&self.seen), has(&self.members)))
     }
 
-    /// As `operations` tells it.
+    /// As `operations` reports it.
     fn is_deleting(&self) -> bool {
         self.named().is_some_and(|(member, is_cached, _)| match member.phase {
             Phase::Leaving => false,
@@ -357,19 +357,19 @@ impl Model for Rolls {
             }
             // H1, as far as it matters here.
             Action::HoldBegins => {
-                // The pass that begins it looks itself.
+                // The reconcile that starts it makes its own observation.
                 world.notice();
                 let free = !world.is_deleting() || self.bug == Bug::HoldsBesideIt;
                 if !world.asked || world.held || !world.is_allowed() || !free || world.pass.is_some() {
                     return None;
                 }
-                // The same pass sees that a hold goes first.
+                // The same reconcile sees that a hold goes first.
                 if let Some(mut record) = world.stored.get().cloned() {
                     record.member.take_if(|member| member.phase == Phase::Leaving);
                     world.stored = Stored::new(Some(record));
                 }
                 world.held = true;
-                // While it is out nobody looks at it, so that its next run is another one for sure.
+                // It is not observed while out of service, so its next process always counts as new.
                 world.known[0] = 0;
                 world.members[0].up = false;
                 world.lacks[0] = true;

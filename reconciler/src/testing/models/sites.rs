@@ -42,13 +42,13 @@ const ENDS: &str = "every proof ends";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Bug {
     None,
-    /// A Follower that started goes on as a Writer does.
+    /// A Follower that has started continues like a Writer.
     NeverYields,
     /// The next site starts as soon as a scan has ended.
     NoHoldDown,
     /// A lower worker ID is activity, not a restart.
     TakesRestartsForScans,
-    /// The IDs that were seen are not kept: what ended long ago is news in every pass.
+    /// The observed IDs are not stored, so an old repair appears new in every reconcile.
     ForgetsWhatItSaw,
 }
 
@@ -109,7 +109,7 @@ struct Site {
     /// It has had all its turns. What is left is its quiet period.
     over: bool,
     stored: Status,
-    /// It made its passes of this tick.
+    /// It has reconciled in this tick.
     looked: bool,
     due: Option<Due>,
     /// It waits between two of its turns.
@@ -161,7 +161,7 @@ impl World {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Action {
     Tick,
-    /// A site makes its passes of this tick; where it says so, a proof was asked for before.
+    /// A site runs its reconciles of this tick, optionally after a proof was requested.
     Looks(usize, bool),
     Launches(usize),
     ScanEnds(usize),
@@ -247,11 +247,11 @@ impl Sites {
         }
     }
 
-    /// The passes of a site in this tick: until one launches a repair, or nothing changes any more.
+    /// The reconciles of a site in this tick: until one launches a repair, or nothing changes any more.
     fn looks(&self, world: &mut World, at: usize) {
         let site = self.site(world, at);
         let mut garage = self.seen_by(world, at);
-        // Idle passes do without the nodes' own views, and would not look at them.
+        // An idle reconcile neither reads nor uses the nodes' own views.
         let view = observe(&mut garage, true, ReadFault::None);
         let mut settings = SETTINGS.clone();
         if self.bug == Bug::NoHoldDown {
@@ -299,7 +299,7 @@ impl Sites {
         let used = here.stored.verification().and_then(|v| v.evidence.as_ref()?.launches);
         if used == Some(1) {
             here.counted = false;
-            // A scan that ended after the last pass was seen up to a tick before.
+            // A scan that ended after the last reconcile was seen up to a tick before.
             if (first || at != WRITER) && quiet < Self::hold_down(at) - 1 {
                 world.broken.get_or_insert(YIELDS);
             }
@@ -386,7 +386,7 @@ impl Model for Sites {
     }
 
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
-        // Until somebody asks, each tick is like the one before.
+        // Until a proof is requested, all ticks are alike.
         if world.sites.iter().any(|site| site.asked) {
             actions.push(Action::Tick);
         }
@@ -432,7 +432,7 @@ impl Model for Sites {
             Action::Looks(at, asks) => {
                 world.sites[at].asked |= asks;
                 self.looks(&mut world, at);
-                // Nobody is left who could look before the launch.
+                // No site is left that could observe before the launch.
                 if world.sites.iter().all(|site| site.looked || site.over) {
                     self.launches(&mut world, at);
                 }

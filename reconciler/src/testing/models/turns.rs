@@ -41,7 +41,7 @@ enum Bug {
     None,
     /// A launch goes out although the status was not written.
     LaunchesUnwritten,
-    /// Running block repairs are not looked at.
+    /// Running block repairs are ignored.
     IgnoresRunningRepairs,
     /// A launch without a worker is taken for lost at once.
     GivesUpLaunchesAtOnce,
@@ -79,7 +79,7 @@ static GARAGE: LazyLock<Garage> = LazyLock::new(|| {
 struct Repair {
     id: u64,
     done: bool,
-    /// The proof that launched it; a person's has none.
+    /// The proof that launched it. `None` for a manual repair.
     ours: Option<u8>,
     errors: bool,
     /// A second has passed since it began: it ends in this one.
@@ -93,7 +93,7 @@ struct Node {
     /// What its peer believes.
     seen: bool,
     repairs: Vec<Repair>,
-    /// A tables pass runs that this proof asked for.
+    /// A table sync that this proof requested is running.
     syncing: Option<u8>,
     /// A second has passed since it began.
     old: bool,
@@ -112,20 +112,20 @@ impl Status {
     }
 }
 
-/// A launch that a pass decided on.
+/// A launch that a reconcile decided on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Due {
     at: usize,
     blocks: bool,
     /// For which proof.
     token: u8,
-    /// Which run of the process the pass saw.
+    /// Which run of the process the reconcile saw.
     restarts: i32,
-    /// The pass saw a block repair that runs.
+    /// The reconcile saw a block repair that runs.
     over_a_repair: bool,
 }
 
-/// A pass under way.
+/// A reconcile under way.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Pass {
     /// It read and decided; nothing is written.
@@ -145,7 +145,7 @@ struct World {
     /// Number of the proof that is asked for.
     token: u8,
     faults: u8,
-    /// Passes in this second: one at least, two at most.
+    /// Reconciles in this second: one at least, two at most.
     passes: u8,
     broken: Option<&'static str>,
 }
@@ -160,7 +160,7 @@ enum Action {
     Launches,
     /// Certainly not executed.
     Refused,
-    /// Nobody knows: not executed, executed, or to be executed later.
+    /// The outcome is unknown: not executed, executed, or executed later.
     LostBefore,
     LostAfter,
     Late,
@@ -175,7 +175,7 @@ enum Action {
     Dies(usize),
     Returns(usize),
     Gossip(usize),
-    /// A person launches a blocks repair.
+    /// An administrator launches a blocks repair.
     ByHand(usize),
     /// Another proof is asked for.
     Asks,
@@ -340,13 +340,13 @@ impl Turns {
             node.repairs.push(Repair { id, done: false, ours: Some(token), errors: false, old: false });
             node.scans += 1;
         } else {
-            // A process that was restarted since the pass saw it: its turn is put off, and this pass is no turn of ours
-            // any more, as one that comes late.
+            // The process restarted after it was observed. Its turn is deferred, and this sync, like a late one, no longer
+            // belongs to a turn.
             node.syncing = Some(if node.restarts == restarts { token } else { NOBODYS });
             node.old = false;
         }
         if self.bug == Bug::DoesNotWaitForTheEnd {
-            // As the product would, if the end of a turn were its launch.
+            // As the operator would, if the end of a turn were its launch.
             let mut stored = world.stored.get().cloned();
             if let Some(verification) = stored.as_mut().and_then(|r| r.verification.as_mut()) {
                 verification.current_node_id = None;
@@ -372,8 +372,8 @@ impl Turns {
         verification.map(|v| v.phase).unwrap_or_default()
     }
 
-    /// Repairs that run for the proof that is asked for. Those of one before may end beside its first: a tables pass
-    /// cannot be told from Garage's own, and a scan is waited for as far as it is seen.
+    /// The running repairs of the requested proof. Those of an earlier proof may overlap with its first: a tables repair
+    /// cannot be distinguished from a periodic sync, and a scan is awaited only if it is visible.
     fn running(world: &World) -> usize {
         let of_it = |repair: &&Repair| repair.ours == Some(world.token) && !repair.done;
         let scans = |node: &Node| node.repairs.iter().filter(of_it).count();
@@ -548,7 +548,7 @@ impl Model for Turns {
                 let alive = world.nodes[launch.at].alive;
                 match action {
                     Action::Launches | Action::LostAfter => self.launches(&mut world, launch),
-                    // A tables launch that comes late is no turn of ours any more; a scan is.
+                    // A late tables launch no longer belongs to a turn, but a late scan does.
                     Action::Late if alive && launch.blocks => {
                         let until = now + SETTINGS.timings.lost_launch - 1;
                         world.nodes[launch.at].late = Some((until, launch.token));

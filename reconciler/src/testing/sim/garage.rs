@@ -112,7 +112,7 @@ pub struct Node {
     pub data_full: bool,
     /// Its metadata disk is full.
     pub metadata_full: bool,
-    /// Its data disk is read-only: it has room, and keeps no block.
+    /// Its data disk is read-only: it has free space, but stores no block.
     pub read_only: bool,
     /// Its data disk is unmounted: the blocks it had lie hidden.
     pub unmounted: Option<Set>,
@@ -139,12 +139,12 @@ pub struct Node {
     pub sync_ends: i64,
     /// When it began.
     pub sync_began: i64,
-    /// Further passes that were asked for.
+    /// Further syncs that were requested.
     pub sync_waiting: u32,
-    /// Items that are not in its Merkle trees yet: no pass sees them.
+    /// Items that are not in its Merkle trees yet, which no sync sees.
     pub unhashed: Set,
     hashed_at: i64,
-    /// What the running pass goes past because it was not hashed when it began.
+    /// The items that the running sync skips, because they were not hashed when it began.
     sync_skips: Set,
     /// The sync lost its quorum and backs off.
     pub sync_throttled: bool,
@@ -217,11 +217,11 @@ pub struct Garage {
     pub acknowledged: Set,
     /// Items written.
     pub written: usize,
-    /// Own syncs every 10 minutes. Without them nothing mends by itself, which finds more.
+    /// Periodic syncs every 10 minutes. Without them nothing heals automatically, which exposes more bugs.
     pub anti_entropy: bool,
-    /// Those of remote nodes: what a site says of itself rests on them.
+    /// The periodic syncs of remote nodes, on which a federated site's proof depends.
     pub remote_anti_entropy: bool,
-    /// Clients write all the time: references pass through the resync queue, and checks of earlier ones are made.
+    /// Clients write continuously: references go through the resync queue, and earlier ones are checked.
     pub busy: bool,
     /// The nodes' metrics pages can be read.
     pub metrics: bool,
@@ -309,8 +309,7 @@ impl Node {
         self.queue.iter().filter(|at| **at != NEVER).count()
     }
 
-    /// Whether the sync that runs now may be the one that was launched then: a start-up or backed-off pass
-    /// is Garage's own.
+    /// Whether the running sync may be the launched one. A sync at startup or after a backoff is Garage's own.
     pub fn start_of_sync_is_ours(&self, launched_at: i64) -> bool {
         self.sync_began <= launched_at + 1 && !self.sync_throttled
     }

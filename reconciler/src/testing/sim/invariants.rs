@@ -20,9 +20,9 @@ pub enum Broken {
         /// The items that it has not whole.
         missing: u16,
     },
-    /// True in a pass that saw a local storage node down, without room, or silent about its room.
+    /// True although a local storage node was observed down, full, or with unknown free space.
     TrueOverTrouble,
-    /// A repair was launched while another of ours, or anybody's blocks repair, ran.
+    /// A repair was launched during another of the operator's repairs, or during any blocks repair.
     TwoRepairs,
     /// A repair on a node that is not local.
     RemoteRepair,
@@ -40,9 +40,9 @@ pub enum Broken {
     IgnoredLostMetadata(usize),
     /// The same input gave two outputs.
     NotDeterministic,
-    /// A status was written over another one than the pass had started from.
+    /// A status was written over another one than the reconcile had started from.
     RolledBack,
-    /// A blocks turn began although somebody's items were not pushed.
+    /// A blocks turn began before every node had pushed its items.
     ScanTooEarly,
     /// It did not converge when the faults stopped.
     NoProgress(String),
@@ -104,7 +104,7 @@ pub fn check_launch(w: &World, node: NodeId, kind: RepairKind) -> Result<(), Bro
     if v.current_node_id != Some(node) || e.launches.unwrap_or(0) < 1 {
         return Err(Broken::UnrecordedLaunch);
     }
-    // Blocks repairs are listed, so nobody's may run where it can be seen.
+    // Blocks repairs are listed, so no visible one may be running, whoever started it.
     let running = w.garage.nodes.iter().enumerate().any(|(y, n)| {
         let listed = n.storage && !n.remote && n.alive == Alive::Up && w.silent != Some(y);
         listed && n.repairs.iter().any(|r| !r.done) && reachable(w, n.id)
@@ -128,7 +128,7 @@ pub fn check_launch(w: &World, node: NodeId, kind: RepairKind) -> Result<(), Bro
         if orphans(w, x) != 0 {
             return Err(Broken::IgnoredLostMetadata(x));
         }
-        // Tables come first: every other node that is there has pushed since it last got something alone.
+        // Tables come first: every other available node has pushed since it last held the only copy of an item.
         let have = w.garage.nodes[x].items;
         let early = w.garage.nodes.iter().enumerate().any(|(y, other)| {
             y != x

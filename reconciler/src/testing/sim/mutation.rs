@@ -12,17 +12,17 @@ use crate::proof::{ProofDecision, Settings, Site};
 /// A bug.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mutation {
-    /// None: the product.
+    /// No bug: the real operator.
     None,
     /// True as soon as the blocks round is done (no quiet period).
     NoQuietPeriod,
     /// The nodes' own views are taken as whole.
     TrustOneView,
-    /// Restarts between two passes are not looked at.
+    /// Restarts between two reconciles are ignored.
     ForgetRestarts,
-    /// Full disks are not looked at.
+    /// Full disks are ignored.
     IgnoreRoom,
-    /// Another file system under a node is not looked at.
+    /// Another file system under a node is ignored.
     IgnoreFileSystems,
     /// A missed peer needs no recheck.
     NoRecheck,
@@ -38,9 +38,9 @@ pub enum Mutation {
     RepairRemote,
     /// Another blocks repair that runs does not matter.
     OverlapRepairs,
-    /// Block errors and `persistentErrors` are not looked at.
+    /// Block errors and `persistentErrors` are ignored.
     IgnoreBlockErrors,
-    /// The deferred worker and due entries of the resync queue are not looked at.
+    /// The deferred worker and due entries of the resync queue are ignored.
     IgnoreResync,
     /// Preconditions do not pause.
     IgnorePreconditions,
@@ -50,21 +50,21 @@ pub enum Mutation {
     RollBack,
     /// An unwatched full disk of an old release is forgotten.
     ForgetUnscrubbed,
-    /// Writes that a node missed are not looked at.
+    /// Writes that a node missed are ignored.
     IgnoreMissedWrites,
-    /// Merkle queues are not looked at.
+    /// Merkle queues are ignored.
     IgnoreHashing,
-    /// Errors of the sync workers are not looked at.
+    /// Errors of the sync workers are ignored.
     IgnoreSyncErrors,
     /// A repair is launched at first sight.
     RepairUnasked,
-    /// A pass writes over what another one wrote meanwhile.
+    /// A reconcile writes over what another one wrote meanwhile.
     WriteOverFresh,
-    /// The time of the last look is written in every pass.
+    /// The time of the last observation is written in every reconcile.
     WriteAlways,
-    /// The step looks at a clock of its own.
+    /// The step reads its own clock.
     OwnClock,
-    /// Each pass begins the quiet period anew.
+    /// Every reconcile restarts the quiet period.
     EndlessQuietPeriod,
     /// The record of the databases follows whatever the nodes report.
     ForgetDatabases,

@@ -16,7 +16,7 @@ use crate::observe::{
 
 const TERABYTE: u64 = 1 << 40;
 
-/// What is wrong with the reads of one pass.
+/// What is wrong with the reads of one reconcile.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ReadFault {
     /// Nothing.
@@ -36,7 +36,7 @@ pub enum ReadFault {
     Torn,
 }
 
-/// One pass's view of the model, marking the faults that it shows.
+/// One reconcile's view of the model, marking the faults that it shows.
 pub fn observe(g: &mut Garage, ask_views: bool, fault: ReadFault) -> GarageView {
     let Some(at) = endpoint(g).filter(|_| fault != ReadFault::NoAnswer) else {
         return GarageView {
@@ -136,7 +136,7 @@ pub(crate) fn database(node: &Node) -> Database {
     Database { engine: Some(node.engine.to_owned()), sizes }
 }
 
-/// As the product spares a node the list of its blocks in error where its workers count none.
+/// Like the operator, skips the block error list of a node whose workers count no errors.
 pub fn spare_lists(view: &mut GarageView) {
     for (id, errors) in &mut view.block_errors {
         let counted =
@@ -166,7 +166,7 @@ fn answers(g: &Garage, at: usize, i: usize) -> Result<(), Silence> {
     }
 }
 
-/// Faults that this pass could have known of: what it shows cannot be excused later.
+/// Faults that this reconcile could have known of: what it shows cannot be excused later.
 fn mark_shown(g: &mut Garage, at: usize, views: bool, fault: ReadFault) {
     let n = g.nodes.len();
     let seen: Vec<Vec<bool>> = (0..n).map(|o| (0..n).map(|t| g.sees_up(o, t)).collect()).collect();
@@ -201,7 +201,7 @@ fn mark_shown(g: &mut Garage, at: usize, views: bool, fault: ReadFault) {
     }
 }
 
-/// Of a read-only disk nothing but the counters of those who wrote tells; and only where all of them could be asked.
+/// Only the writers' counters reveal a read-only disk, and only if all of them could be read.
 fn mark_counted(g: &mut Garage, at: usize) {
     let here = |n: &Node| n.storage && !n.remote;
     let told = g.nodes.iter().enumerate().all(|(y, n)| !here(n) || n.alive == Alive::Up || !g.sees_up(at, y));
@@ -319,7 +319,7 @@ fn worker(id: u64, name: &'static str, state: WorkerState, errors: u64, queue: O
     }
 }
 
-/// The workers of each repaired table that the proof looks at, as Garage names them.
+/// The workers of each repaired table that the proof reads, by their names in Garage.
 const TABLE_WORKERS: [[&str; 3]; 5] = [
     ["bucket_v2 Merkle", "bucket_v2 sync", "bucket_v2 queue"],
     ["object Merkle", "object sync", "object queue"],

@@ -91,7 +91,7 @@ pub struct World {
     /// Every layout version that was made, with its roles.
     pub versions: Vec<BTreeMap<NodeId, Role>>,
     pub variables: BTreeMap<(NodeId, String), String>,
-    /// Blocks that each node still has to look for; none shows its workers while this is empty.
+    /// Each node's pending block checks. While this is empty, no node lists its workers.
     pub queues: BTreeMap<NodeId, u64>,
     /// What clients asked of each node.
     pub requests: BTreeMap<NodeId, Requests>,
@@ -219,7 +219,7 @@ impl World {
             .collect()
     }
 
-    /// Kubernetes as a pass sees it.
+    /// Kubernetes as a reconcile sees it.
     pub fn kubernetes(&self) -> KubernetesView {
         KubernetesView {
             unread: None,
@@ -270,7 +270,7 @@ impl World {
         }
     }
 
-    /// What a pass sees that asks everybody for his own view.
+    /// An observation that includes every node's own view.
     pub fn observe_views(&self) -> Observation {
         let mut observation = self.observe();
         let core = observation.garage.core.as_ref().unwrap();
@@ -383,7 +383,7 @@ impl World {
         memory
     }
 
-    /// One pass, with everything forgotten before it.
+    /// One reconcile, with everything forgotten before it.
     pub fn plan(&self) -> SitePlan {
         self.plan_on(&self.observe())
     }
@@ -407,7 +407,7 @@ impl World {
         )
     }
 
-    /// Writes the status as the shell would; whether it wrote.
+    /// Writes the status as the controller would. Returns whether it wrote.
     pub fn write_status(&mut self, step: &SitePlan) -> bool {
         let mut parts = Parts::default();
         parts.pools(step);
@@ -600,7 +600,7 @@ impl World {
         did
     }
 
-    /// Performs everything until nothing is left to do. Answers the passes it took.
+    /// Reconciles until no action is left. Returns the number of reconciles.
     pub fn settle(&mut self) -> u32 {
         for pass in 1..200 {
             let planned = self.plan();
@@ -623,7 +623,7 @@ impl World {
             let wrote = if planned.actions.is_empty() {
                 self.write_status(&planned)
             } else {
-                // Now and then the first one, as every pass does: no schedule starves an action for ever.
+                // Now and then the first one, as every reconcile does: no schedule starves an action forever.
                 let first = turn % 3 == 2;
                 let index = if first { 0 } else { pick(planned.actions.len()) % planned.actions.len() };
                 self.perform(&planned.actions[index].clone());

@@ -10,7 +10,7 @@ use crate::proof::{Busy, SiteRole};
 use holdfast_crds::conditions::FullyReplicatedReason;
 use holdfast_crds::status::Phase;
 
-/// Sets the chance of a roll apart from that of all else.
+/// Separates the random stream for rollouts from that of all other events.
 const ROLLS: u64 = 0x726f_6c6c_7300_0000;
 
 /// The same for the loss of all databases.
@@ -19,11 +19,11 @@ const LOSSES: u64 = 0x6c6f_7373_6573_0000;
 /// One thing that happens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Event {
-    /// Time passes, with a calm pass every minute at the latest.
+    /// Time passes, with a fault-free reconcile every minute at the latest.
     Pass(i64),
-    /// Time passes without a pass: the product is not running.
+    /// Time passes without a reconcile: the operator is not running.
     Away(i64),
-    /// A pass with something wrong in it.
+    /// A reconcile with something wrong in it.
     Faulty(PassFault),
     /// A new token.
     Request,
@@ -39,7 +39,7 @@ pub enum Event {
     Start(usize, bool),
     /// Dies and starts within a second.
     Restart(usize, bool),
-    /// A roll: each local member gets a new Pod, one after the other, with so many seconds between two.
+    /// A rollout: each local member gets a new Pod in turn, at this interval in seconds.
     Roll(i64),
     /// SIGSTOP, SIGCONT.
     Freeze(usize),
@@ -49,7 +49,7 @@ pub enum Event {
     Cut(usize, usize),
     /// See above.
     Heal,
-    /// A disk is full (data or metadata), or has room again.
+    /// A data or metadata disk becomes full, or has free space again.
     Fill(usize, bool, bool),
     /// The data disk becomes read-only, or can be written again.
     ReadOnly(usize, bool),
@@ -61,13 +61,13 @@ pub enum Event {
     LoseBlocks(usize, u16),
     /// See above.
     LoseEverywhere(usize),
-    /// A person starts a blocks repair, or retries errors, or scrubs.
+    /// An administrator starts a blocks repair, retries errors, or scrubs.
     Manual(usize),
     /// See above.
     Retry(usize),
     /// See above.
     Scrub(usize),
-    /// Another hand on the layout: tags only, or a capacity; staging; a refill.
+    /// An external layout change: tags only, a capacity, a staged change, or a refill.
     Layout(bool),
     /// See above.
     Stage(bool),
@@ -183,7 +183,7 @@ impl Schedule {
         let some_turns = Event::Pass(rng.pick([60, 120, 180, 300]));
         let back = Event::Start(x, rng.one_in(2));
         if self.old && rng.one_in(4) {
-            // A full disk that this release does not notice, and a proof once there is room again.
+            // A full disk that this release does not notice, then a proof once space is freed.
             self.events.extend([Event::Fill(x, true, true), Event::Pass(60)]);
             self.events.extend(writes);
             self.events.extend([Event::Fill(x, true, false), Event::Request]);
@@ -191,7 +191,7 @@ impl Schedule {
             return;
         }
         match rng.below(7) {
-            // A proof stands, a data disk becomes read-only, and clients write on.
+            // After a completed proof, a data disk becomes read-only while clients keep writing.
             6 => {
                 self.events.extend([Event::Request, Event::Pass(1500), Event::Pass(700), Event::Pass(700)]);
                 self.events.push(Event::ReadOnly(x, true));
@@ -210,13 +210,13 @@ impl Schedule {
                     self.events.extend([Event::Pass(700); 2]);
                 }
             }
-            // It misses them between two passes, when others have had their turn.
+            // It misses them between two reconciles, when others have had their turn.
             2 => {
                 self.events.extend([Event::Request, some_turns, Event::Kill(x)]);
                 self.events.extend(writes);
                 self.events.extend([back, Event::Pass(700)]);
             }
-            // It is cut off from everybody, while nobody looks.
+            // It is partitioned from all peers between two observations.
             3 => {
                 self.events.extend([Event::Request, some_turns, Event::Pass(rng.pick([60, 700, 1400]))]);
                 self.events.extend((0..self.local).map(|y| Event::Cut(x, y)));
@@ -347,7 +347,7 @@ pub fn run(schedule: &Schedule, mutation: Mutation) -> Result<World, Violation> 
 fn pass_for(w: &mut World, seconds: i64) -> Result<(), Broken> {
     let mut left = seconds;
     while left > 0 {
-        // A pass comes at least every 60 s while a proof runs, and every 60 s otherwise.
+        // A reconcile comes at least every 60 s while a proof runs, and every 60 s otherwise.
         let every = left.min(60);
         w.garage.advance(every);
         left -= every;
@@ -451,7 +451,7 @@ fn calm_end(w: &mut World, schedule: &Schedule) -> Result<(), Broken> {
     w.site.busy = None;
     w.garage.advance(120);
     if schedule.old {
-        // What a pass with a wrong clock saw is dated by the next one; a scrub counts only after that.
+        // What a reconcile with a wrong clock saw is dated by the next one; a scrub counts only after that.
         w.calm()?;
         w.garage.advance(5);
         for x in 0..w.garage.nodes.len() {
@@ -460,13 +460,13 @@ fn calm_end(w: &mut World, schedule: &Schedule) -> Result<(), Broken> {
     }
     check_garage(w)?;
     w.garage.forgive_nothing();
-    // Local nodes of a federation mend by themselves too.
+    // The local nodes of a federation also heal automatically.
     w.garage.anti_entropy |= schedule.remote > 0;
     w.garage.slowness = 3;
     w.request("the-last-token");
     let limit = if schedule.remote > 0 { 400 } else { 200 };
     for _ in 0..limit {
-        // Nothing needs a pass a minute in the quiet period; fewer make more schedules.
+        // Nothing needs a reconcile a minute in the quiet period; fewer make more schedules.
         w.garage.advance(if w.phase() == Phase::Settling { 150 } else { 60 });
         check_garage(w)?;
         w.calm()?;

@@ -11,7 +11,7 @@ fn schedules() -> u64 {
     std::env::var("HOLDFAST_SIM_SCHEDULES").ok().and_then(|s| s.parse().ok()).unwrap_or(2_000)
 }
 
-/// The seeded bugs that each family of invariants must catch: without one nobody knows that it can be broken.
+/// The seeded bugs that each family of invariants must catch, which shows that it can fail.
 fn bugs(broken: &Broken) -> &'static [Mutation] {
     use Mutation as M;
     match broken {
@@ -137,8 +137,8 @@ fn blocks_that_are_due_after_the_last_turn_are_waited_for() {
     }
 }
 
-/// Whoever answers is itself the end of the cut, and calls the other end down; the second local node sees both. What is
-/// written through the other site meanwhile passes the first by.
+/// The responding node is one end of the broken link and reports the other end down, while the second local node sees both.
+/// The first misses the writes that are made through the other site meanwhile.
 #[test]
 fn a_node_that_does_not_reach_another_sites_node_is_scanned_only_after_the_others_pushed_again() {
     let pass = Event::Pass;
@@ -159,7 +159,7 @@ fn a_node_that_does_not_reach_another_sites_node_is_scanned_only_after_the_other
     run(&schedule, Mutation::None).unwrap_or_else(|violation| panic!("{violation:?}"));
 }
 
-/// The only node that has what the scanned one missed comes back at this moment, and is not believed yet.
+/// The only node that has the missed items has just restarted, and does not count as up yet.
 #[test]
 fn a_node_is_not_scanned_while_one_that_must_push_to_it_again_restarts() {
     let fault =

@@ -12,10 +12,10 @@ use crate::requeue::{ACTIVE, AFTER_ACTION};
 /// A proof that takes longer is left where it is.
 const LONGEST: Duration = Duration::from_secs(24 * 3600);
 
-/// When passes come.
+/// When reconciles run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Looks {
-    /// At a fixed pace alone.
+    /// Only at a fixed interval.
     Steady,
     /// Also when a wait ends (P23).
     WhenDue,

@@ -39,15 +39,15 @@ pub enum LaunchFault {
     CrashAfter,
     /// Certainly not executed.
     Refused,
-    /// Not executed, and nobody knows.
+    /// Not executed, and the response is lost.
     LostBefore,
-    /// Executed, and nobody knows.
+    /// Executed, and the response is lost.
     LostAfter,
     /// A time-out; executed this many seconds later.
     Late(i64),
 }
 
-/// Everything that can go wrong in one pass.
+/// Everything that can go wrong in one reconcile.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct PassFault {
     /// The reads.
@@ -89,7 +89,7 @@ pub struct World {
     /// The stored status.
     pub stored: Option<Redundancy>,
     older: Option<Redundancy>,
-    /// Settings of the product.
+    /// Settings of the operator.
     pub settings: Settings,
     /// A seeded bug.
     pub mutation: Mutation,
@@ -99,15 +99,15 @@ pub struct World {
     pub launched: u32,
     /// Status writes.
     pub writes: u32,
-    /// Passes.
+    /// The number of reconciles.
     pub passes: u32,
     /// The processes as the site shows them.
     processes: Vec<(u32, i32, i64, super::Alive)>,
-    /// A node that did not answer in this pass: what runs there cannot be seen.
+    /// A node that did not answer in this reconcile: what runs there cannot be seen.
     pub silent: Option<usize>,
 }
 
-/// Seconds as the product's time.
+/// Seconds as the operator's time.
 pub fn time(seconds: i64) -> Time {
     Time::new(Timestamp::from_second(seconds).unwrap_or(Timestamp::UNIX_EPOCH))
 }
@@ -191,7 +191,7 @@ impl World {
             .collect();
     }
 
-    /// One pass: read, decide, write, launch, write. Returns what was broken.
+    /// One reconcile: read, decide, write, launch, write. Returns what was broken.
     pub fn pass(&mut self, fault: PassFault) -> Result<ProofDecision, Broken> {
         self.passes += 1;
         self.silent = match fault.read {
@@ -201,7 +201,7 @@ impl World {
         self.refresh_site();
         let previous = if fault.stale { self.older.as_ref() } else { self.stored.as_ref() };
         let views = proof::needs_peer_views(&self.site, previous);
-        // What a pass saw and could not write is lost with it.
+        // What a reconcile saw and could not write is lost with it.
         let lost = fault.stale || fault.write == WriteFault::Before;
         let known = lost.then(|| self.garage.known_faults());
         let mut view = observe(&mut self.garage, views, fault.read);
@@ -215,7 +215,7 @@ impl World {
         }
         let mut site = Cow::Borrowed(&self.site);
         if fault.clock.abs() > TOLERANCE {
-            // As the shell finds it.
+            // As the controller finds it.
             site.to_mut().clock = Some("the clock is off");
         }
         if self.mutation != Mutation::None {
@@ -297,7 +297,7 @@ impl World {
                     || r.deferred_nodes.iter().any(|d| d.node_id == id);
             }
         }
-        // From then on what the proof says rests on the comparison that the nodes make by themselves.
+        // From then on, the proof depends on the nodes' periodic table sync.
         let evidence = next.as_ref().and_then(|r| r.verification.as_ref()?.evidence.as_ref());
         self.garage.anti_entropy |= evidence.is_some_and(|e| e.missed_writes_node_id.is_some());
         self.older = std::mem::replace(&mut self.stored, next);
@@ -341,12 +341,12 @@ impl World {
         Ok(())
     }
 
-    /// A calm pass.
+    /// A fault-free reconcile.
     pub fn calm(&mut self) -> Result<ProofDecision, Broken> {
         self.pass(PassFault::default())
     }
 
-    /// Time passes, with a calm pass every `every` seconds.
+    /// Time passes, with a fault-free reconcile every `every` seconds.
     pub fn run(&mut self, seconds: i64, every: i64) -> Result<(), Broken> {
         let end = self.garage.now + seconds;
         while self.garage.now < end {

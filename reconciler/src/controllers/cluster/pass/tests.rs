@@ -316,7 +316,7 @@ async fn a_blocks_turn_that_was_written_down_has_its_next_pass_a_second_later() 
     let evidence = "/status/redundancy/verification/evidence";
     let synced = json!({"tablesDoneNodeIds": [node(1), node(2), node(3)], "nodeStage": null});
     with(&server, |api| json_patch::merge(api.object.pointer_mut(evidence).unwrap(), &synced));
-    // As a new leader finds it: the one before would take this for another hand.
+    // Start as a new leader. The previous one would treat this as an external write.
     let name = ObjectRef::new("site-a").within("objects");
     shared.forget(&name);
     let next = reconcile_one(name, shared).await.unwrap();
@@ -413,7 +413,8 @@ async fn a_cluster_that_is_being_deleted_for_hours_says_nothing_true() {
     assert_eq!(with(&server, |api| api.object["metadata"]["resourceVersion"].clone()), version);
 }
 
-/// After a rollback, or beside another operator's wider definition: nobody looked, and both conditions stayed True.
+/// Regression: after a rollback, or with another operator's wider CRD, the cluster was not reconciled and both conditions
+/// stayed True.
 #[tokio::test]
 async fn a_cluster_with_a_value_that_this_release_does_not_know_says_so_and_nothing_true() {
     let odd: [(&str, &str); 3] = [
@@ -448,7 +449,7 @@ async fn a_cluster_with_a_value_that_this_release_does_not_know_says_so_and_noth
     }
 }
 
-/// The way out that the documentation tells for a layout that was made anew: without it, nothing of it is left on record.
+/// The documented recovery for a recreated layout requires that no version remains on record.
 #[test]
 fn a_finished_replacement_records_no_layout_version_and_one_under_way_does() {
     let recorded = |phase: &str, redundancy: &Value| {

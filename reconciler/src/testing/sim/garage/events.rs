@@ -253,8 +253,8 @@ impl Garage {
             self.nodes[a].close_fault(FaultKind::Cut(b));
             self.nodes[b].close_fault(FaultKind::Cut(a));
         }
-        // Buckets and keys are synced every 10 s; without a quorum that fails when the first calls time out, and
-        // tells of a cut that no pass saw. In a federation it may be the other sites that were away.
+        // Buckets and keys are synced every 10 s. Without a quorum that fails when the first calls time out, which reveals
+        // an unobserved partition. In a federation, the cause may be an outage of the other sites.
         let federated = self.nodes.iter().any(|n| n.remote);
         let since = self.now - self.rpc_timeout - 10;
         for node in &mut self.nodes {
@@ -269,7 +269,7 @@ impl Garage {
         self.notice((70, 90));
     }
 
-    /// Fills a disk, or makes room.
+    /// Fills a disk, or frees space on it.
     pub fn fill(&mut self, x: usize, data: bool, full: bool) {
         let node = &mut self.nodes[x];
         let kind = if data { FaultKind::DataFull } else { FaultKind::MetadataFull };
@@ -312,7 +312,7 @@ impl Garage {
         }
     }
 
-    /// It is mounted again: the blocks of the meantime are missing, and nothing says so.
+    /// Mounts the disk again. The blocks that were written meanwhile are silently missing.
     pub fn mount(&mut self, x: usize) {
         let node = &mut self.nodes[x];
         if let Some(hidden) = node.unmounted.take() {
@@ -341,7 +341,7 @@ impl Garage {
         node.close_fault(FaultKind::Silent);
     }
 
-    /// Somebody retries all errors. 2.5.0: the list is empty at once and nobody is woken.
+    /// An administrator retries all errors. In 2.5.0 the list empties immediately, and no worker is notified.
     pub fn retry_errors(&mut self, x: usize) {
         let wakes = if self.version == GarageVersion::V250 { self.now + 60 } else { self.now };
         let node = &mut self.nodes[x];

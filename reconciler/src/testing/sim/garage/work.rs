@@ -3,7 +3,7 @@
 use super::{Alive, FaultKind, Garage, GarageVersion, ITEMS, NEVER, RepairRun, bit};
 
 impl Garage {
-    /// A tables repair begins on a node: one more full pass.
+    /// Starts a tables repair on a node, which is one more full sync.
     pub fn ask_sync(&mut self, x: usize) {
         if self.nodes[x].alive == Alive::Down {
             return;
@@ -20,7 +20,7 @@ impl Garage {
     }
 
     fn sync_duration(&mut self, x: usize) -> i64 {
-        // A peer that is gone but still counts as up stalls the pass for the RPC timeout.
+        // A peer that is gone but still counts as up stalls the sync for the RPC timeout.
         let stalled = (0..self.nodes.len()).any(|y| {
             y != x
                 && self.nodes[y].storage
@@ -127,7 +127,7 @@ impl Garage {
             for (_, blocks, lacked) in due {
                 if blocks {
                     self.begin_blocks(x, true, 0);
-                    // Nobody can take the call back when the node loses something before it runs.
+                    // The call cannot be cancelled if the node loses data before it runs.
                     if let Some(run) = self.nodes[x].repairs.last_mut() {
                         run.lacked &= lacked;
                     }
@@ -168,7 +168,7 @@ impl Garage {
         }
     }
 
-    /// A pass pushes what the node has to whom it reaches; it counts as done with a quorum.
+    /// A sync pushes the node's items to the reachable peers. It succeeds with a quorum.
     fn end_sync(&mut self, x: usize) {
         let now = self.now;
         let due = now + 2 * self.rpc_timeout;
