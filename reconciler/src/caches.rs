@@ -29,7 +29,7 @@ pub mod ended;
 mod index;
 
 use ended::Ended;
-use index::{Entry, Whose};
+use index::{Entry, Owner};
 pub use index::{Index, Objects};
 
 /// A request to reconcile.
@@ -135,7 +135,7 @@ pub fn start(
             let index = Index::default();
             let events = listed(api::<DeserializeGuard<GarageNode>>(client, namespace), "");
             let events = indexed(events, &index, of_garage_node);
-            tasks.spawn(pump(events, "GarageNodes", wakes.clone(), face_of_garage_node));
+            tasks.spawn(pump(events, "GarageNodes", wakes.clone(), garage_node_fingerprint));
             index
         },
         pods: {
@@ -148,9 +148,11 @@ pub fn start(
             let index = Index::default();
             let events = indexed(listed(Api::<Node>::all(client.clone()), ""), &index, |node| Entry {
                 key: key(node),
-                whose: Whose::Of(String::new(), node.clone()),
+                whose: Owner::Of(String::new(), node.clone()),
             });
-            tasks.spawn(pump(events, "Nodes", wakes.clone(), |node| Some((Wake::All, face_of_node(node)))));
+            tasks.spawn(pump(events, "Nodes", wakes.clone(), |node| {
+                Some((Wake::All, node_fingerprint(node)))
+            }));
             index
         },
         daemon_sets: watch_labelled(client, namespace, "DaemonSets", kinds, tasks, wakes.clone(), |_| ()),
@@ -179,7 +181,7 @@ pub fn start(
     let writer = Writer::default();
     let clusters = writer.as_reader();
     let events = listed(api::<ClusterMeta>(client, namespace), "").reflect(writer);
-    tasks.spawn(pump(events, "GarageClusters", wakes, face_of_cluster));
+    tasks.spawn(pump(events, "GarageClusters", wakes, cluster_fingerprint));
     (clusters, stores, receiver)
 }
 
@@ -192,7 +194,7 @@ pub fn index_garage_nodes(client: &Client, namespace: Option<&str>, tasks: &mut 
         indexed(events, &index, of_garage_node),
         "GarageNodes",
         mpsc::channel(1).0,
-        face_of_garage_node,
+        garage_node_fingerprint,
     ));
     index
 }
@@ -207,16 +209,16 @@ pub fn watch_garage_nodes(
     let store = writer.as_reader();
     let events = listed(api::<DeserializeGuard<GarageNode>>(client, namespace), "").reflect(writer);
     // The channel is closed immediately, so no reconcile is triggered.
-    tasks.spawn(pump(events, "GarageNodes", mpsc::channel(1).0, face_of_garage_node));
+    tasks.spawn(pump(events, "GarageNodes", mpsc::channel(1).0, garage_node_fingerprint));
     store
 }
 
 #[allow(clippy::unnecessary_wraps)] // As the other faces.
-fn face_of_cluster(cluster: &ClusterMeta) -> Option<(Wake, u64)> {
-    Some((Wake::Cluster(ObjectRef::from(cluster).into_kind_unchecked(())), face(cluster)))
+fn cluster_fingerprint(cluster: &ClusterMeta) -> Option<(Wake, u64)> {
+    Some((Wake::Cluster(ObjectRef::from(cluster).into_kind_unchecked(())), fingerprint(cluster)))
 }
 
-fn face_of_garage_node(node: &DeserializeGuard<GarageNode>) -> Option<(Wake, u64)> {
+fn garage_node_fingerprint(node: &DeserializeGuard<GarageNode>) -> Option<(Wake, u64)> {
     let readable = node.0.as_ref();
     if let Err(invalid) = readable {
         let object = node.name_any();
@@ -228,13 +230,13 @@ fn face_of_garage_node(node: &DeserializeGuard<GarageNode>) -> Option<(Wake, u64
     }
     let mut cluster = ObjectRef::new(&readable.ok()?.spec.cluster_ref.name);
     cluster.namespace = node.namespace();
-    Some((Wake::Cluster(cluster), face(node)))
+    Some((Wake::Cluster(cluster), fingerprint(node)))
 }
 
 fn of_garage_node(node: &DeserializeGuard<GarageNode>) -> Entry<GarageNode> {
     let whose = match &node.0 {
-        Ok(node) => Whose::Of(node.spec.cluster_ref.name.clone(), node.clone()),
-        Err(_) => Whose::Unknown,
+        Ok(node) => Owner::Of(node.spec.cluster_ref.name.clone(), node.clone()),
+        Err(_) => Owner::Unknown,
     };
     Entry { key: key(node), whose }
 }
@@ -270,7 +272,7 @@ where
     let index = Index::default();
     let events = indexed(listed(api::<K>(client, namespace), label::CLUSTER), &index, |object: &K| {
         let cluster = object.labels().get(label::CLUSTER).cloned();
-        let whose = cluster.map_or(Whose::Nobodys, |cluster| Whose::Of(cluster, object.clone()));
+        let whose = cluster.map_or(Owner::Unowned, |cluster| Owner::Of(cluster, object.clone()));
         Entry { key: key(object), whose }
     });
     let events = events.inspect_ok(also);
@@ -324,7 +326,7 @@ async fn pump<K>(
     events: impl Stream<Item = Result<watcher::Event<K>, watcher::Error>> + Send,
     kind: &'static str,
     wakes: mpsc::Sender<Wake>,
-    face: fn(&K) -> Option<(Wake, u64)>,
+    fingerprint: fn(&K) -> Option<(Wake, u64)>,
 ) -> &'static str
 where
     K: Resource<DynamicType = ()> + Send,
@@ -356,7 +358,7 @@ where
             }
         };
         let Some((object, deleted)) = object else { continue };
-        let Some((wake, now)) = face(&object) else { continue };
+        let Some((wake, now)) = fingerprint(&object) else { continue };
         let uid = object.meta().uid.clone();
         let changed =
             if deleted { faces.remove(&uid).is_some() } else { faces.insert(uid, now) != Some(now) };
@@ -400,13 +402,13 @@ fn hash(value: &impl Hash) -> u64 {
 }
 
 /// A fingerprint of what a reconcile reads from an object, excluding its status.
-fn face<K: Resource>(object: &K) -> u64 {
+fn fingerprint<K: Resource>(object: &K) -> u64 {
     let meta = object.meta();
     hash(&(&meta.uid, meta.generation, &meta.annotations, &meta.labels, meta.deletion_timestamp.is_some()))
 }
 
 /// A fingerprint of a Node's identity, labels, annotations, taints, readiness and boot ID. Heartbeats are excluded.
-fn face_of_node(node: &Node) -> u64 {
+fn node_fingerprint(node: &Node) -> u64 {
     let ready = ready_condition(node);
     let spec = node.spec.as_ref();
     let taints: Vec<_> = spec
@@ -449,12 +451,12 @@ pub async fn filled(
         one("Services", &mut stores.services.filled().boxed()).await?;
         one("PodDisruptionBudgets", &mut stores.disruption_budgets.filled().boxed()).await
     };
-    without_wakes(wakes, all).await
+    discarding_triggers(wakes, all).await
 }
 
 /// Discards triggers until the caches are filled. A watch blocks while the channel is full, so a listing larger than the
 /// channel would otherwise deadlock.
-async fn without_wakes<T>(wakes: &mut Wakes, filled: impl Future<Output = T>) -> T {
+async fn discarding_triggers<T>(wakes: &mut Wakes, filled: impl Future<Output = T>) -> T {
     let mut filled = std::pin::pin!(filled);
     loop {
         tokio::select! {
@@ -528,14 +530,14 @@ mod tests {
 
     /// Regression: beside another operator, three kinds were watched without permission, so no reconcile ever ran.
     #[tokio::test]
-    async fn exactly_what_is_said_to_be_watched_is_asked_for_and_is_enough_for_the_first_pass() {
+    async fn exactly_the_declared_kinds_are_watched_and_suffice_for_the_first_reconcile() {
         for pools_managed in [true, false] {
             let kinds = watched(pools_managed);
             let (filled, asked) = fills(&kinds, &kinds).await;
             assert_eq!(filled, Ok(()), "pools.manage={pools_managed}");
-            let said: BTreeSet<String> =
+            let declared: BTreeSet<String> =
                 kinds.iter().map(|k| format!("{}/{}", k.group, k.resource)).collect();
-            assert_eq!(asked, said);
+            assert_eq!(asked, declared);
         }
         assert_eq!(
             fills(&watched(true), &watched(false)).await.0,
@@ -545,7 +547,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_status_write_of_ours_wakes_nobody_and_a_new_token_does() {
+    async fn the_operators_status_write_triggers_no_reconcile_and_a_new_token_does() {
         let events = [("1", "one", "Idle"), ("2", "one", "Pending"), ("3", "two", "Pending")];
         let events = events.map(|(version, token, phase)| {
             let object = json!({
@@ -560,7 +562,7 @@ mod tests {
         for (seen, woken) in [(1, 1), (2, 1), (3, 2)] {
             let (sender, wakes) = mpsc::channel(8);
             let events = stream::iter(events[..seen].iter().cloned().map(Ok));
-            Box::pin(pump(events, "GarageClusters", sender, face_of_cluster)).await;
+            Box::pin(pump(events, "GarageClusters", sender, cluster_fingerprint)).await;
             assert_eq!(wakes.len(), woken, "P19: after event {seen}");
         }
     }
@@ -585,8 +587,9 @@ mod tests {
         let store = writer.as_reader();
         let reflected =
             kube::runtime::reflector(writer, stream::iter(events.map(Ok)).chain(stream::pending()));
-        let pumped = tokio::spawn(pump(reflected, "Nodes", sender, |node| Some((Wake::All, face(node)))));
-        let filled = without_wakes(&mut wakes, store.wait_until_ready());
+        let pumped =
+            tokio::spawn(pump(reflected, "Nodes", sender, |node| Some((Wake::All, fingerprint(node)))));
+        let filled = discarding_triggers(&mut wakes, store.wait_until_ready());
         tokio::time::timeout(Duration::from_secs(5), filled).await.unwrap().unwrap();
         assert_eq!(store.len(), 1000);
         pumped.abort();

@@ -82,7 +82,7 @@ mod tests {
     #[case::back(-700, true)]
     #[case::not(0, false)]
     #[case::slewed(15, false)]
-    fn a_clock_that_jumps_together_with_the_api_servers_is_not_believed_for_a_pass(
+    fn a_clock_that_jumps_together_with_the_api_servers_is_not_trusted_for_a_reconcile(
         #[case] by: i64,
         #[case] jumps: bool,
     ) {
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_time_without_a_pass_is_no_jump() {
+    fn a_long_time_without_a_reconcile_is_no_jump() {
         let (mut clock, begun) = (Clock::default(), Instant::now());
         assert_eq!(clock.look(begun, at(0), Some(at(0))), Ok(()));
         assert_eq!(clock.look(begun + Duration::from_secs(5000), at(5000), Some(at(5000))), Ok(()));

@@ -24,13 +24,13 @@ mod tests {
         let of = |all: &[&str]| {
             waits_for("garagenode", "objects", "n", &all.iter().map(ToString::to_string).collect::<Vec<_>>())
         };
-        let said = of(&["foregroundDeletion", "garage.rajsingh.info/finalizer"]).unwrap_or_default();
-        assert!(said.contains("waits for the finalizer garage.rajsingh.info/finalizer"), "{said}");
+        let reported = of(&["foregroundDeletion", "garage.rajsingh.info/finalizer"]).unwrap_or_default();
+        assert!(reported.contains("waits for the finalizer garage.rajsingh.info/finalizer"), "{reported}");
         assert!(
-            said.ends_with(
+            reported.ends_with(
                 "kubectl patch garagenode n -n objects --type=merge -p '{\"metadata\":{\"finalizers\":null}}'"
             ),
-            "{said}"
+            "{reported}"
         );
         assert_eq!((of(&[]), of(&["orphan"])), (None, None));
     }

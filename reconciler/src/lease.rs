@@ -144,14 +144,14 @@ pub(crate) fn holds_until(before: Duration, timing: &Timing) -> Option<u64> {
 }
 
 /// Whether the Lease as last read names another holder than us.
-pub(crate) fn is_anothers(seen: Option<&Seen>, me: &str) -> bool {
+pub(crate) fn is_held_by_another(seen: Option<&Seen>, me: &str) -> bool {
     seen.and_then(|seen| seen.holder.as_deref()).is_some_and(|holder| holder != me)
 }
 
 /// Whether a failed renewal at `now` ends the leadership. It does if no further attempt could succeed in time, or if another
 /// replica already holds the Lease. The latter can precede the local expiry, because a paused machine's clock stops.
 pub(crate) fn is_lost(seen: Option<&Seen>, me: &str, now: Duration, until: u64, timing: &Timing) -> bool {
-    is_anothers(seen, me) || !ends_in_time(now, timing.retry, until)
+    is_held_by_another(seen, me) || !ends_in_time(now, timing.retry, until)
 }
 
 /// Whether this process leads, and for how much longer.
@@ -233,7 +233,7 @@ impl Election {
                 () = tokio::time::sleep(self.timing.retry) => {}
                 () = &mut shutdown => {
                     self.leadership.until.store(0, Ordering::Release);
-                    self.give_back(seen).await;
+                    self.release(seen).await;
                     return Ok(());
                 }
             }
@@ -282,7 +282,7 @@ impl Election {
     }
 
     /// Releases the Lease so that another replica can take over immediately. This is best effort: otherwise it expires.
-    async fn give_back(&self, seen: Option<Seen>) {
+    async fn release(&self, seen: Option<Seen>) {
         if seen.is_none_or(|s| s.holder.as_deref() != Some(self.me.as_str())) {
             return;
         }
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn anothers_lease_is_taken_only_after_it_stood_still_for_its_whole_duration() {
+    fn anothers_lease_is_taken_only_after_it_was_unchanged_for_its_whole_duration() {
         let s = seen(Some("b"), 10);
         assert_eq!(decide(Some(&s), "a", Duration::from_secs(24)), Decision::Wait);
         assert_eq!(decide(Some(&s), "a", Duration::from_secs(25)), Decision::TakeOver);

@@ -1,6 +1,6 @@
 //! The operator's controllers, and the decisions that they take about a Garage site.
 //!
-//! Each controller is a folder in [`controllers`]. One reconciliation of a GarageCluster (`controllers/cluster/pass.rs`) uses
+//! Each controller is a folder in [`controllers`]. One reconciliation of a GarageCluster (`controllers/cluster/reconcile.rs`) uses
 //! these modules, from top to bottom:
 //!
 //! ```text

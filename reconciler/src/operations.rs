@@ -140,10 +140,10 @@ fn restarting_member(view: &KubernetesView) -> Option<String> {
 /// The Pod that `status.memberRollout` names, until its deletion is observed.
 pub fn named_by_roll(view: &KubernetesView) -> Option<&Arc<Pod>> {
     let uid = view.cluster.renewed_member()?.pod_uid.as_str();
-    let stands = |pod: &&Arc<Pod>| {
+    let is_live = |pod: &&Arc<Pod>| {
         pod.metadata.uid.as_deref() == Some(uid) && pod.metadata.deletion_timestamp.is_none()
     };
-    view.pods.iter().find(stands)
+    view.pods.iter().find(is_live)
 }
 
 #[cfg(test)]
@@ -155,7 +155,7 @@ mod tests {
     use crate::testing::fixtures::kubernetes::{read, view};
 
     #[test]
-    fn nobody_else_begins_while_a_roll_deletes_a_pod_or_the_cache_still_shows_it() {
+    fn no_other_operation_begins_while_a_rollout_deletes_a_pod_or_the_cache_still_shows_it() {
         let mut view = view("0a".repeat(32).parse().unwrap());
         for (phase, is_cached, is_busy) in [
             ("Leaving", true, false),
@@ -182,11 +182,11 @@ mod tests {
     #[test]
     fn a_proof_that_cannot_end_with_the_metadata_engine_says_so() {
         let mut view = view("0a".repeat(32).parse().unwrap());
-        for (engine, told) in [("lmdb", false), ("sqlite", false), ("fjall", true)] {
+        for (engine, is_blocked) in [("lmdb", false), ("sqlite", false), ("fjall", true)] {
             let mut cluster = serde_json::to_value(&*view.cluster).unwrap();
             cluster["spec"]["database"] = json!({"engine": engine});
             view.cluster = read(cluster);
-            assert_eq!(blocking_proof(&view).is_some(), told, "{engine}");
+            assert_eq!(blocking_proof(&view).is_some(), is_blocked, "{engine}");
         }
     }
 }

@@ -40,18 +40,18 @@ pub fn merge_conditions(
 ) -> Value {
     let mut list: Vec<Value> = have.as_array().cloned().unwrap_or_default();
     list.retain(|condition| !removed.iter().any(|kind| condition["type"] == *kind));
-    for (kind, said) in set {
+    for (kind, reported) in set {
         let old = list.iter().position(|condition| condition["type"] == *kind);
         let transition = old
             .map(|at| &list[at])
-            .filter(|condition| condition["status"] == said.status.as_str())
+            .filter(|condition| condition["status"] == reported.status.as_str())
             .and_then(|condition| condition["lastTransitionTime"].as_str())
             .map_or_else(|| whole(now), str::to_owned);
         let mut next = json!({
             "type": kind,
-            "status": said.status.as_str(),
-            "reason": said.reason,
-            "message": cut_message(said.message.clone()),
+            "status": reported.status.as_str(),
+            "reason": reported.reason,
+            "message": cut_message(reported.message.clone()),
             "lastTransitionTime": transition,
         });
         if let Some(generation) = generation {

@@ -25,7 +25,7 @@ use serde_json::json;
 
 /// What one process measured.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-struct Figures {
+struct Measurements {
     clusters: usize,
     nodes: usize,
     passes: u64,
@@ -135,7 +135,7 @@ impl Reconciler {
 }
 
 /// About `wanted` reconciles over all clusters.
-fn measure(clusters: usize, nodes: usize, wanted: usize) -> Figures {
+fn measure(clusters: usize, nodes: usize, wanted: usize) -> Measurements {
     let sites = Sites::start(clusters, nodes);
     block_on(async {
         let reconciler = Reconciler::start(&sites.1).await;
@@ -157,7 +157,7 @@ fn measure(clusters: usize, nodes: usize, wanted: usize) -> Figures {
         }
         let done = parts.len() * each;
         let [reads, calls, writes] = reconciler.counts().await;
-        Figures {
+        Measurements {
             clusters,
             nodes,
             passes: done as u64,
@@ -175,18 +175,21 @@ fn measure(clusters: usize, nodes: usize, wanted: usize) -> Figures {
 }
 
 /// The same in a separate process with a fresh heap.
-fn measured(clusters: usize, nodes: usize, wanted: usize) -> Figures {
+fn measured(clusters: usize, nodes: usize, wanted: usize) -> Measurements {
     let numbers = [clusters, nodes, wanted].map(|n| n.to_string());
     let child = role(&["measure", &numbers[0], &numbers[1], &numbers[2]]).spawn().unwrap();
     let output = child.wait_with_output().unwrap();
-    let figures: Figures = serde_json::from_slice(&output.stdout).expect("nothing was measured");
-    assert!(figures.passes > 0 && figures.pass > 0.0 && figures.calls >= 5.0, "{figures:?}");
-    assert_eq!(figures.writes, 0, "nothing changes, and yet it is written: {figures:?}");
-    figures
+    let measurements: Measurements = serde_json::from_slice(&output.stdout).expect("nothing was measured");
+    assert!(
+        measurements.passes > 0 && measurements.pass > 0.0 && measurements.calls >= 5.0,
+        "{measurements:?}"
+    );
+    assert_eq!(measurements.writes, 0, "nothing changes, and yet it is written: {measurements:?}");
+    measurements
 }
 
 /// A short round ends before the operator's timers expire, and a long one does not.
-fn later_passes_write_nothing_either() {
+fn later_reconciles_write_nothing_either() {
     let sites = Sites::start(1, 3);
     block_on(async {
         let reconciler = Reconciler::start(&sites.1).await;
@@ -200,15 +203,15 @@ fn later_passes_write_nothing_either() {
 }
 
 fn short() {
-    let later = std::thread::spawn(later_passes_write_nothing_either);
+    let later = std::thread::spawn(later_reconciles_write_nothing_either);
     let one = measured(1, 3, 20);
     let many = measured(20, 3, 20);
     let large = measured(1, 12, 20);
     // Each node reports its peers and its metrics. The calls per node do not grow with the site.
-    for figures in [&many, &large] {
-        let others = 2.0 * (figures.nodes - one.nodes) as f64;
-        assert!((figures.calls - one.calls - others).abs() < 0.01, "{one:?} {figures:?}");
-        assert!((figures.reads - one.reads).abs() < 0.01, "{one:?} {figures:?}");
+    for measurements in [&many, &large] {
+        let others = 2.0 * (measurements.nodes - one.nodes) as f64;
+        assert!((measurements.calls - one.calls - others).abs() < 0.01, "{one:?} {measurements:?}");
+        assert!((measurements.reads - one.reads).abs() < 0.01, "{one:?} {measurements:?}");
     }
     later.join().unwrap();
     println!("passes: {one:?}\n{many:?}\n{large:?}");
@@ -243,8 +246,8 @@ fn long(arguments: &[String]) {
     for (clusters, nodes, wanted) in
         [(1, 3, 2000), (1, 32, 1000), (1, 255, 200), (100, 3, 4000), (1000, 3, 10_000)]
     {
-        let all: Vec<Figures> = (0..rounds).map(|_| measured(clusters, nodes, wanted)).collect();
-        let of = |figure: fn(&Figures) -> f64| median(all.iter().map(figure).collect());
+        let all: Vec<Measurements> = (0..rounds).map(|_| measured(clusters, nodes, wanted)).collect();
+        let of = |measurement: fn(&Measurements) -> f64| median(all.iter().map(measurement).collect());
         let (pass, ratio) = (of(|f| f.pass), of(|f| f.late / f.early));
         let [filled, begun, ended] =
             [of(|f| f.filled as f64), of(|f| f.begun as f64), of(|f| f.ended as f64)]

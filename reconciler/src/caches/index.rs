@@ -15,15 +15,15 @@ type Key = (String, String);
 /// An object as a cache keeps it.
 pub(super) struct Entry<K> {
     pub key: Key,
-    pub whose: Whose<K>,
+    pub whose: Owner<K>,
 }
 
 /// The cluster that an object belongs to.
-pub(super) enum Whose<K> {
+pub(super) enum Owner<K> {
     /// Of the cluster of this name, in the object's namespace.
     Of(String, K),
     /// It belongs to no cluster.
-    Nobodys,
+    Unowned,
     /// It cannot be parsed, so its cluster is unknown.
     Unknown,
 }
@@ -38,36 +38,36 @@ struct Inner<K> {
 
 /// The current objects, and the listing in progress.
 struct Both<K> {
-    now: Shelves<K>,
-    listing: Shelves<K>,
+    now: Entries<K>,
+    listing: Entries<K>,
 }
 
-struct Shelves<K> {
+struct Entries<K> {
     of: HashMap<Key, Objects<K>>,
     /// Where each object is indexed: under its cluster, or as unparsable.
     places: HashMap<Key, Option<String>>,
     unknown: HashMap<String, usize>,
 }
 
-impl<K> Default for Shelves<K> {
+impl<K> Default for Entries<K> {
     fn default() -> Self {
         Self { of: HashMap::new(), places: HashMap::new(), unknown: HashMap::new() }
     }
 }
 
-impl<K> Shelves<K> {
+impl<K> Entries<K> {
     fn put(&mut self, Entry { key, whose: of }: Entry<K>) {
         match of {
-            Whose::Of(cluster, object) => {
-                if self.places.get(&key).is_none_or(|stands| stands.as_ref() != Some(&cluster)) {
+            Owner::Of(cluster, object) => {
+                if self.places.get(&key).is_none_or(|indexed| indexed.as_ref() != Some(&cluster)) {
                     self.remove(&key);
                 }
                 let objects = self.of.entry((key.0.clone(), cluster.clone())).or_default();
                 Arc::make_mut(objects).insert(key.1.clone(), Arc::new(object));
                 self.places.insert(key, Some(cluster));
             }
-            Whose::Nobodys => self.remove(&key),
-            Whose::Unknown => {
+            Owner::Unowned => self.remove(&key),
+            Owner::Unknown => {
                 self.remove(&key);
                 *self.unknown.entry(key.0.clone()).or_default() += 1;
                 self.places.insert(key, None);
@@ -104,7 +104,7 @@ impl<K> Clone for Index<K> {
 
 impl<K> Default for Index<K> {
     fn default() -> Self {
-        let shelves = RwLock::new(Both { now: Shelves::default(), listing: Shelves::default() });
+        let shelves = RwLock::new(Both { now: Entries::default(), listing: Entries::default() });
         Self(Arc::new(Inner { shelves, filled: watch::Sender::new(false) }))
     }
 }
@@ -134,7 +134,7 @@ impl<K> Index<K> {
     pub fn put(&self, namespace: &str, cluster: &str, name: &str, object: K) {
         let key = (namespace.to_owned(), name.to_owned());
         let mut shelves = self.0.shelves.write().unwrap_or_else(PoisonError::into_inner);
-        shelves.now.put(Entry { key, whose: Whose::Of(cluster.to_owned(), object) });
+        shelves.now.put(Entry { key, whose: Owner::Of(cluster.to_owned(), object) });
     }
 
     /// Whether the first listing is complete.
@@ -154,7 +154,7 @@ impl<K> Index<K> {
         match event {
             Event::Apply(object) => shelves.now.put(read(object)),
             Event::Delete(object) => shelves.now.remove(&read(object).key),
-            Event::Init => shelves.listing = Shelves::default(),
+            Event::Init => shelves.listing = Entries::default(),
             Event::InitApply(object) => shelves.listing.put(read(object)),
             Event::InitDone => {
                 shelves.now = std::mem::take(&mut shelves.listing);
@@ -172,9 +172,9 @@ mod tests {
 
     fn read((name, cluster, content): &Object) -> Entry<u32> {
         let whose = match *cluster {
-            Some("") => Whose::Unknown,
-            Some(cluster) => Whose::Of(cluster.to_owned(), *content),
-            None => Whose::Nobodys,
+            Some("") => Owner::Unknown,
+            Some(cluster) => Owner::Of(cluster.to_owned(), *content),
+            None => Owner::Unowned,
         };
         Entry { key: ("ns".to_owned(), (*name).to_owned()), whose }
     }

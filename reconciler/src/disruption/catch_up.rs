@@ -15,7 +15,7 @@ use crate::proof::{Facts, NodeFacts, Timings};
 /// The polling interval near the end of a wait. Only an observation can end it.
 const SOON: Duration = Duration::from_secs(5);
 /// The longest polling interval. A machine can reboot within a minute, before Kubernetes reports anything.
-const LOOKS: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_secs(15);
 
 /// What the phase of a record waits for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -47,10 +47,10 @@ pub fn progress(
     let machines = BTreeMap::new();
     let input =
         Input { facts: Ok(facts), machines: &machines, service: None, no_spare: None, verified_at, timings };
-    let (mut record, mut waits) = look(&input, facts, previous);
+    let (mut record, mut waits) = update(&input, facts, previous);
     // The caller may not observe again for a long time. If the disturbance is over, the wait starts now.
     if record.phase == Phase::Away {
-        (record, waits) = look(&input, facts, Some(&record));
+        (record, waits) = update(&input, facts, Some(&record));
     }
     let (until, quiet) = (waits.until.unwrap_or(facts.now), facts.quiet_period(timings));
     let earliest = match record.phase {
@@ -63,7 +63,7 @@ pub fn progress(
 }
 
 /// Applies one observation: discards progress that is no longer valid, then advances as far as possible.
-pub(super) fn look(
+pub(super) fn update(
     input: &Input<'_>,
     facts: &Facts<'_>,
     previous: Option<&Disruption>,
@@ -77,14 +77,14 @@ pub(super) fn look(
         // Before the first observation every process looks new, which does not indicate a disturbance.
         if previous.is_some() {
             next.node_id = match lacks {
-                Lacks::Known(id) => Some(id),
-                Lacks::Somebody => None,
+                Affected::Known(id) => Some(id),
+                Affected::Unknown => None,
             };
             next.disturbed_at.get_or_insert(facts.now);
         }
         next.runs = runs;
         next.topology_hash.clone_from(&facts.topology_hash);
-        return (next, Waits { wake_after: Some(LOOKS), ..Waits::default() });
+        return (next, Waits { wake_after: Some(POLL_INTERVAL), ..Waits::default() });
     }
     next.runs = runs;
     next.topology_hash.clone_from(&facts.topology_hash);
@@ -98,8 +98,8 @@ pub(super) fn look(
         count(&mut next, facts);
     }
     let mut waits =
-        if facts.site.clock.is_none() { go_on(input, facts, &mut next) } else { Waits::default() };
-    waits.wake_after = Some(waits.wake_after.map_or(LOOKS, |other| other.min(LOOKS)));
+        if facts.site.clock.is_none() { advance(input, facts, &mut next) } else { Waits::default() };
+    waits.wake_after = Some(waits.wake_after.map_or(POLL_INTERVAL, |other| other.min(POLL_INTERVAL)));
     (next, waits)
 }
 
@@ -119,21 +119,21 @@ fn runs(input: &Input<'_>, facts: &Facts<'_>, before: &Disruption) -> BTreeMap<N
 }
 
 /// The node that may have missed writes.
-enum Lacks {
+enum Affected {
     Known(NodeId),
-    Somebody,
+    Unknown,
 }
 
 /// Whether a node may have missed writes since the last observation.
-fn disturbed(facts: &Facts<'_>, runs: &BTreeMap<NodeId, String>, before: &Disruption) -> Option<Lacks> {
-    let is_away = |id: &&NodeId| !facts.up(**id);
+fn disturbed(facts: &Facts<'_>, runs: &BTreeMap<NodeId, String>, before: &Disruption) -> Option<Affected> {
+    let is_down = |id: &&NodeId| !facts.up(**id);
     let is_new = |id: &&NodeId| runs.get(*id).is_some_and(|run| before.runs.get(*id) != Some(run));
     let is_full = |id: &&NodeId| matches!(facts.node(**id).map(|node| node.room), Some(Room::None(_)));
     let cut = || facts.unseen.iter().map(|(_, unseen)| *unseen).next();
-    let found = facts.storage.iter().find(is_away).or_else(|| facts.storage.iter().find(is_new));
+    let found = facts.storage.iter().find(is_down).or_else(|| facts.storage.iter().find(is_new));
     let found = found.or_else(|| facts.storage.iter().find(is_full)).copied().or_else(cut);
     if let Some(id) = found {
-        return Some(Lacks::Known(id));
+        return Some(Affected::Known(id));
     }
     let rose =
         |then: Option<i64>, now: Option<i64>| matches!((then, now), (Some(then), Some(now)) if now > then);
@@ -143,7 +143,7 @@ fn disturbed(facts: &Facts<'_>, runs: &BTreeMap<NodeId, String>, before: &Disrup
     let counted = before.missed_writes.or((before.phase >= Phase::Comparing).then_some(0));
     // A record of an older release has no hash, which is not a change.
     let moved = before.topology_hash.is_some() && before.topology_hash != facts.topology_hash;
-    (rose(counted, missed_writes(facts)) || errors || moved).then_some(Lacks::Somebody)
+    (rose(counted, missed_writes(facts)) || errors || moved).then_some(Affected::Unknown)
 }
 
 /// The total sync errors of all storage nodes. `None` if a node does not report them, and in a federation, where an outage
@@ -184,7 +184,7 @@ fn count(next: &mut Disruption, facts: &Facts<'_>) {
     next.missed_writes = missed_writes(facts).or(next.missed_writes);
 }
 
-fn go_on(input: &Input<'_>, facts: &Facts<'_>, next: &mut Disruption) -> Waits {
+fn advance(input: &Input<'_>, facts: &Facts<'_>, next: &mut Disruption) -> Waits {
     if let Some(id) = facts.storage.iter().find(|id| !facts.reporting(**id)) {
         // A late response discards no progress, but this reconcile cannot advance.
         return Waits { node: Some(*id), ..Waits::default() };
@@ -261,8 +261,9 @@ fn waits_for_node(next: &Disruption) -> Waits {
 
 /// Stops waiting for each node that meets the condition now, and returns whether none is left. Under write load, the nodes
 /// never all meet it in the same reconcile.
-fn all_seen(facts: &Facts<'_>, next: &mut Disruption, is_so: impl Fn(&NodeFacts) -> bool) -> bool {
-    next.waits_for_node_ids.retain(|id| !facts.node(*id).is_some_and(|node| node.reporting && is_so(node)));
+fn all_seen(facts: &Facts<'_>, next: &mut Disruption, meets_condition: impl Fn(&NodeFacts) -> bool) -> bool {
+    next.waits_for_node_ids
+        .retain(|id| !facts.node(*id).is_some_and(|node| node.reporting && meets_condition(node)));
     next.waits_for_node_ids.is_empty()
 }
 

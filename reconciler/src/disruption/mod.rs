@@ -101,10 +101,10 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> DisruptionDecis
             return DisruptionDecision { record: previous.cloned(), condition, wake_after: None };
         }
     };
-    let (record, waits) = catch_up::look(input, facts, previous);
-    let condition = if let Some(why) = in_hand(input, facts) {
+    let (record, waits) = catch_up::update(input, facts, previous);
+    let condition = if let Some(why) = blocking_operation(input, facts) {
         no(Reason::PreconditionsNotMet, why)
-    } else if let Some(why) = away(input, facts) {
+    } else if let Some(why) = first_unavailable(input, facts) {
         no(Reason::NodeAway, why)
     } else if let Some(why) = unasked(facts) {
         Condition::unknown(Reason::NotObserved, why)
@@ -124,7 +124,7 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> DisruptionDecis
 }
 
 /// An operation in progress on a member or the layout, or a problem that must be fixed first.
-fn in_hand(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
+fn blocking_operation(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     if let Some(service) = input.service.filter(|service| service.is_under_way()) {
         let what =
             if service.is_hold() { "is held out of service" } else { "is having its identity replaced" };
@@ -140,7 +140,7 @@ fn in_hand(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
 }
 
 /// The first storage node that is unavailable to any other node.
-fn away(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
+fn first_unavailable(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     if facts.storage.is_empty() {
         return Some("the layout has no storage node".to_owned());
     }

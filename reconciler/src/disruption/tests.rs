@@ -37,7 +37,7 @@ impl Looker {
         Self { world, record: None, machines, service: None, timings: Timings::default() }
     }
 
-    fn look(&mut self) -> DisruptionDecision {
+    fn poll(&mut self) -> DisruptionDecision {
         self.world.calm().unwrap();
         let view = observe(&mut self.world.garage, true, ReadFault::None);
         let (now, settings) = (time(self.world.garage.now), Settings::default());
@@ -57,13 +57,13 @@ impl Looker {
     }
 
     /// Advances the time, with one observation per minute.
-    fn pass(&mut self, seconds: i64) -> DisruptionDecision {
+    fn elapse(&mut self, seconds: i64) -> DisruptionDecision {
         let mut left = seconds;
         loop {
             let some = left.min(60);
             self.world.garage.advance(some);
             left -= some;
-            let step = self.look();
+            let step = self.poll();
             if left == 0 {
                 return step;
             }
@@ -74,11 +74,11 @@ impl Looker {
     fn until_allowed(&mut self) -> i64 {
         let begun = self.world.garage.now;
         for _ in 0..400 {
-            if self.pass(30).is_allowed() {
+            if self.elapse(30).is_allowed() {
                 return self.world.garage.now - begun;
             }
         }
-        panic!("never: {:?}", self.look());
+        panic!("never: {:?}", self.poll());
     }
 
     /// Who lacks something that could be known, or is not there.
@@ -97,19 +97,19 @@ fn the_next_machine_may_go_only_when_the_last_one_has_what_it_missed_and_nothing
     let mut site = Looker::new(1);
     site.until_allowed();
     site.world.garage.kill(2);
-    assert_eq!(reason(&site.pass(30)), Reason::NodeAway);
+    assert_eq!(reason(&site.elapse(30)), Reason::NodeAway);
     site.world.garage.write();
     site.world.garage.write();
-    assert_eq!(reason(&site.pass(600)), Reason::NodeAway);
-    let away = site.record.clone();
-    site.pass(600);
-    assert_eq!(site.record, away, "a member that is away for long costs no writes");
+    assert_eq!(reason(&site.elapse(600)), Reason::NodeAway);
+    let while_down = site.record.clone();
+    site.elapse(600);
+    assert_eq!(site.record, while_down, "a member that is away for long costs no writes");
     site.world.garage.start(2, false);
-    let back = site.pass(60);
+    let back = site.elapse(60);
     assert_eq!(reason(&back), Reason::CatchingUp);
     let named = site.world.garage.nodes[2].id.short();
     assert!(back.condition.message.contains(&named), "{}", back.condition.message);
-    let until = site.pass(240);
+    let until = site.elapse(240);
     assert!(until.condition.message.contains("at least until"), "{}", until.condition.message);
     let waited = 240 + site.until_allowed();
     let timings = Timings::default();
@@ -120,7 +120,7 @@ fn the_next_machine_may_go_only_when_the_last_one_has_what_it_missed_and_nothing
 
 /// The outage was shorter than the reconcile interval, so it was never observed.
 #[test]
-fn a_machine_that_restarted_between_two_looks_has_yet_to_catch_up() {
+fn a_machine_that_restarted_between_two_observations_has_yet_to_catch_up() {
     let restarts: [fn(&mut Looker); 2] = [
         |site| {
             site.world.garage.kill(1);
@@ -135,7 +135,7 @@ fn a_machine_that_restarted_between_two_looks_has_yet_to_catch_up() {
         site.until_allowed();
         restart(&mut site);
         site.world.garage.advance(40);
-        assert!(!site.look().is_allowed());
+        assert!(!site.poll().is_allowed());
         assert!(site.until_allowed() > 1200);
     }
 }
@@ -146,9 +146,9 @@ fn what_keeps_a_machine_from_going_is_named_and_costs_no_time_afterwards() {
     site.until_allowed();
     let first = *site.machines.keys().next().unwrap();
     site.machines.get_mut(&first).unwrap().is_ready = false;
-    let said = site.look();
-    assert_eq!(reason(&said), Reason::NodeAway);
-    assert!(said.condition.message.contains("is not Ready"), "{}", said.condition.message);
+    let reported = site.poll();
+    assert_eq!(reason(&reported), Reason::NodeAway);
+    assert!(reported.condition.message.contains("is not Ready"), "{}", reported.condition.message);
     site.machines.get_mut(&first).unwrap().is_ready = true;
 
     let service = |operation: &str, phase: &str| {
@@ -166,14 +166,14 @@ fn what_keeps_a_machine_from_going_is_named_and_costs_no_time_afterwards() {
         ("ReplaceIdentity", "Completed", true),
     ] {
         site.service = service(operation, phase);
-        let said = site.look();
-        assert_eq!(said.is_allowed(), allowed, "{operation} {phase}: {said:?}");
+        let reported = site.poll();
+        assert_eq!(reported.is_allowed(), allowed, "{operation} {phase}: {reported:?}");
     }
     site.service = None;
     site.world.garage.layout.staged = true;
-    assert_eq!(reason(&site.look()), Reason::PreconditionsNotMet);
+    assert_eq!(reason(&site.poll()), Reason::PreconditionsNotMet);
     site.world.garage.layout.staged = false;
-    assert!(site.look().is_allowed());
+    assert!(site.poll().is_allowed());
 }
 
 #[test]
@@ -181,25 +181,25 @@ fn two_nodes_that_do_not_reach_each_other_keep_the_third_where_it_is() {
     let mut site = Looker::new(4);
     site.until_allowed();
     site.world.garage.cut(0, 1);
-    let said = site.pass(120);
-    assert_eq!(reason(&said), Reason::NodeAway, "{said:?}");
+    let reported = site.elapse(120);
+    assert_eq!(reason(&reported), Reason::NodeAway, "{reported:?}");
     site.world.garage.heal();
     site.until_allowed();
 }
 
 #[test]
-fn a_block_that_nobody_has_keeps_machines_where_they_are_and_a_retry_hides_it_from_nobody() {
+fn a_lost_block_forbids_disruption_even_after_a_retry() {
     let mut site = Looker::new(5);
     site.until_allowed();
     for x in 0..3 {
         site.world.garage.lose_blocks(x, 1);
     }
     site.world.garage.begin_blocks(0, false, 0);
-    site.pass(240);
-    assert_eq!(reason(&site.look()), Reason::BlocksMissing);
+    site.elapse(240);
+    assert_eq!(reason(&site.poll()), Reason::BlocksMissing);
     site.world.garage.retry_errors(0);
-    assert_eq!(reason(&site.look()), Reason::CatchingUp, "an empty list right after a retry");
-    assert_eq!(reason(&site.pass(120)), Reason::BlocksMissing);
+    assert_eq!(reason(&site.poll()), Reason::CatchingUp, "an empty list right after a retry");
+    assert_eq!(reason(&site.elapse(120)), Reason::BlocksMissing);
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn a_proof_that_ended_lets_the_next_machine_go_at_once() {
     site.timings.anti_entropy = 1_000_000;
     site.world.request("one");
     for _ in 0..100 {
-        let allowed = site.pass(60).is_allowed();
+        let allowed = site.elapse(60).is_allowed();
         assert_eq!(allowed, site.world.phase() == Phase::Verified);
         if allowed {
             return;
@@ -225,14 +225,14 @@ fn a_site_at_rest_writes_nothing_and_one_that_is_written_to_neither() {
         site.until_allowed();
         let record = site.record.clone();
         for _ in 0..20 {
-            assert!(site.pass(60).is_allowed());
+            assert!(site.elapse(60).is_allowed());
             assert_eq!(site.record, record);
         }
     }
 }
 
 #[test]
-fn without_an_answer_nothing_is_said_and_nothing_forgotten() {
+fn without_an_answer_nothing_is_concluded_and_nothing_forgotten() {
     let mut site = Looker::new(8);
     site.until_allowed();
     let input = Input {
@@ -243,8 +243,8 @@ fn without_an_answer_nothing_is_said_and_nothing_forgotten() {
         verified_at: None,
         timings: &site.timings,
     };
-    let said = step(&input, site.record.as_ref());
-    assert_eq!((reason(&said), &said.record), (Reason::NotObserved, &site.record));
+    let reported = step(&input, site.record.as_ref());
+    assert_eq!((reason(&reported), &reported.record), (Reason::NotObserved, &site.record));
     let never = step(&Input { no_spare: Some("one copy".to_owned()), ..input }, None);
     assert_eq!((reason(&never), never.record), (Reason::NoSpareNode, None));
 }
@@ -274,7 +274,7 @@ fn first_false_true(timings: &Timings, seeds: u64) -> Option<(u64, usize)> {
                 }
             }
             for _ in 0..rng.between(1, 40) {
-                let allowed = site.pass(rng.pick([5, 30, 60])).is_allowed();
+                let allowed = site.elapse(rng.pick([5, 30, 60])).is_allowed();
                 let down = site.world.garage.nodes.iter().position(|node| node.alive != Alive::Up);
                 let seen_down = down.filter(|x| (0..3).all(|o| !site.world.garage.sees_up(o, *x) || o == *x));
                 if allowed && let Some(x) = site.lacks().or(seen_down) {
@@ -308,20 +308,20 @@ fn no_machine_is_let_go_over_a_node_that_lacks_something_and_each_wait_is_needed
 }
 
 #[test]
-fn a_record_begins_where_nobody_was_looked_at() {
+fn a_record_begins_at_the_first_observation() {
     let mut site = Looker::new(9);
-    let first = site.look();
+    let first = site.poll();
     assert_eq!(first.record.unwrap().phase, DisruptionPhase::Away);
-    assert_eq!(reason(&site.pass(10)), Reason::CatchingUp);
+    assert_eq!(reason(&site.elapse(10)), Reason::CatchingUp);
 }
 
 #[test]
-fn a_site_that_starts_for_the_first_time_is_not_said_to_have_had_an_outage() {
+fn a_site_that_starts_for_the_first_time_is_not_reported_to_have_had_an_outage() {
     let mut site = Looker::new(9);
     site.record = Some(Disruption::default());
-    site.look();
-    let said = site.pass(10).condition.message;
-    assert!(said.contains("is new") && !said.contains("was down"), "{said}");
+    site.poll();
+    let reported = site.elapse(10).condition.message;
+    assert!(reported.contains("is new") && !reported.contains("was down"), "{reported}");
 }
 
 #[test]
@@ -330,12 +330,12 @@ fn a_layout_change_that_moves_data_makes_all_nodes_catch_up_again() {
     site.until_allowed();
     // As an older release wrote it.
     site.record.as_mut().unwrap().topology_hash = None;
-    assert!(site.look().is_allowed());
+    assert!(site.poll().is_allowed());
     for tags_only in [true, false] {
         site.world.garage.change_layout(tags_only);
         // The layout settles before the next reconcile.
         site.world.garage.advance(200);
-        assert_eq!(site.look().is_allowed(), tags_only);
+        assert_eq!(site.poll().is_allowed(), tags_only);
     }
     assert!(site.until_allowed() > 1200);
 }
@@ -346,9 +346,9 @@ fn missed_writes_count_even_if_the_counters_were_unreadable_or_higher_before() {
         let mut site = Looker::new(11);
         site.until_allowed();
         site.record.as_mut().unwrap().missed_writes = before;
-        assert!(site.look().is_allowed());
+        assert!(site.poll().is_allowed());
         site.world.garage.read_only(2, true);
         site.world.garage.write();
-        assert_eq!(reason(&site.pass(5)), Reason::CatchingUp, "{before:?}");
+        assert_eq!(reason(&site.elapse(5)), Reason::CatchingUp, "{before:?}");
     }
 }

@@ -132,7 +132,7 @@ pub fn settled_but_for(core: &Core, node: NodeId) -> Result<(), Unsettled> {
         Err(Unsettled::NotSynced { .. }) if storage_nodes(core).all(|id| id == node || has_current(&id)) => {
             Ok(())
         }
-        judged => judged,
+        result => result,
     }
 }
 
@@ -143,12 +143,12 @@ pub(crate) fn is_held_up_by(core: &Core, node: NodeId) -> bool {
     let current = core.layout.version;
     let agree = core.status_layout_version == current && core.history.current == current;
     let Some(trackers) = core.history.trackers.as_ref().filter(|_| agree) else { return false };
-    let is_alone_in = |is_behind: fn(&Tracker, LayoutVersion) -> bool| {
+    let is_only_one = |is_behind: fn(&Tracker, LayoutVersion) -> bool| {
         trackers.iter().filter(|(_, tracker)| is_behind(tracker, current)).map(|(id, _)| *id).eq([node])
     };
     trackers.keys().eq(core.layout.roles.keys())
-        && (is_alone_in(|tracker, current| tracker.ack < current)
-            || is_alone_in(|tracker, current| tracker.sync < current))
+        && (is_only_one(|tracker, current| tracker.ack < current)
+            || is_only_one(|tracker, current| tracker.sync < current))
 }
 
 /// The staged changes that would have an effect if applied. This excludes the removal of an ID that has no role, and a role
@@ -270,17 +270,17 @@ pub enum Room {
 }
 
 /// The minimum free space in bytes, before the cap for small file systems.
-const LEAST_ROOM: u64 = 256 << 20;
+const MIN_FREE_BYTES: u64 = 256 << 20;
 
 /// Whether a partition has enough free space. The threshold is 1 % or 256 MiB, whichever is more, but at most a quarter of
 /// the total.
 pub fn has_room(partition: Partition) -> bool {
-    partition.total > 0 && partition.available >= least_room(partition.total)
+    partition.total > 0 && partition.available >= min_free_space(partition.total)
 }
 
 /// The free space, in bytes, below which a file system of this size counts as full.
-pub(crate) fn least_room(total: u64) -> u64 {
-    (total / 100).max(LEAST_ROOM).min(total / 4)
+pub(crate) fn min_free_space(total: u64) -> u64 {
+    (total / 100).max(MIN_FREE_BYTES).min(total / 4)
 }
 
 /// Whether a file system is too small to be one of the `wanted` size. Disks of one model vary slightly, and inode tables and
@@ -365,13 +365,13 @@ impl fmt::Display for Missed {
 pub fn peers_missed(
     views: Option<&BTreeMap<NodeId, Result<super::PeerView, Silence>>>,
     viewers: impl IntoIterator<Item = NodeId>,
-    everybody: &BTreeSet<NodeId>,
+    all_nodes: &BTreeSet<NodeId>,
 ) -> Vec<Missed> {
     let mut missed = Vec::new();
     for viewer in viewers {
         match views.and_then(|v| v.get(&viewer)) {
             Some(Ok(view)) => missed.extend(
-                everybody
+                all_nodes
                     .difference(&view.up)
                     .map(|&node| Missed { viewer, how: MissedHow::DoesNotSee(node) }),
             ),
@@ -387,9 +387,9 @@ pub fn peers_missed(
 pub fn all_healthy(
     views: Option<&BTreeMap<NodeId, Result<super::PeerView, Silence>>>,
     viewers: &BTreeSet<NodeId>,
-    everybody: &BTreeSet<NodeId>,
+    all_nodes: &BTreeSet<NodeId>,
 ) -> Result<(), Missed> {
-    if let Some(&missed) = peers_missed(views, viewers.iter().copied(), everybody).first() {
+    if let Some(&missed) = peers_missed(views, viewers.iter().copied(), all_nodes).first() {
         return Err(missed);
     }
     let unhealthy = viewers.iter().find(

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::garage::{
     BlockErrors, Core, GarageView, Health, NodeState, NotObserved, PeerView, Requests, Silence, Worker,
 };
-use super::peers::{Seen, believed_peers, health_of_all_up, newer_version};
+use super::peers::{Seen, health_of_all_up, newer_version, trusted_peer_views};
 use super::{databases, evaluate};
 pub use crate::garage::Endpoint;
 use crate::garage::{self, Client, Error, FailedCalls, Http, Multi, Nodes, StatusKind, TableSizes};
@@ -79,7 +79,7 @@ pub async fn observe_garage(
         .collect();
 
     let (answers, peers, pages) = tokio::join!(
-        first_believed(&sites, known, ask, start + limits.failover, end),
+        first_trusted(&sites, known, ask, start + limits.failover, end),
         async { if ask.peer_views { Some(by_identity(&sites, limits, end, peer_view).await) } else { None } },
         async { if ask.metrics { metrics(&sites, limits, end).await } else { BTreeMap::new() } },
     );
@@ -94,9 +94,9 @@ pub async fn observe_garage(
             })
             .await;
             let block_errors = block_errors(client, &workers, ask.block_errors, limits, end).await;
-            let core = if nobody(&workers) {
+            let core = if all_failed(&workers) {
                 Err(NotObserved { what: "ListWorkers of every node".into() })
-            } else if nobody(&block_errors) {
+            } else if all_failed(&block_errors) {
                 Err(NotObserved { what: "ListBlockErrors of every node".into() })
             } else {
                 Ok(answers.core)
@@ -142,10 +142,10 @@ pub async fn observe_garage(
             what: format!("an endpoint with layout version {newer} or later, which another node reports"),
         });
     }
-    view.peer_views = peers.map(|seen| believed_peers(seen, view.core.as_ref().ok()));
+    view.peer_views = peers.map(|seen| trusted_peer_views(seen, view.core.as_ref().ok()));
     if let Ok(core) = &mut view.core {
         for site in &sites {
-            site.tell_room_if_new(core);
+            site.read_disks_if_new(core);
         }
         for (id, Page { failed, requests, fetched, .. }) in pages {
             view.requests.insert(id, requests);
@@ -202,7 +202,7 @@ impl Site<'_> {
     }
 
     /// R8: peers learn a new process's disk usage ten seconds after it starts, but its own status has it immediately.
-    fn tell_room_if_new(&self, core: &mut Core) {
+    fn read_disks_if_new(&self, core: &mut Core) {
         let (Some(id), Some(Ok((_, nodes)))) = (self.endpoint.node, self.status.get()) else { return };
         if core.layout.roles.contains_key(&id) {
             return;
@@ -227,14 +227,14 @@ struct Answers {
 /// The first trustworthy endpoint, in the given order. An isolated endpoint is used only if there is no better one. Without
 /// a layout it may be a new identity that is not part of the site, and if it sees most storage nodes down it may itself be
 /// partitioned.
-async fn first_believed(
+async fn first_trusted(
     sites: &[Site<'_>],
     known: Option<LayoutVersion>,
     ask: Ask,
     last_start: Instant,
     end: Instant,
 ) -> Result<Answers, NotObserved> {
-    let mut alone: Option<Answers> = None;
+    let mut isolated: Option<Answers> = None;
     let mut refusals: Vec<Refusal> = Vec::new();
     for site in sites {
         if Instant::now() >= last_start {
@@ -247,22 +247,22 @@ async fn first_believed(
                 let version = lowest_version(&answers.core);
                 if known.is_some_and(|known| version < known) {
                     refusals.push(Refusal::OldLayout(version));
-                } else if speaks_for_all(&answers.core)
+                } else if is_representative(&answers.core)
                     && !is_outdated(&answers.core, sites, last_start).await
                 {
                     return Ok(answers);
-                } else if alone.as_ref().is_none_or(|other| reach(&other.core) < reach(&answers.core)) {
-                    alone = Some(answers);
+                } else if isolated.as_ref().is_none_or(|other| reach(&other.core) < reach(&answers.core)) {
+                    isolated = Some(answers);
                 }
             }
         }
     }
-    alone.ok_or_else(|| not_observed(refusals))
+    isolated.ok_or_else(|| not_observed(refusals))
 }
 
 /// Whether the endpoint has a layout and sees at least half of its storage nodes up. Exactly half is enough: of two nodes
 /// that cannot reach each other, neither has a better view.
-fn speaks_for_all(core: &Core) -> bool {
+fn is_representative(core: &Core) -> bool {
     let health = &core.health;
     lowest_version(core) > LayoutVersion(0) && health.storage_nodes_up >= health.storage_nodes.div_ceil(2)
 }
@@ -489,7 +489,7 @@ pub(super) async fn until<K: Ord, T, F: Future<Output = (K, T)>>(
 }
 
 /// Whether nodes were queried and no response was usable.
-fn nobody<T>(answers: &BTreeMap<NodeId, Result<T, Silence>>) -> bool {
+fn all_failed<T>(answers: &BTreeMap<NodeId, Result<T, Silence>>) -> bool {
     answers.values().all(Result::is_err)
 }
 

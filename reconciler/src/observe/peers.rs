@@ -51,7 +51,7 @@ pub(crate) fn newer_version(
 }
 
 /// Keeps a view only if it has the trusted layout version and comes from the identity that is known at its address.
-pub(crate) fn believed_peers(
+pub(crate) fn trusted_peer_views(
     seen: Vec<(Option<NodeId>, Result<Seen, Silence>)>,
     core: Option<&Core>,
 ) -> BTreeMap<NodeId, Result<PeerView, Silence>> {

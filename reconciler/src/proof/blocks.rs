@@ -5,11 +5,11 @@ use holdfast_crds::status::{DeferReason, NodeStage};
 
 use super::losses::Loss;
 use super::metadata_loss::Scan;
-use super::turns::{Flow, MAX_LAUNCHES, Pass};
+use super::turns::{Evaluation, Flow, MAX_LAUNCHES};
 use super::workers::{Repair, Workers};
 use crate::act::{Action, RepairKind};
 
-impl Pass<'_> {
+impl Evaluation<'_> {
     /// Stores the highest worker ID first. A later reconcile launches the repair.
     pub(super) fn prepare_blocks(&mut self, node: NodeId) -> Flow {
         let f = self.facts;

@@ -7,7 +7,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{DeferReason, NodeStage, Phase, Redundancy, Scope};
 use holdfast_crds::units::count;
 
-use super::turns::Pass;
+use super::turns::Evaluation;
 
 /// The annotation that requests a proof.
 const ANNOTATION: &str = holdfast_crds::names::annotation::cluster::VERIFY_REDUNDANCY;
@@ -48,12 +48,12 @@ pub(super) fn site_role_unset(facts: &super::facts::Facts<'_>) -> Condition {
 }
 
 /// The condition for a complete observation. The first matching rule wins.
-pub(super) fn judge(pass: &Pass<'_>, r: &Redundancy) -> Condition {
-    let (f, v, notes) = (pass.facts, &pass.verification, &pass.notes);
+pub(super) fn evaluate(evaluation: &Evaluation<'_>, r: &Redundancy) -> Condition {
+    let (f, v, notes) = (evaluation.facts, &evaluation.verification, &evaluation.notes);
     let (no, unknown) = (Condition::no, Condition::unknown);
     let active = v.phase.is_active();
     if (notes.metadata_loss || !active)
-        && let Some(message) = pass.metadata_loss_message()
+        && let Some(message) = evaluation.metadata_loss_message()
     {
         return no(Reason::MetadataMayBeLost, message);
     }
@@ -65,7 +65,7 @@ pub(super) fn judge(pass: &Pass<'_>, r: &Redundancy) -> Condition {
             return unknown(Reason::PreconditionsNotMet, message.clone());
         }
         let errors = f.local_block_errors();
-        if let Some(message) = stalled(pass, r, errors.blocks) {
+        if let Some(message) = stalled(evaluation, r, errors.blocks) {
             return no(Reason::Stalled, message);
         }
         if errors.blocks > 0 {
@@ -74,95 +74,100 @@ pub(super) fn judge(pass: &Pass<'_>, r: &Redundancy) -> Condition {
             let blocks = count(errors.blocks, "block");
             return no(
                 Reason::BlockErrors,
-                format!("{least}{blocks} {have} resync errors on {}", erring(pass)),
+                format!("{least}{blocks} {have} resync errors on {}", nodes_with_block_errors(evaluation)),
             );
         }
-        return no(Reason::Verifying, verifying(pass));
+        return no(Reason::Verifying, verifying(evaluation));
     }
     match v.phase {
-        Phase::Partial if v.others_verified_at.is_some() => no(Reason::Partial, without(pass)),
-        Phase::Partial => no(Reason::Partial, partial(pass)),
-        Phase::Verified => verified(pass, r),
-        _ => unknown(Reason::NotVerified, not_verified(pass)),
+        Phase::Partial if v.others_verified_at.is_some() => no(Reason::Partial, without(evaluation)),
+        Phase::Partial => no(Reason::Partial, partial(evaluation)),
+        Phase::Verified => verified(evaluation, r),
+        _ => unknown(Reason::NotVerified, not_verified(evaluation)),
     }
 }
 
-fn stalled(pass: &Pass<'_>, r: &Redundancy, errors: usize) -> Option<String> {
-    if let Some(message) = &pass.notes.worker_errors {
+fn stalled(evaluation: &Evaluation<'_>, r: &Redundancy, errors: usize) -> Option<String> {
+    if let Some(message) = &evaluation.notes.worker_errors {
         return Some(message.clone());
     }
-    let minutes = count(pass.timings.stalled / 60, "minute");
+    let minutes = count(evaluation.timings.stalled / 60, "minute");
     let grown =
-        pass.evidence.block_errors_baseline.is_some_and(|b| i32::try_from(errors).is_ok_and(|n| n > b));
+        evaluation.evidence.block_errors_baseline.is_some_and(|b| i32::try_from(errors).is_ok_and(|n| n > b));
     if grown {
         return Some(format!(
             "the number of blocks with resync errors grew within {minutes}; they are on {}",
-            erring(pass)
+            nodes_with_block_errors(evaluation)
         ));
     }
     // The other site reports its own outage, and this one only has to wait.
-    if pass.was_true() && pass.is_cut_off_from_another_site() {
+    if evaluation.was_true() && evaluation.is_cut_off_from_another_site() {
         return None;
     }
     // An undisturbed quiet period does not count as stalled before its end.
-    let quiet = pass.verification.phase == Phase::Settling && pass.evidence.quiet_since.is_some();
-    if errors > 0 || (quiet && pass.notes.waits_for.is_none()) {
+    let quiet = evaluation.verification.phase == Phase::Settling && evaluation.evidence.quiet_since.is_some();
+    if errors > 0 || (quiet && evaluation.notes.waits_for.is_none()) {
         return None;
     }
     // A failed precondition or a wait for another site makes the condition Unknown, so its last transition to False marks
     // the end of the last such wait.
-    let resumed = match &pass.facts.site.condition {
+    let resumed = match &evaluation.facts.site.condition {
         Some(c) if c.status == "False" => c.since,
-        _ => Some(pass.now),
+        _ => Some(evaluation.now),
     };
-    let quiet_end = pass.quiet_end().filter(|_| quiet);
+    let quiet_end = evaluation.quiet_end().filter(|_| quiet);
     let since = [
         r.last_progress_at,
-        pass.verification.started_at,
-        pass.verification.phase_started_at,
-        pass.evidence.pause_until,
+        evaluation.verification.started_at,
+        evaluation.verification.phase_started_at,
+        evaluation.evidence.pause_until,
         resumed,
         quiet_end,
     ]
     .into_iter()
     .flatten()
     .max()?;
-    (pass.now.seconds_since(since) >= pass.timings.stalled).then(|| match &pass.notes.waits_for {
-        Some(what) => format!("no progress for {minutes}; {} waits for {what}", pass.stage_words()),
-        None => format!("no progress for {minutes} in {}", pass.stage_words()),
+    (evaluation.now.seconds_since(since) >= evaluation.timings.stalled).then(|| {
+        match &evaluation.notes.waits_for {
+            Some(what) => {
+                format!("no progress for {minutes}; {} waits for {what}", evaluation.describe_stage())
+            }
+            None => format!("no progress for {minutes} in {}", evaluation.describe_stage()),
+        }
     })
 }
 
 /// The nodes that list blocks with errors.
-fn erring(pass: &Pass<'_>) -> String {
-    let lists =
-        |id: &&NodeId| pass.facts.node(**id).and_then(|n| n.block_errors).is_some_and(|blocks| blocks > 0);
-    let nodes: Vec<String> = pass.facts.local.iter().filter(lists).map(NodeId::short).collect();
+fn nodes_with_block_errors(evaluation: &Evaluation<'_>) -> String {
+    let lists = |id: &&NodeId| {
+        evaluation.facts.node(**id).and_then(|n| n.block_errors).is_some_and(|blocks| blocks > 0)
+    };
+    let nodes: Vec<String> = evaluation.facts.local.iter().filter(lists).map(NodeId::short).collect();
     let word = if nodes.len() == 1 { "node" } else { "nodes" };
     format!("{word} {}", listed(nodes.into_iter()))
 }
 
-fn verifying(pass: &Pass<'_>) -> String {
-    let mut phase = phase_name(pass.verification.phase).to_owned();
+fn verifying(evaluation: &Evaluation<'_>) -> String {
+    let mut phase = phase_name(evaluation.verification.phase).to_owned();
     if let Some(id) =
-        pass.evidence.missed_writes_node_id.filter(|_| pass.verification.phase == Phase::Settling)
+        evaluation.evidence.missed_writes_node_id.filter(|_| evaluation.verification.phase == Phase::Settling)
     {
         let _ = write!(phase, ": node {} missed writes and needs time to catch up", id.short());
     }
-    if pass.verification.expired == Some(true) {
+    if evaluation.verification.expired == Some(true) {
         phase.push_str(" (its scans expired after a day without progress and will be repeated)");
     }
-    if let Some(what) = &pass.notes.waits_for {
-        return format!("{phase}: {} waits for {what}", pass.stage_words());
+    if let Some(what) = &evaluation.notes.waits_for {
+        return format!("{phase}: {} waits for {what}", evaluation.describe_stage());
     }
-    match (pass.quiet_end(), pass.evidence.pause_until) {
-        (Some(end), _) if pass.verification.phase == Phase::Settling => {
+    match (evaluation.quiet_end(), evaluation.evidence.pause_until) {
+        (Some(end), _) if evaluation.verification.phase == Phase::Settling => {
             format!("{phase}: the quiet period ends at {end}")
         }
-        (_, Some(until)) if pass.evidence.node_stage == Some(NodeStage::Pause) => {
-            format!("{phase}: {} ends at {until}", pass.stage_words())
+        (_, Some(until)) if evaluation.evidence.node_stage == Some(NodeStage::Pause) => {
+            format!("{phase}: {} ends at {until}", evaluation.describe_stage())
         }
-        _ => format!("{phase}: {}", pass.stage_words()),
+        _ => format!("{phase}: {}", evaluation.describe_stage()),
     }
 }
 
@@ -190,20 +195,20 @@ fn listed(items: impl Iterator<Item = String>) -> String {
 }
 
 /// The end of a proof that leaves a member out.
-fn without(pass: &Pass<'_>) -> String {
-    let out = pass.facts.without.map(|id| id.short()).unwrap_or_default();
+fn without(evaluation: &Evaluation<'_>) -> String {
+    let out = evaluation.facts.without.map(|id| id.short()).unwrap_or_default();
     format!(
         "storage node {out} is out of service, and the other {} have all the data that any of them knows \
          of; check NodeLocalOutOfService before you touch its disk",
-        pass.facts.local.len()
+        evaluation.facts.local.len()
     )
 }
 
-fn partial(pass: &Pass<'_>) -> String {
-    let done = pass.verification.completed_node_ids.len();
-    let mut message = format!("{done} of {} local storage nodes finished", pass.facts.local.len());
-    if !pass.deferred.is_empty() {
-        let names = listed(pass.deferred.values().map(|d| {
+fn partial(evaluation: &Evaluation<'_>) -> String {
+    let done = evaluation.verification.completed_node_ids.len();
+    let mut message = format!("{done} of {} local storage nodes finished", evaluation.facts.local.len());
+    if !evaluation.deferred.is_empty() {
+        let names = listed(evaluation.deferred.values().map(|d| {
             let reason = match d.reason {
                 DeferReason::Down => "Down",
                 DeferReason::NotReporting => "NotReporting",
@@ -213,47 +218,50 @@ fn partial(pass: &Pass<'_>) -> String {
         }));
         let _ = write!(message, "; deferred: {names}");
     }
-    for id in pass.deferred.values().filter(|d| d.reason == DeferReason::RepairFailed).map(|d| d.node_id) {
-        let with = pass.facts.failed_with(id);
+    for id in
+        evaluation.deferred.values().filter(|d| d.reason == DeferReason::RepairFailed).map(|d| d.node_id)
+    {
+        let with = evaluation.facts.failed_with(id);
         if !with.is_empty() {
             let _ = write!(message, "; table syncs of node {} have failed{with}", id.short());
         }
     }
-    if !pass.evidence.tables_recheck_node_ids.is_empty() {
-        let names = listed(pass.evidence.tables_recheck_node_ids.iter().map(NodeId::short));
+    if !evaluation.evidence.tables_recheck_node_ids.is_empty() {
+        let names = listed(evaluation.evidence.tables_recheck_node_ids.iter().map(NodeId::short));
         let _ = write!(message, "; a peer was missed in the tables turn of: {names}");
     }
-    if let Some((viewer, unseen)) = pass.facts.unseen.first() {
+    if let Some((viewer, unseen)) = evaluation.facts.unseen.first() {
         let _ = write!(message, "; node {} does not see node {} up", viewer.short(), unseen.short());
-    } else if let Some(id) = pass.facts.unasked.iter().find(|id| !pass.deferred.contains_key(id)) {
+    } else if let Some(id) = evaluation.facts.unasked.iter().find(|id| !evaluation.deferred.contains_key(id))
+    {
         let _ = write!(message, "; node {} did not report which nodes it sees", id.short());
     }
-    if let Some(what) = &pass.notes.precondition {
+    if let Some(what) = &evaluation.notes.precondition {
         let _ = write!(message, "; {what}");
     }
-    if pass.deferred.values().any(|d| d.reason == DeferReason::RepairFailed) {
+    if evaluation.deferred.values().any(|d| d.reason == DeferReason::RepairFailed) {
         let annotated = format!("a new value of {ANNOTATION}");
-        let again = if pass.facts.site.alone { COMMAND } else { &annotated };
+        let again = if evaluation.facts.site.alone { COMMAND } else { &annotated };
         let _ = write!(message, "; {again} retries a failed repair");
     }
     message
 }
 
 /// The end of a proof in which some nodes could only be asked through others: never True (P30).
-fn unasked(pass: &Pass<'_>) -> String {
-    let names = listed(pass.facts.remote().map(|id| id.short()));
+fn unasked(evaluation: &Evaluation<'_>) -> String {
+    let names = listed(evaluation.facts.remote().map(|id| id.short()));
     format!(
         "not proven: {names} could not be queried directly; the other {} have all the data that any node \
          pushed to them",
-        pass.facts.local.len()
+        evaluation.facts.local.len()
     )
 }
 
-fn verified(pass: &Pass<'_>, r: &Redundancy) -> Condition {
+fn verified(evaluation: &Evaluation<'_>, r: &Redundancy) -> Condition {
     let counts = r.storage_nodes.unwrap_or_default();
-    let version = pass.verification.layout_version.unwrap_or_default();
-    if pass.facts.site.alone && r.scope != Some(Scope::Cluster) {
-        return Condition::no(Reason::Partial, unasked(pass));
+    let version = evaluation.verification.layout_version.unwrap_or_default();
+    if evaluation.facts.site.alone && r.scope != Some(Scope::Cluster) {
+        return Condition::no(Reason::Partial, unasked(evaluation));
     }
     let (reason, mut message) = if r.scope == Some(Scope::Cluster) {
         (
@@ -264,7 +272,7 @@ fn verified(pass: &Pass<'_>, r: &Redundancy) -> Condition {
             ),
         )
     } else {
-        let site = if pass.facts.follower() { "follower-local" } else { "writer-local" };
+        let site = if evaluation.facts.follower() { "follower-local" } else { "writer-local" };
         (
             Reason::VerifiedLocal,
             format!(
@@ -275,14 +283,14 @@ fn verified(pass: &Pass<'_>, r: &Redundancy) -> Condition {
         )
     };
     message.push_str("; the proof checks that blocks exist, not their content");
-    if pass.databases.are_empty(pass.facts) {
+    if evaluation.databases.are_empty(evaluation.facts) {
         message.push_str(
             "; the metadata references no block, so if this site should hold objects, its metadata is lost",
         );
-    } else if let Some(at) = pass.verification.oldest_scan_at.or(pass.verification.started_at) {
+    } else if let Some(at) = evaluation.verification.oldest_scan_at.or(evaluation.verification.started_at) {
         let _ = write!(message, "; the oldest block scan dates from {at}");
     }
-    if pass.evidence.sync_metrics_unread == Some(true) {
+    if evaluation.evidence.sync_metrics_unread == Some(true) {
         message.push_str(
             "; some nodes did not report failed sync calls, so the table checks rely only on what was \
              observed",
@@ -291,24 +299,24 @@ fn verified(pass: &Pass<'_>, r: &Redundancy) -> Condition {
     Condition::yes(reason, message)
 }
 
-fn not_verified(pass: &Pass<'_>) -> String {
+fn not_verified(evaluation: &Evaluation<'_>) -> String {
     const NEVER: &str = "no proof has completed yet";
-    let here = if pass.facts.federated { " on the GarageCluster of this site" } else { "" };
-    let next = if pass.facts.site.alone {
+    let here = if evaluation.facts.federated { " on the GarageCluster of this site" } else { "" };
+    let next = if evaluation.facts.site.alone {
         "run `garage-holdfast verify` to start a proof".to_owned()
     } else {
         format!("set the annotation {ANNOTATION} to a new value{here} to request a proof")
     };
-    if let Some(why) = &pass.notes.idle_because {
+    if let Some(why) = &evaluation.notes.idle_because {
         return format!("{why}; {next}");
     }
-    let verification = &pass.verification;
+    let verification = &evaluation.verification;
     if verification.started_at.or(verification.verified_at).is_none() {
-        let why = if pass.facts.storage.is_empty() { "the layout has no storage node" } else { NEVER };
+        let why = if evaluation.facts.storage.is_empty() { "the layout has no storage node" } else { NEVER };
         return format!("{why}; {next}");
     }
     // Only the reconciliation that ended a proof knows why. Later ones carry its message over, unread.
-    if let Some(previous) = &pass.facts.site.condition
+    if let Some(previous) = &evaluation.facts.site.condition
         && previous.reason == Reason::NotVerified.as_str()
     {
         return previous.message.clone();

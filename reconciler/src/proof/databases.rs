@@ -142,9 +142,10 @@ impl Databases {
             record.suspected_loss.as_ref().is_some_and(|loss| loss.sign == LossSign::RolledBack)
                 || seen.get(&record.node_id).is_some_and(|seen| seen.trend(f, record) == Trend::Fell)
         };
-        let fallen = self.records.values().filter(has_fallen).filter_map(|record| record.latest.as_ref());
+        let invalidated =
+            self.records.values().filter(has_fallen).filter_map(|record| record.latest.as_ref());
         let is_full = f.site.replication_factor.is_some_and(|factor| factor >= f.storage.len());
-        let Some(lost) = fallen.max_by_key(|counts| counts.refs).filter(|_| is_full) else { return };
+        let Some(lost) = invalidated.max_by_key(|counts| counts.refs).filter(|_| is_full) else { return };
         for (id, seen) in seen {
             let own = self.records.get(id).and_then(|record| record.latest.as_ref());
             let has_returned =
@@ -420,8 +421,8 @@ fn record_intact(f: &Facts<'_>, record: &mut DatabaseRecord, seen: &Seen) {
 
 /// Whether a valid proof has scanned this same process, so that no unreferenced block is left to protect.
 fn was_scanned(f: &Facts<'_>, previous: Option<&Redundancy>, id: NodeId) -> bool {
-    let standing = previous.and_then(|r| r.verification.as_ref()).filter(|v| v.phase == Phase::Verified);
-    let then = standing.and_then(|v| v.evidence.as_ref()?.incarnations.get(&id));
+    let verified = previous.and_then(|r| r.verification.as_ref()).filter(|v| v.phase == Phase::Verified);
+    let then = verified.and_then(|v| v.evidence.as_ref()?.incarnations.get(&id));
     then.zip(f.site.pods.get(&id)).is_some_and(|(then, pod)| {
         then.pod_uid.as_ref() == Some(&pod.uid) && then.restart_count == Some(pod.restarts)
     })

@@ -2,7 +2,7 @@
 
 use holdfast_crds::status::{NodeStage, Phase, Redundancy, Time, Trigger};
 
-use super::turns::Pass;
+use super::turns::Evaluation;
 
 /// Seconds without progress after which a proof starts again. Its total duration has no limit.
 pub const EXPIRES_AFTER: i64 = 24 * 3600;
@@ -23,7 +23,7 @@ pub fn has_expired(status: &Redundancy, now: Time) -> bool {
     v.expired == Some(true) || idle && (scanning || !v.completed_node_ids.is_empty())
 }
 
-impl Pass<'_> {
+impl Evaluation<'_> {
     /// Records the expiry before this reconcile's own progress hides it.
     pub(super) fn note_expiry(&mut self, previous: Option<&Redundancy>) {
         if self.facts.site.clock.is_some() {

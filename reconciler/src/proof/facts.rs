@@ -155,8 +155,8 @@ impl<'a> Facts<'a> {
         let missed = evaluate::missed_writes(garage, writers);
         for id in ids {
             let mut node = facts.read_node(id, settings);
-            let told = missed.as_ref().filter(|_| facts.local.contains(&id));
-            node.missed_writes = told.map(|missed| missed.get(&id).copied().unwrap_or(0));
+            let reported = missed.as_ref().filter(|_| facts.local.contains(&id));
+            node.missed_writes = reported.map(|missed| missed.get(&id).copied().unwrap_or(0));
             facts.nodes.insert(id, node);
         }
         facts.read_views();

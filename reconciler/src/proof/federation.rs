@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use super::facts::Facts;
 use super::timings::Timings;
-use super::turns::Pass;
+use super::turns::Evaluation;
 
 /// What a reconcile saw of other sites' repairs.
 #[derive(Debug, Default)]
@@ -78,7 +78,7 @@ pub fn hold_down(uid: &str, follower: bool, t: &Timings) -> i64 {
     t.hold_down + t.follower_offset_min + number % span
 }
 
-impl Pass<'_> {
+impl Evaluation<'_> {
     /// A Follower checks again before each turn, and also if the launch of a started turn was delayed. A launched turn
     /// always finishes.
     pub(super) fn must_yield_turn(&mut self) -> bool {

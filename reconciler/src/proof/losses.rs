@@ -4,7 +4,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{DeferReason, Evidence, Incarnation, NodeStage, Phase};
 
 use super::facts::NodeFacts;
-use super::turns::Pass;
+use super::turns::Evaluation;
 use crate::observe::evaluate::Room;
 
 /// How a node may have lost something.
@@ -21,7 +21,7 @@ pub(super) enum Loss {
 }
 
 impl Loss {
-    fn words(self) -> &'static str {
+    fn describe(self) -> &'static str {
         match self {
             Self::Down => "was down",
             Self::Restarted => "was restarted",
@@ -74,12 +74,12 @@ fn loss(node: &NodeFacts, then: Option<&Incarnation>) -> Option<Loss> {
         .or((node.room != Room::Enough).then_some(Loss::NoRoom))
 }
 
-impl Pass<'_> {
+impl Evaluation<'_> {
     /// Discards evidence that is no longer valid. Runs in every reconcile, even while the proof is paused.
-    pub(super) fn take_losses(&mut self) {
-        let stood = self.was_true();
-        if stood {
-            self.void();
+    pub(super) fn apply_losses(&mut self) {
+        let was_completed = self.was_true();
+        if was_completed {
+            self.invalidate_if_lost();
         }
         match self.verification.phase {
             // Nothing was proven yet.
@@ -91,7 +91,7 @@ impl Pass<'_> {
                     self.drop_quiet_period();
                 }
             }
-            Phase::Settling if stood => {}
+            Phase::Settling if was_completed => {}
             Phase::SyncingMetadata | Phase::ScanningBlocks | Phase::Settling | Phase::Partial => {
                 for id in self.facts.local.clone() {
                     let loss = self
@@ -102,14 +102,14 @@ impl Pass<'_> {
                         self.lose(id, loss);
                     }
                 }
-                self.take_broken_links();
-                self.take_unseen_cuts();
+                self.apply_broken_links();
+                self.apply_unobserved_partitions();
                 if self.verification.phase == Phase::Settling && !self.all_finished() {
                     self.drop_quiet_period();
                 }
             }
         }
-        self.take_missed_writes(stood);
+        self.apply_missed_writes(was_completed);
         if self.evidence.missed_writes_node_id.is_some()
             || self.facts.local_block_errors().blocks > 0
             || !self.all_finished()
@@ -136,7 +136,7 @@ impl Pass<'_> {
     /// A node that missed writes is incomplete. The sender reports this immediately, whereas block errors appear only two
     /// RPC timeouts later. A brief link failure needs no repair: Garage's periodic table sync delivers the missing items,
     /// and the quiet period waits for it.
-    fn take_missed_writes(&mut self, stood: bool) {
+    fn apply_missed_writes(&mut self, was_completed: bool) {
         if matches!(self.verification.phase, Phase::Idle | Phase::Pending) {
             return;
         }
@@ -151,7 +151,7 @@ impl Pass<'_> {
             .unseen
             .iter()
             .map(|(_, unseen)| *unseen)
-            .filter(|id| stood && self.facts.local.contains(id));
+            .filter(|id| was_completed && self.facts.local.contains(id));
         let missed = self.facts.local.iter().copied().filter(more).chain(cut).next();
         if let Some(id) = missed.filter(|id| !self.is_pushed_to(*id)) {
             self.evidence.missed_writes_node_id = Some(id);
@@ -177,7 +177,7 @@ impl Pass<'_> {
     }
 
     /// Invalidates a completed proof if a node may have lost data. The node's return does not start a new proof.
-    fn void(&mut self) {
+    fn invalidate_if_lost(&mut self) {
         let f = self.facts;
         // Being up is not enough: only a node's own report shows that it has no block errors.
         let mut silent = f.local.iter().find(|id| !f.reporting(**id));
@@ -189,7 +189,7 @@ impl Pass<'_> {
         } else if self.silent_for() < self.timings.silence {
             silent = None;
         }
-        let fallen = f.storage.iter().find_map(|id| {
+        let invalidated = f.storage.iter().find_map(|id| {
             let node = f.node(*id)?;
             let why = if f.local.contains(id) {
                 let then = self.evidence.incarnations.get(id);
@@ -197,17 +197,17 @@ impl Pass<'_> {
                 let cut = then.is_some_and(|then| missed_items(then, &node.incarnation))
                     && f.remote().next().is_none();
                 loss(node, then)
-                    .map(Loss::words)
+                    .map(Loss::describe)
                     .or(cut.then_some("missed writes (it was cut off from its peers or had no free space)"))
                     .or((silent == Some(id)).then_some("did not answer"))
             } else {
                 // A remote node that is down does not invalidate the proof. One without free space misses writes without an
                 // error.
-                (node.up && node.room != Room::Enough).then_some(Loss::NoRoom.words())
+                (node.up && node.room != Room::Enough).then_some(Loss::NoRoom.describe())
             };
             Some((*id, why?))
         });
-        if let Some((id, why)) = fallen {
+        if let Some((id, why)) = invalidated {
             self.notes.idle_because = Some(format!("storage node {} {why} after the last proof", id.short()));
             self.enter(Phase::Idle);
             self.clear_turn();
@@ -267,7 +267,7 @@ impl Pass<'_> {
 
     /// Two nodes that cannot reach each other silently miss each other's writes, which earlier pushes do not cover. Writes
     /// that a remote node misses are its own site's responsibility.
-    fn take_broken_links(&mut self) {
+    fn apply_broken_links(&mut self) {
         let (f, e) = (self.facts, &mut self.evidence);
         if f.unseen.is_empty() {
             return;
@@ -280,7 +280,7 @@ impl Pass<'_> {
 
     /// Treats a partition between two reconciles like an observed broken link. While a node is down, its outage may explain
     /// the errors, so they are evaluated once all nodes are back.
-    fn take_unseen_cuts(&mut self) {
+    fn apply_unobserved_partitions(&mut self) {
         let f = self.facts;
         if !f.storage.iter().all(|id| f.up(*id)) {
             return;

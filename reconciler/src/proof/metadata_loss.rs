@@ -9,7 +9,7 @@ use holdfast_crds::units::{coarse_size, count};
 
 use super::databases::{accounted, digest, is_far_below, signed, used};
 use super::losses::Loss;
-use super::turns::Pass;
+use super::turns::Evaluation;
 use crate::observe::{Database, Partition};
 
 /// What a node's database allows in its blocks turn.
@@ -23,18 +23,18 @@ pub(super) enum Scan {
     Wait,
 }
 
-impl Pass<'_> {
+impl Evaluation<'_> {
     pub(super) fn suspects_metadata_loss(&self) -> bool {
         self.databases.suspects(self.facts).next().is_some()
     }
 
     /// Discards the evidence about a suspect node. Tables turns continue if they can refill it.
-    pub(super) fn take_metadata_losses(&mut self) {
+    pub(super) fn apply_metadata_losses(&mut self) {
         if !self.suspects_metadata_loss() {
             // The time that the proof waited for its metadata is not a stall.
             let waited = FullyReplicatedReason::MetadataMayBeLost.as_str();
             self.notes.progressed |=
-                self.facts.site.condition.as_ref().is_some_and(|said| said.reason == waited);
+                self.facts.site.condition.as_ref().is_some_and(|stored| stored.reason == waited);
             return;
         }
         let suspects: Vec<NodeId> = self.databases.suspects(self.facts).map(|(r, _)| r.node_id).collect();

@@ -143,7 +143,7 @@ pub fn step(
         // No storage tier, or a handle.
         return ProofDecision { redundancy: None, condition: None, actions: Vec::new(), made_up_after };
     }
-    let facts = match Facts::read(site, garage, now, settings).and_then(|f| believed(f, previous)) {
+    let facts = match Facts::read(site, garage, now, settings).and_then(|f| trusted_facts(f, previous)) {
         Ok(facts) => facts,
         Err(what) => {
             return ProofDecision {
@@ -163,19 +163,19 @@ pub fn step(
             made_up_after,
         };
     }
-    let mut pass = turns::Pass::new(&facts, settings, previous, coordination);
-    pass.note_expiry(previous);
-    pass.start();
-    pass.take_losses();
-    pass.take_metadata_losses();
-    pass.check_preconditions();
-    pass.run();
-    pass.finish(previous)
+    let mut evaluation = turns::Evaluation::new(&facts, settings, previous, coordination);
+    evaluation.note_expiry(previous);
+    evaluation.start();
+    evaluation.apply_losses();
+    evaluation.apply_metadata_losses();
+    evaluation.check_preconditions();
+    evaluation.run();
+    evaluation.finish(previous)
 }
 
 /// Rejects a layout version below the recorded one. Responses that disagree on the version pause an active proof. Without an
 /// active proof, a layout that changes while it is read counts as not observed.
-fn believed<'a>(facts: Facts<'a>, previous: Option<&Redundancy>) -> Result<Facts<'a>, String> {
+fn trusted_facts<'a>(facts: Facts<'a>, previous: Option<&Redundancy>) -> Result<Facts<'a>, String> {
     let v = previous.and_then(|r| r.verification.as_ref());
     let seen = facts.core.layout.version.min(facts.core.status_layout_version);
     if let Some(recorded) = v.and_then(|v| v.layout_version)

@@ -1,10 +1,10 @@
 //! The preconditions of a proof. A failed one pauses the proof without resetting it.
 
-use super::turns::Pass;
+use super::turns::Evaluation;
 use crate::observe::evaluate::{self, Room};
 use holdfast_crds::status::{NodeStage, Phase};
 
-impl Pass<'_> {
+impl Evaluation<'_> {
     /// Finds the first failing precondition of a proof that could otherwise continue.
     pub(super) fn check_preconditions(&mut self) {
         if !self.verification.phase.is_active() && self.verification.phase != Phase::Partial {

@@ -12,15 +12,15 @@ use super::Settings;
 use super::databases::Databases;
 use super::facts::Facts;
 use super::rollback;
-use super::turns::Pass;
+use super::turns::Evaluation;
 use crate::observe::evaluate::{self, Room};
 
 /// The maximum length of `nodes` and `deferredNodes`.
 const MAX_NODES: usize = 256;
 
 /// Builds the next status. It equals the previous one if no write is needed.
-pub(super) fn assemble(pass: &Pass<'_>, previous: Option<&Redundancy>) -> Redundancy {
-    let f = pass.facts;
+pub(super) fn assemble(evaluation: &Evaluation<'_>, previous: Option<&Redundancy>) -> Redundancy {
+    let f = evaluation.facts;
     let count = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
     let total = f.storage.len();
     let local = f.local.len();
@@ -30,24 +30,24 @@ pub(super) fn assemble(pass: &Pass<'_>, previous: Option<&Redundancy>) -> Redund
             total: count(total),
             local: count(local),
             remote: count(total - local),
-            verified: count(pass.verification.completed_node_ids.len()),
+            verified: count(evaluation.verification.completed_node_ids.len()),
         }),
         verification: Some(Verification {
-            evidence: (pass.evidence != Evidence::default()).then(|| pass.evidence.clone()),
-            ..pass.verification.clone()
+            evidence: (evaluation.evidence != Evidence::default()).then(|| evaluation.evidence.clone()),
+            ..evaluation.verification.clone()
         }),
-        deferred_nodes: pass.deferred.values().take(MAX_NODES).cloned().collect(),
-        coordination: pass.coordination.record.clone(),
-        databases: pass.databases.records(),
+        deferred_nodes: evaluation.deferred.values().take(MAX_NODES).cloned().collect(),
+        coordination: evaluation.coordination.record.clone(),
+        databases: evaluation.databases.records(),
         ..Redundancy::default()
     };
     let nodes = observe_nodes(
         f,
         previous,
-        &pass.unscrubbed,
-        Some((&pass.verification, pass.evidence.repair_worker_id)),
+        &evaluation.unscrubbed,
+        Some((&evaluation.verification, evaluation.evidence.repair_worker_id)),
     );
-    with_progress(next, nodes, previous, pass.notes.progressed, f, pass.settings)
+    with_progress(next, nodes, previous, evaluation.notes.progressed, f, evaluation.settings)
 }
 
 /// Of a federated site without a role: `verification`, `scope` and `storageNodes` are absent, `nodes` is still filled.
@@ -204,7 +204,7 @@ pub(super) fn unscrubbed(f: &Facts<'_>, previous: Option<&Redundancy>) -> BTreeM
         .collect()
 }
 
-impl Pass<'_> {
+impl Evaluation<'_> {
     /// The 30-minute window in which a growing count of block errors shows. It opens with the
     /// first listed error, so that a steady count reads `BlockErrors` from the start.
     pub(super) fn watch_block_errors(&mut self) {
@@ -226,7 +226,7 @@ impl Pass<'_> {
     }
 
     /// What runs now, for messages.
-    pub(super) fn stage_words(&self) -> String {
+    pub(super) fn describe_stage(&self) -> String {
         let node = self.verification.current_node_id.map(|id| id.short()).unwrap_or_default();
         match (self.verification.phase, self.evidence.node_stage) {
             (_, Some(NodeStage::Tables)) => format!("the tables repair on node {node}"),

@@ -6,7 +6,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{Evidence, Phase, Time};
 
 use super::facts::{Facts, NodeFacts};
-use super::turns::{Flow, Pass};
+use super::turns::{Evaluation, Flow};
 
 /// The observed state of the nodes whose periodic table sync the quiet period waits for.
 ///
@@ -22,7 +22,7 @@ struct Compared {
     unhashed: Option<NodeId>,
 }
 
-impl Pass<'_> {
+impl Evaluation<'_> {
     /// Length of the quiet period over the local nodes, in seconds.
     pub(super) fn quiet_period(&self) -> i64 {
         self.facts.quiet_period(self.timings)
@@ -80,7 +80,7 @@ impl Pass<'_> {
                 return Flow::Wait;
             }
         };
-        if let Some(what) = unheard(self.facts, &compared) {
+        if let Some(what) = first_unresponsive(self.facts, &compared) {
             // A late response discards no evidence, but this reconcile cannot advance. After a minute of silence, the node's
             // state is unknown.
             if self.silent_for() >= self.timings.late_answer {
@@ -93,7 +93,7 @@ impl Pass<'_> {
         // These IDs are valid only after the end of the current quiet period.
         let busy_so_far = std::mem::take(&mut self.evidence.resync_busy_node_ids);
         let f = self.facts;
-        let waits_for = |id: NodeId| Some(format!("the table sync of {}", called(f, id)));
+        let waits_for = |id: NodeId| Some(format!("the table sync of {}", node_label(f, id)));
         let unchanged = now.errors == self.evidence.sync_error_baselines;
         let running = self.evidence.quiet_since.filter(|_| unchanged).and_then(|t| self.elapsed_since(t));
         let Some(elapsed) = running else {
@@ -103,7 +103,7 @@ impl Pass<'_> {
             match (now.busy, now.unhashed) {
                 (Some(id), _) => self.notes.waits_for = waits_for(id),
                 (None, Some(id)) => {
-                    self.notes.waits_for = Some(format!("the metadata queues of {}", called(f, id)));
+                    self.notes.waits_for = Some(format!("the metadata queues of {}", node_label(f, id)));
                 }
                 (None, None) => {
                     self.evidence.quiet_since = Some(self.now);
@@ -182,7 +182,7 @@ impl Pass<'_> {
 }
 
 /// Describes the wait for the first node that is up but did not respond or did not report its peers.
-fn unheard(f: &Facts<'_>, compared: &BTreeSet<NodeId>) -> Option<String> {
+fn first_unresponsive(f: &Facts<'_>, compared: &BTreeSet<NodeId>) -> Option<String> {
     if let Some(id) = f.local.iter().find(|id| !f.reporting(**id)) {
         return Some(format!("node {} to answer", id.short()));
     }
@@ -190,7 +190,7 @@ fn unheard(f: &Facts<'_>, compared: &BTreeSet<NodeId>) -> Option<String> {
         return Some(format!("node {} to report which nodes it sees", id.short()));
     }
     let id = compared.iter().find(|id| f.workers(**id).is_none_or(|w| w.tables.is_none()))?;
-    Some(format!("{} to list its sync workers", called(f, *id)))
+    Some(format!("{} to list its sync workers", node_label(f, *id)))
 }
 
 /// Checks that every local node is quiet and, in a federation, that every remote node is up. The error is a stable message
@@ -216,7 +216,7 @@ fn quiet(f: &Facts<'_>, e: &Evidence, compared: &BTreeSet<NodeId>) -> Result<Com
     let mut seen = Compared { errors: BTreeMap::new(), busy: None, unhashed: None };
     for &id in compared {
         if !f.up(id) {
-            return Err(format!("{} to be up", called(f, id)));
+            return Err(format!("{} to be up", node_label(f, id)));
         }
         let Some((workers, tables)) = f.workers(id).and_then(|w| Some((w, w.tables.as_ref()?))) else {
             continue;
@@ -240,7 +240,7 @@ fn quiet(f: &Facts<'_>, e: &Evidence, compared: &BTreeSet<NodeId>) -> Result<Com
 }
 
 /// Names a node in a message, and marks it if it is remote.
-fn called(f: &Facts<'_>, id: NodeId) -> String {
+fn node_label(f: &Facts<'_>, id: NodeId) -> String {
     let whose = if f.local.contains(&id) { "node" } else { "remote storage node" };
     format!("{whose} {}", id.short())
 }

@@ -6,9 +6,9 @@ use holdfast_crds::status::{Evidence, Phase, Trigger, Verification};
 
 use super::site::SiteRole;
 use super::topology::{Difference, difference, of_the_full_operator};
-use super::turns::Pass;
+use super::turns::Evaluation;
 
-impl Pass<'_> {
+impl Evaluation<'_> {
     /// Records the baseline, starts a proof, or lets one go stale.
     pub(super) fn start(&mut self) {
         let hash = self.facts.topology_hash.clone();
@@ -27,7 +27,7 @@ impl Pass<'_> {
         if changed.is_some() {
             (self.verification.was_whole, self.verification.others_were_whole) = (None, None);
         }
-        self.follow_service();
+        self.track_maintenance();
         // A higher version with the same hash is only recorded.
         self.verification.layout_version = version;
 
@@ -40,7 +40,7 @@ impl Pass<'_> {
         if let Some(token) = token {
             self.verification.request_token = Some(token);
             self.restart(Trigger::Requested);
-        } else if self.is_needed_anew(changed.is_some()) {
+        } else if self.is_required_by_removal(changed.is_some()) {
             self.restart(Trigger::NodeChanged);
         } else if is_of_another {
             match self.verification.trigger.filter(|_| self.verification.phase.is_active()) {
@@ -51,7 +51,7 @@ impl Pass<'_> {
                 ),
             }
         } else if let Some(difference) = changed {
-            if self.facts.topology_hash.is_some() && self.may_start_itself() {
+            if self.facts.topology_hash.is_some() && self.may_start_automatically() {
                 self.restart(match difference {
                     Difference::Nodes => Trigger::NodeChanged,
                     Difference::Roles => Trigger::LayoutChanged,
@@ -84,7 +84,7 @@ impl Pass<'_> {
     }
 
     /// Whether a removal waits for a proof that is neither running nor finished (D8).
-    fn is_needed_anew(&self, layout_changed: bool) -> bool {
+    fn is_required_by_removal(&self, layout_changed: bool) -> bool {
         let v = &self.verification;
         self.facts.site.needed_since.is_some_and(|since| {
             layout_changed || v.phase == Phase::Idle || v.started_at.is_none_or(|started| started < since)
@@ -93,7 +93,7 @@ impl Pass<'_> {
 
     /// Maintenance may change a disk's contents, which only a new proof of all nodes can verify. Until then, the peers of
     /// the first maintained member count as complete, but those of a second one do not.
-    fn follow_service(&mut self) {
+    fn track_maintenance(&mut self) {
         if let Some(serviced) = self.facts.site.serviced {
             self.doubt_only(serviced);
         }
@@ -133,7 +133,7 @@ impl Pass<'_> {
     }
 
     /// Only with the flag on, never on a Follower, and in a federation only on the Writer.
-    fn may_start_itself(&self) -> bool {
+    fn may_start_automatically(&self) -> bool {
         let role = self.facts.site.site_role;
         self.facts.site.on_topology_change
             && role != SiteRole::Follower

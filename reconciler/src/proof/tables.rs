@@ -4,14 +4,14 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::DeferReason;
 
 use super::losses::Loss;
-use super::turns::{Flow, MAX_LAUNCHES, Pass};
+use super::turns::{Evaluation, Flow, MAX_LAUNCHES};
 use super::workers::{REPAIRED_TABLES, Tables, Workers};
 use crate::act::{Action, RepairKind};
 
 /// Every launched stage waits for its node's sync, Merkle and insert queues. Under write load this may take a long time.
 const EMPTY_QUEUES: &str = "its table queues to stay empty";
 
-impl Pass<'_> {
+impl Evaluation<'_> {
     pub(super) fn tables(&mut self, node: NodeId) -> Flow {
         let f = self.facts;
         let Some(workers) = f.workers(node) else {

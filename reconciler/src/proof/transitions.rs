@@ -160,17 +160,17 @@ fn outcome(before: &World, event: &Event) -> (String, String) {
         (false, false) => ", launches nothing",
         (true, false) => "",
     };
-    let next = format!("{}{launches}", said(phase, &step));
+    let next = format!("{}{launches}", format_cell(phase, &step));
     let mut last = step;
     for _ in 0..9 {
         w.garage.advance(60);
         last = w.pass(event.fault).unwrap();
     }
-    (next, said(phase, &last))
+    (next, format_cell(phase, &last))
 }
 
 /// The phase, in bold if it changed, and the condition.
-fn said(before: Phase, step: &ProofDecision) -> String {
+fn format_cell(before: Phase, step: &ProofDecision) -> String {
     let Some(redundancy) = step.redundancy.as_ref() else {
         return "`status.redundancy` and the condition are removed".to_owned();
     };
@@ -225,7 +225,7 @@ fn the_page_of_transitions_is_what_the_code_does() {
 }
 
 #[test]
-fn no_event_leads_to_true_within_one_pass() {
+fn no_event_leads_to_true_within_one_reconcile() {
     for phase in PHASES.into_iter().filter(|phase| *phase != Phase::Verified) {
         let world = world_in(phase);
         for event in events() {

@@ -19,7 +19,7 @@ pub(super) const MAX_LAUNCHES: i32 = 3;
 
 /// The state of one evaluation: the facts, the working copy of the proof, and notes for the condition.
 #[derive(Debug)]
-pub(super) struct Pass<'a> {
+pub(super) struct Evaluation<'a> {
     pub(super) facts: &'a Facts<'a>,
     pub(super) settings: &'a Settings,
     pub(super) timings: &'a Timings,
@@ -66,7 +66,7 @@ pub(super) enum Flow {
     Wait,
 }
 
-impl<'a> Pass<'a> {
+impl<'a> Evaluation<'a> {
     pub(super) fn new(
         facts: &'a Facts<'a>,
         settings: &'a Settings,
@@ -101,7 +101,7 @@ impl<'a> Pass<'a> {
     pub(super) fn finish(mut self, previous: Option<&Redundancy>) -> ProofDecision {
         self.watch_block_errors();
         let redundancy = progress::assemble(&self, previous);
-        let condition = condition::judge(&self, &redundancy);
+        let condition = condition::evaluate(&self, &redundancy);
         let made_up_after = self.timings.anti_entropy + self.quiet_period();
         ProofDecision {
             redundancy: Some(redundancy),
@@ -262,12 +262,10 @@ impl<'a> Pass<'a> {
 
     /// Rechecks start once every storage node is up and reachable, and none is deferred as unavailable.
     fn next_recheck(&self) -> Option<NodeId> {
-        let away = self.deferred.values().any(|d| d.reason != DeferReason::RepairFailed);
-        self.evidence
-            .tables_recheck_node_ids
-            .iter()
-            .copied()
-            .find(|node| !away && !self.deferred.contains_key(node) && self.facts.missed_by(*node).is_none())
+        let any_unavailable = self.deferred.values().any(|d| d.reason != DeferReason::RepairFailed);
+        self.evidence.tables_recheck_node_ids.iter().copied().find(|node| {
+            !any_unavailable && !self.deferred.contains_key(node) && self.facts.missed_by(*node).is_none()
+        })
     }
 
     /// The blocks round.

@@ -114,7 +114,7 @@ impl Workers {
                     id,
                     done: worker.state == WorkerState::Done,
                     errors: signed(worker.errors),
-                    progress: words(worker),
+                    progress: progress_text(worker),
                 });
                 continue;
             }
@@ -196,7 +196,7 @@ fn signed(n: u64) -> i64 {
     i64::try_from(n).unwrap_or(i64::MAX)
 }
 
-fn words(worker: &Worker) -> String {
+fn progress_text(worker: &Worker) -> String {
     let mut out = worker.progress.clone().unwrap_or_default();
     for line in &worker.freeform {
         if !out.is_empty() {

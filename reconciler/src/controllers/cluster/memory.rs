@@ -7,7 +7,7 @@ use holdfast_crds::conditions::{
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::rollout_pass;
+use super::rollout_io;
 use crate::clock::Clock;
 use crate::status::{self, Parts};
 use crate::{proof, site};
@@ -29,12 +29,12 @@ pub(super) struct Memory {
     /// Fields that did not survive a write, and when it is tried again.
     pub pruned: Option<(Vec<String>, i64)>,
     /// The metadata snapshots that a rollout requested.
-    pub copies: rollout_pass::Copies,
+    pub copies: rollout_io::Copies,
     /// When the ledger in Garage is read again.
     pub ledger_due: Option<Timestamp>,
     /// The newest layout version under which it was read.
     pub ledger_layout: Option<holdfast_crds::ids::LayoutVersion>,
-    pub monitoring: super::monitoring_pass::Memory,
+    pub monitoring: super::monitoring_io::Memory,
 }
 
 impl Memory {

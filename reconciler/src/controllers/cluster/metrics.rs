@@ -13,26 +13,26 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 
-use super::figures::{Cluster, Figures, Sites};
+use super::site_metrics::{Cluster, SiteMetrics, Sites};
 use crate::controllers::ActionCounter;
 use crate::observe::{GarageView, KubernetesView};
 use crate::status::Parts;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct Pass {
+struct ResultLabel {
     result: &'static str,
 }
 
 /// The metrics of all reconciles in this process.
 #[derive(Debug, Clone)]
 pub struct Metrics {
-    passes: Family<Pass, Counter>,
+    passes: Family<ResultLabel, Counter>,
     duration: Histogram,
     calls: Family<Cluster, Counter>,
     errors: Family<Cluster, Counter>,
     observed: Family<Cluster, Gauge>,
     actions: ActionCounter,
-    sites: Arc<Mutex<BTreeMap<Cluster, Figures>>>,
+    sites: Arc<Mutex<BTreeMap<Cluster, SiteMetrics>>>,
 }
 
 impl Metrics {
@@ -74,9 +74,9 @@ impl Metrics {
         self.actions.clone()
     }
 
-    pub(super) fn pass(&self, cluster: &ObjectRef<GarageCluster>, took: Duration, ok: bool) {
+    pub(super) fn record_reconcile(&self, cluster: &ObjectRef<GarageCluster>, took: Duration, ok: bool) {
         tracing::debug!(%cluster, ?took, ok, "pass");
-        self.passes.get_or_create(&Pass { result: if ok { "ok" } else { "error" } }).inc();
+        self.passes.get_or_create(&ResultLabel { result: if ok { "ok" } else { "error" } }).inc();
         self.duration.observe(took.as_secs_f64());
     }
 
@@ -85,22 +85,22 @@ impl Metrics {
         self.calls.get_or_create(&labels).inc_by(u64::from(view.calls));
         self.errors.get_or_create(&labels).inc_by(silences(view));
         self.observed.get_or_create(&labels).set(i64::from(view.core.is_ok()));
-        self.figures(labels, |figures| figures.room(view));
+        self.site_metrics(labels, |site_metrics| site_metrics.record_disks(view));
     }
 
     pub(super) fn members(&self, namespace: &str, cluster: &str, view: &KubernetesView) {
         if let Some(nodes) = &view.garage_nodes {
-            self.figures(Cluster::new(namespace, cluster), |figures| {
-                figures.members(nodes.values().map(AsRef::as_ref));
+            self.site_metrics(Cluster::new(namespace, cluster), |site_metrics| {
+                site_metrics.members(nodes.values().map(AsRef::as_ref));
             });
         }
     }
 
     /// Records a site's status. Without `news`, it does so only if the site has no metrics yet.
-    pub(super) fn said(&self, namespace: &str, cluster: &str, parts: &Parts, news: bool) {
-        self.figures(Cluster::new(namespace, cluster), |figures| {
-            if news || !figures.is_known() {
-                figures.take(parts);
+    pub(super) fn record_status(&self, namespace: &str, cluster: &str, parts: &Parts, news: bool) {
+        self.site_metrics(Cluster::new(namespace, cluster), |site_metrics| {
+            if news || !site_metrics.is_known() {
+                site_metrics.take(parts);
             }
         });
     }
@@ -114,7 +114,7 @@ impl Metrics {
         self.sites.lock().unwrap_or_else(PoisonError::into_inner).remove(&labels);
     }
 
-    fn figures(&self, labels: Cluster, change: impl FnOnce(&mut Figures)) {
+    fn site_metrics(&self, labels: Cluster, change: impl FnOnce(&mut SiteMetrics)) {
         let mut sites = self.sites.lock().unwrap_or_else(PoisonError::into_inner);
         change(sites.entry(labels).or_default());
     }

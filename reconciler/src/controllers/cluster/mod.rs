@@ -24,23 +24,23 @@ use crate::lease::Leadership;
 use crate::observe::kubernetes::Stores;
 use crate::{proof, site, spans};
 
-mod disruption_pass;
-mod figures;
-mod ledger_pass;
+mod disruption_io;
+mod ledger_io;
+mod maintenance_io;
 #[cfg(feature = "simulation")]
 mod measured;
 mod memory;
 mod metrics;
-mod monitoring_pass;
+mod monitoring_io;
 mod observation;
-mod pass;
 mod read;
-mod removal_pass;
-mod rollout_pass;
-mod service_pass;
+mod reconcile;
+mod removal_io;
+mod rollout_io;
+mod site_metrics;
 mod status_write;
 #[cfg(test)]
-pub(crate) use service_pass::add_to_status;
+pub(crate) use maintenance_io::add_to_status;
 
 #[cfg(feature = "simulation")]
 pub use measured::Passes;
@@ -151,12 +151,12 @@ pub async fn run_in(
     }
     let shared = Arc::new(Shared { context, stores, settings, metrics, memories: Mutex::default() });
     let config = Config::default().concurrency(CONCURRENCY);
-    let passes =
+    let reconciles =
         applier(reconcile, on_error, shared.clone(), clusters.clone(), requests(wakes, clusters), config);
-    let mut passes = std::pin::pin!(passes);
+    let mut reconciles = std::pin::pin!(reconciles);
     loop {
         tokio::select! {
-            pass = passes.next() => match pass {
+            result = reconciles.next() => match result {
                 // Without a reconcile: it is gone from the cache.
                 Some(Err(kube::runtime::controller::Error::ObjectNotFound(gone))) => {
                     shared.forget(&gone.into_kind_unchecked(()));
@@ -223,20 +223,20 @@ async fn reconcile_one(name: ObjectRef<GarageCluster>, shared: Arc<Shared>) -> R
     let mut memory = memory.lock().await;
     let started = tokio::time::Instant::now();
     let span = spans::pass(name.namespace.as_deref(), &name.name);
-    let result = pass::run(&name, &shared, &mut memory).instrument(span.clone()).await;
-    shared.metrics.pass(&name, started.elapsed(), result.is_ok());
+    let result = reconcile::run(&name, &shared, &mut memory).instrument(span.clone()).await;
+    shared.metrics.record_reconcile(&name, started.elapsed(), result.is_ok());
     match &result {
         Ok(_) => span.record("result", "ok"),
         Err(error) => span.record("result", error.word()).record("otel.status_code", "error"),
     };
     drop(span);
     match result {
-        Ok(pass::Next::Gone) => {
+        Ok(reconcile::Next::Gone) => {
             shared.forget(&name);
             Ok(Requeue::await_change())
         }
-        Ok(pass::Next::Idle) => Ok(Requeue::requeue(IDLE)),
-        Ok(pass::Next::Active(after)) => Ok(Requeue::requeue(after.min(IDLE))),
+        Ok(reconcile::Next::Idle) => Ok(Requeue::requeue(IDLE)),
+        Ok(reconcile::Next::Active(after)) => Ok(Requeue::requeue(after.min(IDLE))),
         Err(error) => Err(error),
     }
 }

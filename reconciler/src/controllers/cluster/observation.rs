@@ -40,13 +40,13 @@ pub(super) async fn observe(
                 maintenance::subject(&view.cluster).is_some() || maintenance::removal::is_active(&view);
             // One node's view hides a broken link between two others, so holds, refills and `DisruptionAllowed` query every
             // node.
-            let everybody = serving || disruption::needs_peer_views(&view.cluster);
+            let query_all = serving || disruption::needs_peer_views(&view.cluster);
             let refilling = shared.settings.pools.manage && site::runtime::speed::is_refilling(&view);
-            let metrics = proof::needs_metrics(&site, previous) || everybody || refilling;
+            let metrics = proof::needs_metrics(&site, previous) || query_all || refilling;
             // Client routing also depends on each member's own view.
             let unsure = shared.settings.pools.manage
                 && site::resources::clients::is_unsure(&view, &memory.pool, Timestamp::now());
-            let peer_views = proving || everybody || unsure;
+            let peer_views = proving || query_all || unsure;
             let settings = proof::Settings { timings: shared.timings() };
             // A disk is safe only while no other member lists a block that it lacks.
             let block_errors = serving || proof::needs_block_errors(previous, Time::new(now), &settings);

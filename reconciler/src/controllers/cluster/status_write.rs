@@ -25,7 +25,7 @@ pub(super) async fn write(
     let generation = live.cluster.metadata.generation;
     let due = status::plan(&live.raw["status"], parts, generation, now);
     let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
-    shared.metrics.said(&namespace, &name, parts, due.is_some());
+    shared.metrics.stored_condition(&namespace, &name, parts, due.is_some());
     let Some(due) = due else {
         memory.last = Some(live.raw["status"].clone());
         return Ok(true);
@@ -122,11 +122,11 @@ async fn keep(
 /// H12: the status of a cluster that is no longer observed, whose conditions may be out of date.
 pub(super) fn unwatched(status: &Value, why: &str) -> Parts {
     let mut parts = Parts::default();
-    let stands = |kind: ConditionType| {
+    let is_present = |kind: ConditionType| {
         status["conditions"].as_array().into_iter().flatten().any(|c| c["type"] == kind.as_str())
     };
     let mut unknown = |kind: ConditionType, reason: &'static str, message: String| {
-        if stands(kind) {
+        if is_present(kind) {
             parts.set(kind, Condition::unknown(reason, message));
         }
     };

@@ -184,7 +184,7 @@ fn a_staged_removal_of_an_id_without_a_role_is_no_change_and_everything_else_is(
 #[case::a_quarter_of_a_small_disk(512 * MIB, 128 * MIB, true)]
 #[case::just_below_a_quarter(512 * MIB, 128 * MIB - 1, false)]
 #[case::a_file_system_of_no_size(0, 0, false)]
-fn room_is_judged_by_the_size_of_the_file_system(
+fn the_free_space_threshold_depends_on_the_size_of_the_file_system(
     #[case] total: u64,
     #[case] available: u64,
     #[case] room: bool,
@@ -193,7 +193,7 @@ fn room_is_judged_by_the_size_of_the_file_system(
 }
 
 #[test]
-fn an_absent_partition_is_unknown_and_a_full_one_is_told_first() {
+fn an_absent_partition_is_unknown_and_a_full_one_is_reported_first() {
     let site = whole("2.5.0");
     let mut n = site.nodes[&node(0x11)].clone();
     assert_eq!(room(&n), Room::Enough);

@@ -40,7 +40,7 @@ async fn observe(fakes: &[&Fake], known: Option<u64>, ask: Ask) -> GarageView {
 }
 
 /// Whether a node returned both its workers and its block errors, which the proof calls reporting.
-fn told(view: &GarageView, id: u8) -> bool {
+fn is_reporting(view: &GarageView, id: u8) -> bool {
     matches!(view.workers.get(&node(id)), Some(Ok(_)))
         && matches!(view.block_errors.get(&node(id)), Some(Ok(_)))
 }
@@ -50,7 +50,7 @@ fn what(view: &GarageView) -> &str {
 }
 
 #[tokio::test]
-async fn a_pass_makes_five_calls_at_three_nodes_and_at_thirty() {
+async fn a_reconcile_makes_five_calls_at_three_nodes_and_at_thirty() {
     for nodes in [3, 30] {
         let fake = Fake::start(1, nodes).await;
         let view = observe(&[&fake], Some(1), Ask::default()).await;
@@ -70,13 +70,13 @@ async fn a_pass_makes_five_calls_at_three_nodes_and_at_thirty() {
         let core = view.core.as_ref().unwrap();
         assert_eq!(core.answering, Some(node(1)));
         assert_eq!(core.nodes.len(), usize::from(nodes));
-        assert!((1..=nodes).all(|n| told(&view, n)));
+        assert!((1..=nodes).all(|n| is_reporting(&view, n)));
         assert_eq!(evaluate::settled(core), Ok(()));
     }
 }
 
 #[tokio::test]
-async fn a_node_without_a_role_tells_its_room_itself_until_its_peers_have_heard_of_it() {
+async fn a_node_without_a_role_reports_its_free_space_itself_until_its_peers_have_heard_of_it() {
     // The columns: the identity at node 3's address, whether it has a role, whether node 1 sees it up, and whether its free
     // space is known.
     for (answers, has_role, is_up, known) in
@@ -108,7 +108,7 @@ async fn a_black_hole_behind_the_endpoint_hides_only_itself() {
     }
     let view = observe(&[&fake], Some(1), Ask::default()).await;
     assert!(view.core.is_ok());
-    assert!(told(&view, 1) && told(&view, 2));
+    assert!(is_reporting(&view, 1) && is_reporting(&view, 2));
     assert_eq!(view.workers[&node(3)], Err(Silence::TimedOut));
     assert_eq!(view.block_errors[&node(3)], Err(Silence::TimedOut));
 }
@@ -160,7 +160,7 @@ async fn a_node_with_more_blocks_in_error_than_it_can_list_in_time_says_how_many
         let before = lists(&fake).len();
         let view = observe(&[&fake], Some(1), ask).await;
         assert_eq!(lists(&fake).len(), before + 1);
-        assert!(told(&view, 2));
+        assert!(is_reporting(&view, 2));
         assert_eq!(view.block_errors[&node(2)], Ok(BlockErrors::counted(7)));
         let others = view.block_errors[&node(1)].as_ref();
         // What was needed and did not come is no zero.
@@ -189,7 +189,7 @@ async fn a_node_with_very_many_blocks_in_error_silences_no_other_and_lists_no_mi
 }
 
 #[tokio::test]
-async fn thirty_nodes_that_all_hang_end_with_the_pass() {
+async fn thirty_nodes_that_all_hang_end_with_the_reconcile() {
     let fake = Fake::start(1, 30).await;
     fake.set("ListWorkers?node=*", Reply::Hang);
     for n in 2..=30 {
@@ -205,7 +205,7 @@ async fn thirty_nodes_that_all_hang_end_with_the_pass() {
 
 /// Garage#1345.
 #[tokio::test]
-async fn a_node_that_is_up_and_does_not_answer_is_told_as_silent() {
+async fn a_node_that_is_up_and_does_not_answer_is_reported_as_silent() {
     let fake = Fake::start(1, 3).await;
     fake.edit("ListWorkers?node=*", |v| {
         v["success"].as_object_mut().unwrap().remove(&node(3).to_string());
@@ -216,7 +216,7 @@ async fn a_node_that_is_up_and_does_not_answer_is_told_as_silent() {
     });
     let view = observe(&[&fake], Some(1), Ask { block_errors: true, ..Ask::default() }).await;
     assert!(evaluate::is_up(view.core.as_ref().unwrap(), node(3)));
-    assert!(told(&view, 1));
+    assert!(is_reporting(&view, 1));
     assert_eq!(view.block_errors[&node(2)], Err(Silence::Missing));
     assert_eq!(view.workers[&node(3)], Err(Silence::NotConnected));
     assert_eq!(view.calls, 6, "an answer of node=* is not asked again");
@@ -237,7 +237,7 @@ async fn an_endpoint_that_misbehaves_is_left_for_the_next() {
         bad.set_all(&reply);
         let view = observe(&[&bad, &good], Some(1), Ask::default()).await;
         assert_eq!(view.core.as_ref().unwrap().answering, Some(node(2)), "{reply:?}");
-        assert!((1..=3).all(|n| told(&view, n)), "{reply:?}");
+        assert!((1..=3).all(|n| is_reporting(&view, n)), "{reply:?}");
     }
 }
 
@@ -250,7 +250,7 @@ async fn one_core_call_that_hangs_is_enough_to_leave_an_endpoint() {
 }
 
 #[tokio::test]
-async fn what_did_not_answer_is_told_in_words_that_stay() {
+async fn what_did_not_answer_is_reported_in_a_stable_message() {
     assert_eq!(what(&observe(&[], None, Ask::default()).await), "no Pod with an address");
 
     let fake = Fake::start(1, 3).await;
@@ -275,7 +275,7 @@ async fn what_did_not_answer_is_told_in_words_that_stay() {
 
 /// A returning node answers from its old layout for some seconds.
 #[tokio::test]
-async fn an_endpoint_that_answers_from_an_older_layout_is_not_believed() {
+async fn an_endpoint_that_answers_from_an_older_layout_is_not_trusted() {
     let (old, good) = (Fake::start(1, 3).await, Fake::start(2, 3).await);
     good.edit("GetClusterStatus", |v| v["layoutVersion"] = json!(2))
         .edit("GetClusterLayout", |v| v["version"] = json!(2))
@@ -290,7 +290,7 @@ async fn an_endpoint_that_answers_from_an_older_layout_is_not_believed() {
 
 /// The first process runs on the disk of a removed member, and its version may already be on record.
 #[tokio::test]
-async fn among_members_that_have_not_met_the_newest_layout_is_believed() {
+async fn among_members_that_have_not_met_the_newest_layout_is_trusted() {
     for (nodes, known) in [(2, None), (2, Some(1)), (4, None)] {
         let (removed, current) = (Fake::start(1, nodes).await, Fake::start(2, nodes).await);
         current
@@ -310,7 +310,7 @@ async fn among_members_that_have_not_met_the_newest_layout_is_believed() {
 }
 
 #[tokio::test]
-async fn an_endpoint_without_any_layout_is_believed_only_when_no_other_knows_one() {
+async fn an_endpoint_without_any_layout_is_trusted_only_when_no_other_knows_one() {
     let (blank, good) = (Fake::start(1, 3).await, Fake::start(2, 3).await);
     blank
         .set(
@@ -339,7 +339,7 @@ async fn an_endpoint_without_any_layout_is_believed_only_when_no_other_knows_one
 
 /// The first one has lost its links, and its Admin API answers.
 #[tokio::test]
-async fn a_node_that_is_cut_off_alone_does_not_speak_for_the_site() {
+async fn an_isolated_node_does_not_represent_the_site() {
     let fakes = [Fake::start(1, 3).await, Fake::start(2, 3).await, Fake::start(3, 3).await];
     let sees = |fake: &Fake, up: u32| {
         fake.edit("GetClusterHealth", |v| v["storageNodesUp"] = json!(up));
@@ -412,7 +412,7 @@ async fn a_broken_link_between_two_others_shows_in_their_own_views() {
 }
 
 #[tokio::test]
-async fn a_node_that_sees_everybody_up_is_not_asked_for_the_sites_health() {
+async fn a_node_that_sees_all_nodes_up_is_not_asked_for_the_sites_health() {
     let fakes = [Fake::start(1, 3).await, Fake::start(2, 3).await, Fake::start(3, 3).await];
     let fakes: Vec<&Fake> = fakes.iter().collect();
     let view = observe(&fakes, Some(1), Ask { peer_views: true, ..Ask::default() }).await;
@@ -424,7 +424,7 @@ async fn a_node_that_sees_everybody_up_is_not_asked_for_the_sites_health() {
 /// Every moment of a real site of which both answers were recorded: with a disk out, a new node, a layout that drains.
 #[test]
 fn garage_calls_a_site_whole_whenever_its_list_shows_every_node_up() {
-    let mut judged = 0;
+    let mut evaluated = 0;
     for version in ["2.0.0", "2.5.0"] {
         for moment in
             ["", "hold-", "new-connected-", "replace-3-draining-", "replace-5-settled-", "roleless-"]
@@ -432,18 +432,18 @@ fn garage_calls_a_site_whole_whenever_its_list_shows_every_node_up() {
             let body =
                 |call: &str| crate::testing::fixtures::body(version, &format!("{moment}{call}")).into_bytes();
             let (layout, nodes) = crate::garage::wire::status(&body("GetClusterStatus")).unwrap();
-            let said = crate::garage::wire::health(&body("GetClusterHealth")).unwrap();
+            let reported = crate::garage::wire::health(&body("GetClusterHealth")).unwrap();
             let Some(follows) = health_of_all_up(layout, &nodes) else { continue };
-            assert_eq!(follows, said, "{version} {moment}");
+            assert_eq!(follows, reported, "{version} {moment}");
             assert!(evaluate::is_healthy(&follows));
-            judged += 1;
+            evaluated += 1;
         }
     }
-    assert_eq!(judged, 2, "one moment of each version has every node up");
+    assert_eq!(evaluated, 2, "one moment of each version has every node up");
 }
 
 #[tokio::test]
-async fn a_view_counts_for_the_node_that_gave_it_and_for_the_believed_layout_only() {
+async fn a_view_counts_for_the_node_that_gave_it_and_for_the_trusted_layout_only() {
     let (a, b, c) = (Fake::start(1, 3).await, Fake::start(2, 3).await, Fake::start(1, 3).await);
     b.edit("GetClusterStatus", |v| v["layoutVersion"] = json!(0));
     // Node 1 responds at node 3's address, because that Pod restarted with another identity.

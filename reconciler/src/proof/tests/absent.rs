@@ -147,7 +147,7 @@ fn a_verified_site_whose_node_is_up_but_does_not_answer_is_not_verified_any_more
 }
 
 #[test]
-fn a_verified_site_stands_while_each_silence_is_short() {
+fn a_verified_site_stays_verified_while_each_silence_is_short() {
     let mut w = verified();
     for minute in 0..40 {
         w.garage.advance(60);

@@ -13,7 +13,7 @@ fn blocks_launched(w: &World) -> usize {
 }
 
 #[test]
-fn empty_databases_end_a_standing_proof_and_get_no_blocks_repair() {
+fn empty_databases_end_a_valid_proof_and_get_no_blocks_repair() {
     for (other_engine, finding) in [(true, "runs sqlite instead of lmdb"), (false, "lost more than half")] {
         let mut w = verified();
         w.garage.empty_databases(other_engine);
@@ -31,10 +31,11 @@ fn empty_databases_end_a_standing_proof_and_get_no_blocks_repair() {
         w.request("two");
         w.run(7200, 60).unwrap();
         assert_eq!((w.reason(), blocks_launched(&w)), (LOST, 0));
-        let said = message(&w);
-        assert!(said.starts_with("Do not wipe") && said.contains(finding), "{said}");
+        let reported = message(&w);
+        assert!(reported.starts_with("Do not wipe") && reported.contains(finding), "{reported}");
         assert!(
-            said.contains("-n objects garagecluster site-a garage.rajsingh.info/accept-metadata-loss=loss-")
+            reported
+                .contains("-n objects garagecluster site-a garage.rajsingh.info/accept-metadata-loss=loss-")
         );
     }
 }
@@ -195,7 +196,7 @@ impl Edited {
 }
 
 #[test]
-fn switching_back_after_a_conversion_does_not_pass_the_stale_database_as_intact() {
+fn switching_back_after_a_conversion_does_not_accept_the_stale_database_as_intact() {
     for (converted, sign) in [(1100, Some(LossSign::EngineChanged)), (3, None)] {
         let mut site = Edited::new(true);
         let mut runs = |engine: &str, blocks: u64| {
@@ -386,10 +387,10 @@ fn a_suspicion_for_lack_of_a_bucket_date_ends_with_that_date_but_not_with_a_late
 fn the_message_gives_the_sizes_and_the_harmless_cause_before_any_restore() {
     let mut site = scrubbed(true, -30);
     site.sees(150, 150, 400);
-    let said = &site.message;
+    let reported = &site.message;
     let order = ["400 GiB", "1000 GiB", "4832 MiB", "other files", "can be read", "snapshot", "loses"];
-    let places: Vec<_> = order.iter().map(|words| said.find(words)).collect();
-    assert!(places[0].is_some() && places.is_sorted(), "{said}");
+    let places: Vec<_> = order.iter().map(|words| reported.find(words)).collect();
+    assert!(places[0].is_some() && places.is_sorted(), "{reported}");
 }
 
 #[test]
@@ -402,7 +403,7 @@ fn an_old_record_of_an_empty_site_does_not_vouch_for_a_later_process() {
 }
 
 #[test]
-fn a_proof_of_an_earlier_release_stands_after_an_upgrade() {
+fn a_proof_of_an_earlier_release_stays_valid_after_an_upgrade() {
     let mut site = Edited { w: verified(), ..Edited::new(false) };
     site.w.stored.as_mut().unwrap().databases.clear();
     let sign = site.with(|view| {

@@ -88,8 +88,8 @@ fn a_proof_that_waits_for_weeks_launches_nothing_meanwhile_and_then_scans_again(
 #[test]
 fn a_completed_proof_does_not_expire_and_keeps_the_time_of_its_oldest_scan() {
     let mut w = verified();
-    let (said, launched) = (message(&w), w.launched);
+    let (reported, launched) = (message(&w), w.launched);
     w.garage.advance(WEEKS);
     w.run(600, 60).unwrap();
-    assert_eq!((message(&w), w.launched), (said, launched));
+    assert_eq!((message(&w), w.launched), (reported, launched));
 }

@@ -177,7 +177,7 @@ fn a_remote_node_that_compares_its_tables_now_and_then_holds_nothing_up() {
 }
 
 #[test]
-fn a_remote_pass_that_never_ends_is_named_and_never_true() {
+fn a_remote_sync_that_never_ends_is_named_and_never_true() {
     let (w, _) = settles(240, |_| true);
     assert_eq!((w.phase(), w.reason()), (Phase::Settling, "Stalled"));
     let words = format!("the table sync of remote storage node {}", identity(2).short());
@@ -185,7 +185,7 @@ fn a_remote_pass_that_never_ends_is_named_and_never_true() {
 }
 
 #[test]
-fn a_pass_that_began_before_and_ended_late_moves_the_end_of_the_quiet_period() {
+fn a_sync_that_began_before_and_ended_late_moves_the_end_of_the_quiet_period() {
     // Busy from a minute after the begin until half an hour later: what it brings last is checked two RPC timeouts on.
     let (w, took) = settles(120, |pass| (1..30).contains(&pass));
     assert_eq!(w.phase(), Phase::Verified, "{}", message(&w));
@@ -193,7 +193,7 @@ fn a_pass_that_began_before_and_ended_late_moves_the_end_of_the_quiet_period() {
 }
 
 #[test]
-fn who_was_idle_before_a_remote_error_began_a_new_quiet_period_is_looked_at_again_after_it() {
+fn a_node_that_was_idle_before_a_remote_error_began_a_new_quiet_period_is_checked_again_after_it() {
     let mut w = federated(SiteRole::Writer);
     w.request("one");
     until(&mut w, Phase::Settling, 200);
@@ -246,7 +246,7 @@ fn two_followers_wait_different_times() {
 }
 
 #[test]
-fn a_remote_node_that_goes_away_voids_nothing_and_a_local_one_does() {
+fn a_remote_node_that_goes_down_invalidates_nothing_and_a_local_one_does() {
     let mut w = federated(SiteRole::Writer);
     w.request("one");
     until(&mut w, Phase::Verified, 200);

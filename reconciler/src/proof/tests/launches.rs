@@ -55,7 +55,7 @@ fn a_node_that_crashes_in_every_scan_is_given_up_after_three_launches_until_a_ne
 
 /// All nodes are up, respond and see each other, but calls to one peer still fail.
 #[test]
-fn a_node_whose_table_syncs_fail_in_every_pass_is_given_up_after_three_and_the_peer_is_named() {
+fn a_node_whose_table_syncs_always_fail_is_given_up_after_three_and_the_peer_is_named() {
     let mut w = world();
     w.request("one");
     for _ in 0..40 {
@@ -66,10 +66,11 @@ fn a_node_whose_table_syncs_fail_in_every_pass_is_given_up_after_three_and_the_p
     assert_eq!(launched_on(&w, RepairKind::Tables), [0, 0, 0, 1, 2]);
     let mut view = observe(&mut w.garage.clone(), true, ReadFault::None);
     view.sync_rpc_peers.insert(identity(0), identity(1));
-    let said = step(&w.site, &view, w.stored.as_ref(), time(w.garage.now), &w.settings).condition.unwrap();
+    let reported =
+        step(&w.site, &view, w.stored.as_ref(), time(w.garage.now), &w.settings).condition.unwrap();
     let words =
         format!("of node {} have failed, most with node {}", identity(0).short(), identity(1).short());
-    assert!(said.reason == Reason::Partial && said.message.contains(&words), "{}", said.message);
+    assert!(reported.reason == Reason::Partial && reported.message.contains(&words), "{}", reported.message);
     w.request("two");
     until(&mut w, Phase::Verified, 90);
 }
@@ -97,7 +98,7 @@ fn a_blocks_launch_whose_answer_was_lost_is_adopted_and_not_repeated() {
 }
 
 #[test]
-fn a_blocks_launch_is_lost_only_after_180_seconds_and_three_passes() {
+fn a_blocks_launch_is_lost_only_after_180_seconds_and_three_reconciles() {
     let mut w = world();
     w.request("one");
     until(&mut w, Phase::ScanningBlocks, 30);

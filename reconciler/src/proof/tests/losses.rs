@@ -73,8 +73,8 @@ fn blocks_that_only_wait_to_be_deleted_are_no_errors_and_hold_up_no_proof() {
     until(&mut w, Phase::Verified, 90);
     w.garage.nodes[0].errored |= 1;
     w.run(60, 60).unwrap();
-    let said = format!("1 block has resync errors on node {}", identity(0).short());
-    assert_eq!((w.reason(), message(&w)), ("BlockErrors", said));
+    let reported = format!("1 block has resync errors on node {}", identity(0).short());
+    assert_eq!((w.reason(), message(&w)), ("BlockErrors", reported));
 }
 
 #[test]
@@ -118,17 +118,17 @@ fn nothing_is_true_before_every_node_has_listed_its_blocks_in_error() {
         w.garage.advance(60);
         let mut view = observe(&mut w.garage.clone(), true, ReadFault::None);
         let now = time(w.garage.now);
-        let judged = |view: &GarageView| {
+        let evaluated = |view: &GarageView| {
             let step = crate::proof::step(&w.site, view, w.stored.as_ref(), now, &w.settings);
             (step.redundancy.unwrap().verification.unwrap().phase, step.condition.unwrap().message)
         };
-        if judged(&view).0 == Phase::Verified {
+        if evaluated(&view).0 == Phase::Verified {
             assert!(
                 crate::proof::needs_block_errors(w.stored.as_ref(), now, &w.settings),
                 "then they are asked"
             );
             spare_lists(&mut view);
-            let (phase, message) = judged(&view);
+            let (phase, message) = evaluated(&view);
             assert_eq!(phase, Phase::Settling);
             assert!(message.ends_with("to list its block errors"), "{message}");
             return;
@@ -151,10 +151,10 @@ fn writes_that_a_node_misses_end_what_was_true_at_once_and_it_is_true_again_when
     w.run(660, 60).unwrap();
     assert_eq!(w.reason(), "BlockErrors");
     w.garage.read_only(2, false);
-    let mended = w.garage.now;
+    let healed = w.garage.now;
     until(&mut w, Phase::Verified, 120);
     assert!(
-        w.garage.now - mended >= 720 + 670,
+        w.garage.now - healed >= 720 + 670,
         "a comparison of tables, and the checks of the blocks that it brings"
     );
     assert_eq!((w.launched, w.garage.missing(2)), (launched, 0), "nothing was launched");
@@ -174,7 +174,7 @@ fn a_node_that_restarts_while_clients_write_voids_the_proof_and_starts_nothing()
 }
 
 #[test]
-fn a_proof_from_before_writes_were_counted_stands() {
+fn a_proof_from_before_writes_were_counted_stays_valid() {
     let mut w = verified();
     w.garage.nodes[0].missed_writes = vec![0, 40, 0];
     for node in &mut w.stored.as_mut().unwrap().nodes {
@@ -236,7 +236,7 @@ fn every_silent_disk_fault_pauses_or_voids_and_the_next_proof_mends_it() {
 }
 
 #[test]
-fn an_old_garage_that_had_no_room_needs_a_scrub() {
+fn an_old_garage_that_had_no_free_space_needs_a_scrub() {
     let mut w = World::new(Garage::new(7, GarageVersion::V200, 3, 0), SiteRole::Unset);
     w.run(60, 60).unwrap();
     w.garage.fill(1, true, true);
@@ -254,7 +254,7 @@ fn an_old_garage_that_had_no_room_needs_a_scrub() {
 
 /// A clock that is behind would date it before a scrub that came first.
 #[test]
-fn when_a_node_had_no_room_is_not_told_by_a_clock_that_is_wrong() {
+fn a_wrong_clock_does_not_date_a_full_disk() {
     for clock in [-7200, 7200] {
         let mut w = World::new(Garage::new(7, GarageVersion::V200, 3, 0), SiteRole::Unset);
         w.run(60, 60).unwrap();
@@ -308,7 +308,7 @@ fn restart(w: &mut World) {
 }
 
 #[test]
-fn a_node_that_restarts_between_two_passes_of_anothers_stage_was_missed_by_it() {
+fn a_node_that_restarts_between_two_reconciles_of_anothers_stage_was_missed_by_it() {
     let mut w = the_first_tables_repair_runs();
     restart(&mut w);
     until(&mut w, Phase::ScanningBlocks, 60);
@@ -338,7 +338,7 @@ fn a_node_that_is_missed_while_a_precondition_pauses_anothers_stage_was_missed_b
 }
 
 /// A node is partitioned while the operator is down. When the operator returns, all nodes are up and idle.
-fn cut_off_while_nobody_looks(w: &mut World) {
+fn partition_while_unobserved(w: &mut World) {
     w.garage.cut(0, 2);
     w.garage.cut(1, 2);
     w.garage.advance(600);
@@ -349,18 +349,18 @@ fn cut_off_while_nobody_looks(w: &mut World) {
 }
 
 #[test]
-fn a_node_that_was_cut_off_while_no_pass_ran_has_missed_what_was_written() {
+fn a_node_that_was_cut_off_while_no_reconcile_ran_has_missed_what_was_written() {
     let mut w = world();
     w.request("one");
     until(&mut w, Phase::Settling, 60);
     w.calm().unwrap();
-    cut_off_while_nobody_looks(&mut w);
+    partition_while_unobserved(&mut w);
     w.calm().unwrap();
     assert_eq!(w.phase(), Phase::SyncingMetadata, "P12");
     until(&mut w, Phase::Verified, 60);
     assert_eq!(w.garage.missing(2), 0);
 
-    cut_off_while_nobody_looks(&mut w);
+    partition_while_unobserved(&mut w);
     w.calm().unwrap();
     assert_eq!(w.phase(), Phase::Idle, "P16");
     let why = format!(

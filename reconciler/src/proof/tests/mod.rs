@@ -3,13 +3,13 @@
 //! The proof against the Garage model, one sentence a test.
 
 mod absent;
-mod alone;
 mod databases;
 mod expiry;
 mod federation;
 mod launches;
 mod losses;
 mod next_look;
+mod standalone;
 mod start;
 mod status;
 mod sweep;

@@ -21,7 +21,7 @@ fn a_proof_takes_its_floor_and_a_few_seconds_for_each_node() {
 }
 
 #[test]
-fn a_turn_that_waits_for_somebody_else_asks_for_no_early_looks() {
+fn a_turn_that_waits_for_something_else_requests_no_early_reconciles() {
     for stage in [NodeStage::Tables, NodeStage::Blocks, NodeStage::Pause] {
         let mut w = world();
         w.request("one");

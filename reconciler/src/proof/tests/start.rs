@@ -80,7 +80,7 @@ fn a_rest_as_long_as_it_took_and_of_two_minutes_at_most_follows_each_blocks_turn
 
 /// Measured with 100 objects of 8 KB per second: all Merkle queues were empty in 14 of 90 observations.
 #[test]
-fn a_tables_turn_ends_where_there_is_something_to_hash_at_most_looks() {
+fn a_tables_turn_ends_where_there_is_something_to_hash_in_most_observations() {
     let mut w = world();
     w.request("one");
     w.calm().unwrap();
@@ -93,7 +93,7 @@ fn a_tables_turn_ends_where_there_is_something_to_hash_at_most_looks() {
 }
 
 #[test]
-fn a_tables_turn_ends_with_a_second_clean_look_half_a_minute_after_the_first() {
+fn a_tables_turn_ends_with_a_second_clean_observation_half_a_minute_after_the_first() {
     let mut w = world();
     w.garage.slowness = 0;
     w.request("one");
@@ -171,7 +171,7 @@ fn a_clock_that_is_wrong_ends_no_quiet_period_and_begins_none() {
 }
 
 #[test]
-fn who_was_idle_after_one_quiet_period_is_looked_at_again_after_the_next() {
+fn a_node_that_was_idle_after_one_quiet_period_is_checked_again_after_the_next() {
     let mut w = world();
     w.request("one");
     until(&mut w, Phase::Settling, 60);
@@ -232,7 +232,7 @@ fn a_rollout_a_restart_a_tag_only_change_an_outage_and_new_block_errors_start_no
 }
 
 #[test]
-fn a_tag_only_change_lets_a_finished_proof_stand() {
+fn a_tag_only_change_keeps_a_finished_proof_valid() {
     let mut w = verified();
     w.garage.change_layout(true);
     w.run(600, 60).unwrap();

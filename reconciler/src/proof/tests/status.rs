@@ -41,7 +41,7 @@ fn preconditions_pause_in_place_and_a_drain_drops_the_quiet_period() {
 }
 
 #[test]
-fn messages_and_status_are_equal_across_passes_while_garages_counters_tick() {
+fn messages_and_status_are_equal_across_reconciles_while_garages_counters_tick() {
     let mut w = verified();
     w.run(1800, 60).unwrap();
     let (before, condition, writes) = (w.stored.clone(), w.site.condition.clone(), w.writes);
@@ -66,7 +66,7 @@ fn progress_is_rewritten_at_most_once_a_minute() {
 
 /// Garage's workers poll their empty queues periodically, and appear busy while they do.
 #[test]
-fn a_worker_that_looks_into_an_empty_queue_is_no_news() {
+fn a_worker_that_polls_an_empty_queue_changes_no_status() {
     let mut w = verified();
     w.run(1800, 60).unwrap();
     let mut view = observe(&mut w.garage, true, ReadFault::None);
@@ -161,9 +161,9 @@ fn workers_of_other_names_and_counters_that_jump_launch_nothing_and_are_named() 
         view.workers.get_mut(&identity(0)).unwrap().iter_mut().flatten().for_each(change);
         let s = step(&w.site, &view, w.stored.as_ref(), time(w.garage.now), &w.settings);
         assert_eq!(s.actions, [], "{words}");
-        let said = s.condition.unwrap();
-        assert_eq!(said.status, ConditionStatus::False);
-        assert!(said.message.ends_with(&words), "{}", said.message);
+        let reported = s.condition.unwrap();
+        assert_eq!(reported.status, ConditionStatus::False);
+        assert!(reported.message.ends_with(&words), "{}", reported.message);
     };
     let renamed = |w: &mut Worker| w.name = format!("new {}", w.name).into();
     let fuller = |w: &mut Worker| w.queue_length = w.queue_length.map(|_| u64::MAX);
@@ -179,7 +179,7 @@ fn workers_of_other_names_and_counters_that_jump_launch_nothing_and_are_named() 
 }
 
 #[test]
-fn an_endpoint_that_answers_from_an_older_layout_is_not_believed() {
+fn an_endpoint_that_answers_from_an_older_layout_is_not_trusted() {
     let mut w = world();
     w.garage.layout.version = 5;
     w.run(60, 60).unwrap();
@@ -216,7 +216,7 @@ fn a_cluster_without_a_storage_tier_has_no_redundancy_and_no_condition() {
 }
 
 #[test]
-fn a_stale_pass_never_rolls_evidence_back() {
+fn a_stale_reconcile_never_rolls_evidence_back() {
     let mut w = world();
     w.request("one");
     w.run(60, 60).unwrap();

@@ -180,7 +180,7 @@ fn a_sweep_knows_every_write_and_launch_of_a_proof() {
 }
 
 #[rstest]
-#[case::of_a_site_alone(0, 5)]
+#[case::of_a_single_site(0, 5)]
 #[case::of_a_federated_site(1, 30)]
 fn whichever_write_or_launch_fails_and_however_it_ends_verified_by_one_clean_scan_of_each_node(
     #[case] remote: usize,

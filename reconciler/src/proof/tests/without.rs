@@ -125,7 +125,7 @@ fn the_return_of_the_member_and_the_loss_of_another_end_what_was_proven_without_
 
 /// A running proof restarts without a member that goes out of service, and with all members when it returns.
 #[test]
-fn a_proof_that_runs_begins_anew_when_a_member_goes_out_or_comes_back() {
+fn a_proof_that_runs_restarts_when_a_member_goes_out_or_comes_back() {
     let mut w = world();
     w.request("one");
     until(&mut w, Phase::ScanningBlocks, 60);

@@ -120,12 +120,15 @@ mod tests {
             Kind::PersistentVolumeClaim,
             json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata}),
         );
-        let said = |world: &World| in_the_way(&world.kubernetes(), removed).unwrap().message;
-        assert!(said(&world).contains("kubectl delete pvc"), "{}", said(&world));
+        let reported = |world: &World| in_the_way(&world.kubernetes(), removed).unwrap().message;
+        assert!(reported(&world).contains("kubectl delete pvc"), "{}", reported(&world));
         world.edit(Kind::GarageNode, "site-a-storage-1", |node| {
             node["spec"]["storage"]["data"] = json!({"existingClaim": claim});
         });
-        let said = said(&world);
-        assert!(!said.contains("kubectl delete") && said.contains("site-a-storage-1 uses"), "{said}");
+        let reported = reported(&world);
+        assert!(
+            !reported.contains("kubectl delete") && reported.contains("site-a-storage-1 uses"),
+            "{reported}"
+        );
     }
 }

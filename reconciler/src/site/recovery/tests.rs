@@ -123,7 +123,7 @@ fn orphan(world: &mut World) {
     recreate(world);
 }
 
-fn said(world: &World) -> String {
+fn reported(world: &World) -> String {
     let condition = world.plan().condition.unwrap();
     format!("{}: {}", condition.reason.as_str(), condition.message)
 }
@@ -183,7 +183,7 @@ fn an_empty_member_on_a_new_kubernetes_is_offered_the_replacement_of_its_old_ide
             world.disks.values_mut().for_each(|disk| disk.mounted = true);
         }
         world.settle();
-        assert!(said(&world).contains(&format!("={}/{SECOND}", members.name(1))), "{}", said(&world));
+        assert!(reported(&world).contains(&format!("={}/{SECOND}", members.name(1))), "{}", reported(&world));
         assert_eq!(roles(&world), before);
         let on_record = world.of(Kind::GarageNode)[1]["status"]["nodeId"].clone();
         assert_eq!(on_record, json!(SECOND), "{members:?}, {answers_first}");
@@ -199,11 +199,11 @@ fn without_a_ledger_the_command_that_names_a_lost_member_is_printed_and_works() 
     world.settle();
     let command =
         format!(r#"garagenode -n objects disk-1 --type=merge -p '{{"spec":{{"nodeId":"{SECOND}"}}}}'"#);
-    assert!(said(&world).contains(&command), "{}", said(&world));
+    assert!(reported(&world).contains(&command), "{}", reported(&world));
     assert!(!roles(&world).contains(&id(0xee)));
     world.edit(Kind::GarageNode, "disk-1", |node| node["spec"]["nodeId"] = json!(SECOND));
     world.settle();
-    assert!(said(&world).contains(&format!("=disk-1/{SECOND}")), "{}", said(&world));
+    assert!(reported(&world).contains(&format!("=disk-1/{SECOND}")), "{}", reported(&world));
     assert_eq!(world.get(Kind::GarageNode, "disk-1").unwrap()["status"]["nodeId"], json!(SECOND));
 }
 
@@ -221,7 +221,7 @@ fn members_that_got_each_others_volumes_keep_their_roles() {
         world.settle();
         world.disks.values_mut().for_each(|disk| disk.mounted = true);
         world.settle();
-        assert!(said(&world).starts_with("Converged"), "{members:?}: {}", said(&world));
+        assert!(reported(&world).starts_with("Converged"), "{members:?}: {}", reported(&world));
         assert_eq!(roles(&world), before);
     }
 }
@@ -239,7 +239,7 @@ fn a_removed_member_is_not_started_after_a_prune() {
             world.controllers();
             assert!(world.running().iter().all(|(_, id)| *id != FIRST), "{members:?}");
         }
-        assert!(said(&world).starts_with("Converged"), "{}", said(&world));
+        assert!(reported(&world).starts_with("Converged"), "{}", reported(&world));
     }
 }
 
@@ -251,7 +251,11 @@ fn a_removed_member_meets_nobody_and_gets_no_role_on_a_new_kubernetes() {
         members.new_kubernetes(&mut world);
         settle_without(&mut world, FIRST);
         assert_eq!(roles(&world), before, "{members:?}");
-        assert!(said(&world).contains(&format!("{} was removed", members.name(0))), "{}", said(&world));
+        assert!(
+            reported(&world).contains(&format!("{} was removed", members.name(0))),
+            "{}",
+            reported(&world)
+        );
     }
 }
 
@@ -263,7 +267,11 @@ fn a_disk_that_missed_its_removal_stays_out_without_a_ledger() {
     Members::Group.new_kubernetes(&mut world);
     world.ledger.clear();
     settle_without(&mut world, FIRST);
-    assert!(!roles(&world).contains(&FIRST) && said(&world).contains("It gets no role"), "{}", said(&world));
+    assert!(
+        !roles(&world).contains(&FIRST) && reported(&world).contains("It gets no role"),
+        "{}",
+        reported(&world)
+    );
 }
 
 #[test]
@@ -324,7 +332,7 @@ fn orphans_are_taken_back_and_no_pod_is_deleted() {
         let before = [Kind::Pod, Kind::Service].map(|kind| uids(&world, kind));
         orphan(&mut world);
         world.settle();
-        assert!(said(&world).starts_with("Converged"), "{members:?}: {}", said(&world));
+        assert!(reported(&world).starts_with("Converged"), "{members:?}: {}", reported(&world));
         assert_eq!([Kind::Pod, Kind::Service].map(|kind| uids(&world, kind)), before, "{members:?}");
         let generated = world
             .objects
@@ -358,7 +366,7 @@ fn hand_written_members_keep_their_rpc_secret_through_a_prune() {
     prune(&mut world);
     assert!(world.get(Kind::Secret, "site-a-rpc-secret").is_some());
     world.settle();
-    assert!(said(&world).starts_with("Converged"), "{}", said(&world));
+    assert!(reported(&world).starts_with("Converged"), "{}", reported(&world));
     assert_eq!(uids(&world, Kind::Pod), before);
 }
 
@@ -368,11 +376,11 @@ fn no_second_rpc_secret_is_generated_while_a_pod_runs_with_the_first() {
     prune(&mut world);
     world.remove(Kind::Secret, "site-a-rpc-secret");
     world.settle();
-    assert!(said(&world).contains("kubectl delete pods -n objects"), "{}", said(&world));
+    assert!(reported(&world).contains("kubectl delete pods -n objects"), "{}", reported(&world));
     assert_eq!(world.get(Kind::Secret, "site-a-rpc-secret"), None);
     world.objects.retain(|target, _| target.kind != Kind::Pod);
     world.settle();
-    assert!(said(&world).starts_with("Converged"), "{}", said(&world));
+    assert!(reported(&world).starts_with("Converged"), "{}", reported(&world));
 }
 
 #[test]
@@ -393,9 +401,9 @@ fn a_live_disk_under_the_name_of_a_removed_member_is_not_excluded_because_it_sta
     world.connected.insert(SECOND);
     world.settle();
     assert!(
-        said(&world).starts_with("Converged") && !said(&world).contains("was removed"),
+        reported(&world).starts_with("Converged") && !reported(&world).contains("was removed"),
         "{}",
-        said(&world)
+        reported(&world)
     );
     assert_eq!(roles(&world), before);
 }
@@ -423,7 +431,7 @@ fn a_guess_for_an_empty_member_gives_way_to_the_member_that_reports_that_identit
         world.settle();
         world.layout = layout.clone();
     }
-    assert!(said(&world).contains(&format!(r#""nodeId":"{}""#, id(0x44))), "{}", said(&world));
+    assert!(reported(&world).contains(&format!(r#""nodeId":"{}""#, id(0x44))), "{}", reported(&world));
 }
 
 #[test]
@@ -474,7 +482,7 @@ fn only_a_pod_that_can_never_start_is_replaced_after_a_restore_without_secrets()
         assert!(
             uids(&world, Kind::Pod).iter().all(|uid| !before.contains(uid)),
             "{members:?}: {}",
-            said(&world)
+            reported(&world)
         );
 
         let mut world = members.settled();

@@ -160,7 +160,7 @@ pub const fn is_failure(reason: PoolsReason) -> bool {
 /// Another operator's operations on a member or the layout. While there is one, no Node is activated and no layout is
 /// written (N4).
 pub(crate) fn external_operations(cluster: &ClusterView, records: &BTreeMap<Pair, Record>) -> Vec<Problem> {
-    let mut hands: Vec<Problem> = cluster
+    let mut operations: Vec<Problem> = cluster
         .other_operations()
         .into_iter()
         .map(|what| {
@@ -175,7 +175,7 @@ pub(crate) fn external_operations(cluster: &ClusterView, records: &BTreeMap<Pair
         .collect();
     for (pair, record) in records {
         if let Some(what) = record.external_operation() {
-            hands.push(Problem::new(
+            operations.push(Problem::new(
                 PoolsReason::RemovalNotManaged,
                 format!(
                     "GarageNode {} ({pair}) has the annotation {what}, which another operator must handle",
@@ -184,7 +184,7 @@ pub(crate) fn external_operations(cluster: &ClusterView, records: &BTreeMap<Pair
             ));
         }
     }
-    hands
+    operations
 }
 
 /// Reports every member that is not ready yet. Returns when a timer will next change the report.
@@ -193,7 +193,7 @@ pub(crate) fn waiting(
     input: &Input<'_>,
     problems: &mut Vec<Problem>,
 ) -> Option<SignedDuration> {
-    let mut wake = None;
+    let mut requeue = None;
     let mut silent = false;
     // MemberRemoved reports on the member that is being removed.
     let stays = |member: &&Member<'_>| {
@@ -213,7 +213,7 @@ pub(crate) fn waiting(
         if let Some(problem) = different_identity(member, input) {
             problems.push(problem);
         } else if let Some(problem) = member.hindrance() {
-            wake = wake.into_iter().chain(member.wake_after).min();
+            requeue = requeue.into_iter().chain(member.wake_after).min();
             problems.push(problem);
         } else {
             match &input.observation.garage.core {
@@ -250,7 +250,7 @@ pub(crate) fn waiting(
             format!("Garage Admin API did not answer ({})", error.what),
         ));
     }
-    wake
+    requeue
 }
 
 /// A process under another identity than recorded (N10): nothing is inferred from it.

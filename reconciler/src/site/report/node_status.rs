@@ -93,8 +93,8 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
     }
     // This includes a process that exited before it could report to its peers.
     let newest = member.pod.and_then(image::started).max(record.newest_version());
-    let told = |newest: Version| ("newestVersion".to_owned(), newest.to_string().into());
-    status.extend(newest.clone().map(told));
+    let as_field = |newest: Version| ("newestVersion".to_owned(), newest.to_string().into());
+    status.extend(newest.clone().map(as_field));
     let Some(core) = core else { return status };
     let (stored, snapshots) =
         (&record.value["status"]["snapshots"], json!(snapshot_status::observe(member, input.observation)));
@@ -121,13 +121,13 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
         }
         if let Some(version) = &node.version {
             status.insert("version".into(), version.clone().into());
-            status.extend(Version::parse(version).max(newest).map(told));
+            status.extend(Version::parse(version).max(newest).map(as_field));
         }
         for (key, partition) in
             [("dataPartition", node.data_partition), ("metadataPartition", node.metadata_partition)]
         {
             if let Some(partition) = partition {
-                status.insert(key.into(), room(partition, &record.value["status"][key]));
+                status.insert(key.into(), disk_usage(partition, &record.value["status"][key]));
             }
         }
         // Written once, when the connection is lost. A time that advanced with every reconcile would cause a write each
@@ -181,7 +181,7 @@ fn readiness(member: &Member<'_>, connected: bool, in_layout: bool) -> Condition
 
 /// A file system's usage. The available bytes change constantly, so they are rewritten only when the percentage or the size
 /// changes.
-fn room(partition: Partition, before: &Value) -> Value {
+fn disk_usage(partition: Partition, before: &Value) -> Value {
     let used = partition.total.saturating_sub(partition.available);
     let percent = used.saturating_mul(100).checked_div(partition.total).unwrap_or(0);
     let total = partition.total.to_string();

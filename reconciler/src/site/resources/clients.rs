@@ -82,13 +82,13 @@ pub fn is_unsure(kubernetes: &KubernetesView, memory: &Memory, now: Timestamp) -
 }
 
 /// Whether a Pod can serve clients, according to this reconcile.
-enum Judged {
+enum Serving {
     /// It serves.
     Serves(Incarnation),
     /// It answers its clients with errors, for this reason.
     Fails(Incarnation, String),
     /// It does not serve, as another part of the condition says.
-    Away,
+    Unavailable,
     /// Not known: nothing is changed.
     Unknown,
 }
@@ -108,13 +108,13 @@ pub(crate) fn plan(
         members.all.values().filter_map(|member| Some((&member.pod?.metadata.uid, member))).collect();
     let (mut stays, mut leave) = (false, Vec::new());
     for pod in input.observation.kubernetes.pods.iter().map(|pod| &**pod).filter(|pod| is_of_storage(pod)) {
-        let judged = match own.get(&pod.metadata.uid) {
+        let serving = match own.get(&pod.metadata.uid) {
             _ if crate::site::members::removed::is_pod_leaving(&input.observation.kubernetes, pod) => {
-                Judged::Away
+                Serving::Unavailable
             }
-            Some(member) if member.is_left_alone() => Judged::Unknown,
-            Some(member) if member.held || is_renewed(input, pod) => Judged::Away,
-            _ => judge(pod, input),
+            Some(member) if member.is_left_alone() => Serving::Unknown,
+            Some(member) if member.held || is_renewed(input, pod) => Serving::Unavailable,
+            _ => assess(pod, input),
         };
         let mut lasts = |run: Incarnation, serves: bool| {
             let before = input.memory.seen.get(&run).filter(|seen| seen.serves == serves);
@@ -122,10 +122,10 @@ pub(crate) fn plan(
             step.seen.insert(run, Streak { serves, since });
             now.duration_since(since)
         };
-        match judged {
-            Judged::Unknown => stays |= is_sent_to(pod),
-            Judged::Away => leave.extend(is_sent_to(pod).then_some(pod)),
-            Judged::Serves(run) => {
+        match serving {
+            Serving::Unknown => stays |= is_sent_to(pod),
+            Serving::Unavailable => leave.extend(is_sent_to(pod).then_some(pod)),
+            Serving::Serves(run) => {
                 let unheard = is_unheard(input, &run);
                 let rest = FILLED - lasts(run, true);
                 if rest.is_positive() {
@@ -138,7 +138,7 @@ pub(crate) fn plan(
                 }
                 stays |= is_sent_to(pod) || !rest.is_positive();
             }
-            Judged::Fails(run, why) => {
+            Serving::Fails(run, why) => {
                 if lasts(run, false) >= FAILS {
                     problems.push(Problem::new(PoolsReason::MemberFails, why));
                     leave.extend(is_sent_to(pod).then_some(pod));
@@ -166,25 +166,25 @@ fn is_of_storage(pod: &Pod) -> bool {
 }
 
 /// Up, with a role, with a quorum in its own view, and with a database that it can read.
-fn judge(pod: &Pod, input: &Input<'_>) -> Judged {
+fn assess(pod: &Pod, input: &Input<'_>) -> Serving {
     // Its container has exited or is being recreated.
-    let Some(run) = identity::incarnation(pod) else { return Judged::Away };
+    let Some(run) = identity::incarnation(pod) else { return Serving::Unavailable };
     let garage = &input.observation.garage;
     let (Some(id), Ok(core)) = (input.memory.identities.get(&run), &garage.core) else {
-        return Judged::Unknown;
+        return Serving::Unknown;
     };
     if !core.layout.roles.contains_key(id) || !evaluate::is_seen_up(garage, core, *id) {
-        return Judged::Away;
+        return Serving::Unavailable;
     }
     if let Some(why) = wrong_with_database(garage, core, *id) {
-        return Judged::Fails(run, format!("{} {why}", name(pod)));
+        return Serving::Fails(run, format!("{} {why}", name(pod)));
     }
     match garage.peer_views.as_ref().and_then(|views| views.get(id)) {
-        Some(Ok(own)) if own.health.partitions_quorum < own.health.partitions => Judged::Away,
-        Some(Ok(_)) => Judged::Serves(run),
+        Some(Ok(own)) if own.health.partitions_quorum < own.health.partitions => Serving::Unavailable,
+        Some(Ok(_)) => Serving::Serves(run),
         // No node is queried once all are known to serve.
-        _ if input.memory.seen.get(&run).is_some_and(|seen| seen.serves) => Judged::Serves(run),
-        _ => Judged::Unknown,
+        _ if input.memory.seen.get(&run).is_some_and(|seen| seen.serves) => Serving::Serves(run),
+        _ => Serving::Unknown,
     }
 }
 

@@ -10,7 +10,7 @@ use crate::site::recovery::Recovery;
 
 /// The maximum number of members, besides the responding one, that are asked to connect in one reconcile. Each may spend
 /// seconds on an unreachable address.
-const TOLD: usize = 4;
+const MAX_CONNECTING: usize = 4;
 
 /// Connects the responding node to every running member that it does not see up. If the responding node is unknown, connects
 /// the first member to all others. Garage gossips addresses, but may spread the old one of a member whose address changed,
@@ -42,7 +42,7 @@ pub(crate) fn plan(
     if !strangers.is_empty() {
         actions.push(Action::ConnectNodes { at: hub.admin, peers: strangers });
     }
-    for (viewer, unseen) in apart.iter().take(TOLD) {
+    for (viewer, unseen) in apart.iter().take(MAX_CONNECTING) {
         let Some((told, _)) = process(viewer, input) else { continue };
         let peers = unseen.iter().filter_map(|member| process(member, input)).map(|(_, peer)| peer).collect();
         actions.push(Action::ConnectNodes { at: told.admin, peers });

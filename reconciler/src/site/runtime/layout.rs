@@ -119,14 +119,14 @@ pub(crate) fn plan(
         }
     }
     if !foreign.is_empty() || core.layout.staged_parameters.is_some() {
-        let mut told = foreign;
-        told.extend(core.layout.staged_parameters.is_some().then(|| "layout parameters".to_owned()));
+        let mut descriptions = foreign;
+        descriptions.extend(core.layout.staged_parameters.is_some().then(|| "layout parameters".to_owned()));
         problems.push(Problem::new(
             PoolsReason::WaitingForLayoutSync,
             format!(
                 "another client has staged layout changes ({}), and the operator does not touch them: \
                  apply them while every node is up, or revert them",
-                told.join(", ")
+                descriptions.join(", ")
             ),
         ));
         return;

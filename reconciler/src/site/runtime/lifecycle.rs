@@ -18,7 +18,7 @@ pub const LONGEST: usize = 256;
 const BEFORE_THE_DAY: &[u8] = b"G09lwp\x81\xaelast_completed\xaa";
 
 /// The tables of a member that returned are compared within minutes, and filled within hours.
-const ROOM: SignedDuration = SignedDuration::from_hours(12);
+const MIN_DELAY: SignedDuration = SignedDuration::from_hours(12);
 /// Where Garage counts days in local time: in no zone is it later.
 const EASTERNMOST: SignedDuration = SignedDuration::from_hours(14);
 
@@ -45,7 +45,7 @@ pub fn put_off(note: &[u8], now: Timestamp, local_days: bool) -> Note {
             None => return Note::Foreign,
         }
     };
-    let room = if local_days { ROOM + EASTERNMOST } else { ROOM };
+    let room = if local_days { MIN_DELAY + EASTERNMOST } else { MIN_DELAY };
     let until = Offset::UTC.to_datetime(now.saturating_add(room).unwrap_or(now)).date();
     match day {
         Some(day) if day >= until => Note::LateEnough(day),
@@ -96,7 +96,7 @@ mod tests {
             for zone in -12..=14 {
                 let next = day.tomorrow().unwrap().at(0, 0, 0, 0);
                 let next = Offset::constant(zone).to_timestamp(next).unwrap();
-                assert!(next.duration_since(now) >= ROOM, "{now}, {zone}: {next}");
+                assert!(next.duration_since(now) >= MIN_DELAY, "{now}, {zone}: {next}");
             }
         }
     }
@@ -126,8 +126,8 @@ mod tests {
             other(|note| note[30] = b'9'),
             b"G09lwp\x81\xaelast_completed\xc0".to_vec(),
         ] {
-            let judged = put_off(&foreign, at("2026-03-05T09:00:00Z"), false);
-            assert_eq!(judged, Note::Foreign, "{:?}", String::from_utf8_lossy(&foreign));
+            let evaluated = put_off(&foreign, at("2026-03-05T09:00:00Z"), false);
+            assert_eq!(evaluated, Note::Foreign, "{:?}", String::from_utf8_lossy(&foreign));
         }
     }
 }

@@ -87,7 +87,7 @@ fn none_will_come(errors: &BlockErrors) -> bool {
 
 /// A member's backlog compared with its peers'.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum Backlog {
     /// It lacks many blocks.
     Behind,
     /// It is getting them.
@@ -125,7 +125,7 @@ impl<'a> Checks<'a> {
 
     /// R20. A client's write is checked on every node that stores it, so a member without a backlog has as many pending
     /// checks as its peers. `None` if unknown.
-    fn standing(&self, id: NodeId) -> Option<Standing> {
+    fn backlog(&self, id: NodeId) -> Option<Backlog> {
         let own = self.left.get(&id)?;
         let capacity = |id: NodeId| self.core.layout.roles.get(&id)?.capacity.filter(|bytes| *bytes > 0);
         let mine = capacity(id)?;
@@ -135,11 +135,11 @@ impl<'a> Checks<'a> {
             .filter_map(|(other, left)| Some(left.blocks.saturating_mul((mine / capacity(*other)?).max(1))))
             .min()?;
         Some(if own.blocks > usual.saturating_mul(FAR).saturating_add(FEW) {
-            Standing::Behind
+            Backlog::Behind
         } else if own.idle && !own.retries && own.blocks <= usual.saturating_mul(2).saturating_add(STRAY) {
-            Standing::Whole
+            Backlog::Whole
         } else {
-            Standing::Between
+            Backlog::Between
         })
     }
 }
@@ -157,7 +157,7 @@ pub fn needs_variables(kubernetes: &KubernetesView, garage: &GarageView) -> BTre
     let needed = nodes.filter(|node| node.member().is_some()).filter_map(|node| {
         let refilled =
             node.status.as_ref().and_then(|status| status.refill.as_ref()).map(|refill| refill.node_id);
-        refilled.or_else(|| node.node_id().filter(|id| checks.standing(*id) == Some(Standing::Behind)))
+        refilled.or_else(|| node.node_id().filter(|id| checks.backlog(*id) == Some(Backlog::Behind)))
     });
     needed.collect()
 }
@@ -176,7 +176,7 @@ struct Clients {
 impl Clients {
     /// Also returns the baseline for the next observation. Too few requests are not significant, so the baseline is then
     /// kept.
-    fn look(
+    fn sample(
         before: &BTreeMap<NodeId, Requests>,
         now: &BTreeMap<NodeId, Requests>,
     ) -> (Self, BTreeMap<NodeId, Requests>) {
@@ -203,7 +203,7 @@ impl Clients {
     }
 
     /// Against what a request took before.
-    fn suffer(self, before: Option<i64>) -> bool {
+    fn are_degraded(self, before: Option<i64>) -> bool {
         let Some(mean) = self.lately.mean().filter(|_| self.lately.answered >= ENOUGH) else { return false };
         let before = before.and_then(|millis| u64::try_from(millis).ok());
         let slow = before
@@ -238,7 +238,7 @@ pub(crate) fn plan(
     now: Timestamp,
     step: &mut SitePlan,
 ) -> BTreeMap<Pair, Option<Refill>> {
-    let (clients, requests) = Clients::look(&input.memory.requests, &input.observation.garage.requests);
+    let (clients, requests) = Clients::sample(&input.memory.requests, &input.observation.garage.requests);
     step.requests = requests;
     let mut refills = BTreeMap::new();
     let Some(checks) = Checks::read(&input.observation.garage) else { return refills };
@@ -262,12 +262,12 @@ pub(crate) fn plan(
             (Some(refill), None) => Some(refill),
             (None, None) => None,
             (None, Some(variables)) => {
-                let behind = checks.standing(id) == Some(Standing::Behind);
+                let behind = checks.backlog(id) == Some(Backlog::Behind);
                 if behind { begin(site, id, variables, clients, now) } else { None }
             }
             (Some(refill), Some(variables)) => {
-                let whole = checks.standing(id) == Some(Standing::Whole);
-                let (next, set) = go_on(site, refill, variables, whole, clients, now);
+                let whole = checks.backlog(id) == Some(Backlog::Whole);
+                let (next, set) = advance(site, refill, variables, whole, clients, now);
                 step.actions.extend(set.into_iter().map(|(variable, value)| Action::SetWorkerVariable {
                     node: id,
                     variable,
@@ -319,7 +319,7 @@ fn begin(
 
 /// The next status, and the variables to set now, which only get values that the status already records. `None` once
 /// everything is restored.
-fn go_on(
+fn advance(
     site: &impl Policy,
     mut refill: Refill,
     variables: &BTreeMap<String, String>,
@@ -365,8 +365,8 @@ fn follow_clients(refill: &mut Refill, asked: RefillSpeed, clients: Clients, now
     let calm = !(0..CALM).contains(&now.seconds_since(refill.speed_since));
     let next = match refill.speed {
         Fast | Slow if refill.speed > most => most,
-        Fast if clients.suffer(refill.request_millis) => Slow,
-        Slow if clients.suffer(refill.request_millis) => Off,
+        Fast if clients.are_degraded(refill.request_millis) => Slow,
+        Slow if clients.are_degraded(refill.request_millis) => Off,
         Slow if calm => most,
         Off if calm => {
             // What a request takes without us is what it is compared with from now on.

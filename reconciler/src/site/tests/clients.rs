@@ -47,7 +47,7 @@ impl Site {
     }
 
     /// One reconcile, 20 s after the last.
-    fn pass(&mut self, change: impl FnOnce(&mut BTreeMap<NodeId, Result<PeerView, Silence>>)) {
+    fn reconcile(&mut self, change: impl FnOnce(&mut BTreeMap<NodeId, Result<PeerView, Silence>>)) {
         self.at += SignedDuration::from_secs(20);
         let mut observation = self.world.observe_views();
         change(observation.garage.peer_views.as_mut().unwrap());
@@ -57,7 +57,7 @@ impl Site {
     }
 
     fn passes(&mut self, count: usize) {
-        (0..count).for_each(|_| self.pass(|_| ()));
+        (0..count).for_each(|_| self.reconcile(|_| ()));
     }
 
     /// The Pods that carry the label.
@@ -82,12 +82,12 @@ fn quorumless(view: &mut Result<PeerView, Silence>) {
 fn the_service_selects_members_that_serve_as_soon_as_they_are_known() {
     let mut site = Site::new();
     assert_eq!(site.service()["selector"].as_object().unwrap().len(), 2);
-    site.pass(|_| ());
+    site.reconcile(|_| ());
     assert!(site.sent_to().is_empty(), "connected, and not yet for long enough");
     assert_eq!(site.plan(&site.world.observe_views()).wake_after, Some(SignedDuration::from_secs(15)));
-    site.pass(|_| ());
+    site.reconcile(|_| ());
     assert_eq!(site.sent_to(), PODS);
-    site.pass(|_| ());
+    site.reconcile(|_| ());
     assert_eq!(site.service()["selector"][LABEL], "true");
     assert_ne!(site.service()["publishNotReadyAddresses"], true, "Kubernetes takes out those that died");
     assert!(site.plan(&site.world.observe_views()).actions.is_empty());
@@ -105,13 +105,13 @@ fn clients_leave_a_member_that_is_held_that_lost_its_role_or_reaches_nobody() {
     site.passes(3);
     site.world.held =
         Some(holdfast_crds::ids::Pair { pool: "fast".parse().unwrap(), node: "kn-1".parse().unwrap() });
-    site.pass(|_| ());
+    site.reconcile(|_| ());
     assert_eq!(site.sent_to(), PODS[1..]);
     site.world.held = None;
     site.passes(2);
     assert_eq!(site.sent_to(), PODS);
 
-    site.pass(|views| quorumless(views.get_mut(&id(0x22)).unwrap()));
+    site.reconcile(|views| quorumless(views.get_mut(&id(0x22)).unwrap()));
     assert_eq!(site.sent_to(), [PODS[0], PODS[2]]);
     site.passes(1);
     assert_eq!(site.sent_to(), [PODS[0], PODS[2]], "it has to serve for a while again");
@@ -131,27 +131,27 @@ fn what_is_not_observed_changes_no_endpoint_and_the_last_one_stays() {
     site.passes(3);
     // The operator has restarted, and no node reports its own view.
     site.seen.clear();
-    site.pass(|views| views.values_mut().for_each(|view| *view = Err(Silence::TimedOut)));
+    site.reconcile(|views| views.values_mut().for_each(|view| *view = Err(Silence::TimedOut)));
     assert_eq!(site.sent_to(), PODS);
-    site.pass(|views| views.values_mut().for_each(quorumless));
+    site.reconcile(|views| views.values_mut().for_each(quorumless));
     assert_eq!(site.sent_to(), PODS, "nobody is better off without any");
     for pod in PODS {
         site.world.edit(Kind::Pod, pod, |pod| {
             pod["status"]["conditions"] = json!([{"type": "Ready", "status": "False"}]);
         });
     }
-    site.pass(|_| ());
+    site.reconcile(|_| ());
     assert_eq!(site.service()["publishNotReadyAddresses"], true, "the Nodes are cut off, and Garage goes on");
 }
 
 /// It comes back within a second, and needs half a minute to find its peers.
 #[test]
-fn a_container_that_was_restarted_has_to_serve_anew() {
+fn a_container_that_was_restarted_has_to_serve_again() {
     let mut site = Site::new();
     site.passes(3);
     site.world
         .edit(Kind::Pod, PODS[0], |pod| pod["status"]["containerStatuses"][0]["restartCount"] = 1.into());
-    site.pass(|views| quorumless(views.get_mut(&id(0x11)).unwrap()));
+    site.reconcile(|views| quorumless(views.get_mut(&id(0x11)).unwrap()));
     assert_eq!(site.sent_to(), PODS[1..]);
     site.passes(2);
     assert_eq!(site.sent_to(), PODS);
@@ -162,7 +162,7 @@ fn a_container_that_was_restarted_has_to_serve_anew() {
 fn a_member_that_cannot_read_its_database_is_named_and_clients_leave_it() {
     let mut site = Site::new();
     site.passes(3);
-    let said = |site: &Site, garage: &dyn Fn(&mut GarageView)| {
+    let reported = |site: &Site, garage: &dyn Fn(&mut GarageView)| {
         let mut observation = site.world.observe_views();
         garage(&mut observation.garage);
         site.plan(&observation)
@@ -180,12 +180,12 @@ fn a_member_that_cannot_read_its_database_is_named_and_clients_leave_it() {
     };
     let failing = |garage: &mut GarageView| drop(garage.workers.insert(id(0x22), workers(3)));
     for damaged in [&unlisted as &dyn Fn(&mut GarageView), &failing] {
-        let first = said(&site, damaged);
+        let first = reported(&site, damaged);
         assert!(first.actions.is_empty(), "a process that ends answers so too: {:?}", first.actions);
         assert_eq!(first.wake_after, Some(SignedDuration::from_secs(5)));
         let (seen, at) = (std::mem::replace(&mut site.seen, first.seen), site.at);
         site.at += SignedDuration::from_secs(5);
-        let then = said(&site, damaged);
+        let then = reported(&site, damaged);
         let condition = then.condition.unwrap();
         assert_eq!((condition.status, condition.reason), (ConditionStatus::False, PoolsReason::MemberFails));
         assert!(
@@ -197,5 +197,5 @@ fn a_member_that_cannot_read_its_database_is_named_and_clients_leave_it() {
         (site.seen, site.at) = (seen, at);
     }
     let one_error = |garage: &mut GarageView| drop(garage.workers.insert(id(0x22), workers(1)));
-    assert!(said(&site, &one_error).wake_after.is_none());
+    assert!(reported(&site, &one_error).wake_after.is_none());
 }

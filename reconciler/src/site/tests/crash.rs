@@ -179,8 +179,8 @@ fn two_members_that_do_not_see_each_other_are_introduced_by_one_call() {
     assert_eq!(told(&observation), [(second, vec![id(0x33)])]);
     let planned = world.plan_on(&observation);
     assert!(!planned.changes_anything(), "a cable between the two may be out for days");
-    let said = planned.condition.unwrap();
-    assert!(said.message.contains("fast/kn-2 does not see fast/kn-3 up yet"), "{}", said.message);
+    let reported = planned.condition.unwrap();
+    assert!(reported.message.contains("fast/kn-2 does not see fast/kn-3 up yet"), "{}", reported.message);
     // Of one that did not answer nothing is known.
     observation.garage.peer_views.as_mut().unwrap().insert(id(0x22), Err(Silence::Failed));
     assert_eq!(told(&observation).len(), 1, "the other one is told");
@@ -263,7 +263,7 @@ fn the_process_that_has_run_for_longest_is_asked_first() {
 }
 
 #[test]
-fn a_pass_reads_only_the_secrets_that_the_site_names() {
+fn a_reconcile_reads_only_the_secrets_that_the_site_names() {
     let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
     world.settle();
     let view = world.observe().kubernetes;

@@ -32,9 +32,9 @@ fn a_path_that_was_mistyped_later_moves_no_member_and_the_condition_names_it() {
         let before = world.get(Kind::DaemonSet, SET).unwrap()["spec"].clone();
         let node = world.get(Kind::Node, "kn-1").unwrap()["metadata"]["annotations"].clone();
         change(&mut world, field, wrong);
-        let said = world.plan().condition.unwrap();
-        assert_eq!((said.status, said.reason), (ConditionStatus::False, PoolsReason::UnsafeChange));
-        assert!(said.message.contains(words), "{words}: {}", said.message);
+        let reported = world.plan().condition.unwrap();
+        assert_eq!((reported.status, reported.reason), (ConditionStatus::False, PoolsReason::UnsafeChange));
+        assert!(reported.message.contains(words), "{words}: {}", reported.message);
         world.objects.retain(|target, _| target.kind != Kind::Pod);
         world.settle();
         assert_eq!(world.get(Kind::DaemonSet, SET).unwrap()["spec"], before);

@@ -37,7 +37,7 @@ fn template() -> Value {
 }
 
 #[test]
-fn they_stand_where_the_full_operator_has_them() {
+fn extras_are_rendered_where_garage_operator_has_them() {
     let world = site(&template());
     assert_eq!(names(&world, "initContainers"), ["unlock", "postpone-lifecycle"]);
     assert_eq!(names(&world, "containers"), ["garage", "ddns"]);

@@ -3,8 +3,8 @@
 mod clients;
 mod crash;
 mod disks;
+mod external_changes;
 mod extras;
-mod hands;
 mod live_template;
 mod reasons;
 mod resync;

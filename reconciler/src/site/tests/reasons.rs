@@ -128,8 +128,8 @@ fn a_suspended_member_is_left_alone_by_the_pools_and_by_all_else() {
         world.edit(Kind::GarageNode, name, |n| {
             n["metadata"]["annotations"]["garage.rajsingh.info/operator-suspended"] = value.into();
         });
-        let hands = crate::operations::conflicting(&world.observe().kubernetes);
-        assert_eq!(hands.is_some_and(|busy| busy.what.contains("is suspended")), suspended, "{value:?}");
+        let conflict = crate::operations::conflicting(&world.observe().kubernetes);
+        assert_eq!(conflict.is_some_and(|busy| busy.what.contains("is suspended")), suspended, "{value:?}");
         let pools = world.plan().condition.unwrap();
         assert_eq!(pools.reason == PoolsReason::Suspended, suspended, "{value:?}: {}", pools.message);
     }
@@ -524,7 +524,7 @@ fn a_retiring_claim_is_never_activated_again() {
 }
 
 #[test]
-fn a_changed_configuration_is_told_and_taken_when_a_pod_is_deleted() {
+fn a_changed_configuration_is_reported_and_taken_when_a_pod_is_deleted() {
     let mut world = site();
     world.edit(Kind::GarageCluster, "site-a", |c| c["spec"]["s3Api"] = json!({"region": "rack"}));
     world.settle();
@@ -556,7 +556,7 @@ fn a_public_endpoint_that_garage_does_not_start_with_is_named() {
 }
 
 #[test]
-fn a_gated_pod_of_an_older_template_is_made_anew() {
+fn a_gated_pod_of_an_older_template_is_recreated() {
     let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
     while world.of(Kind::Pod).is_empty() {
         for action in world.plan().actions {
@@ -625,7 +625,7 @@ fn a_new_daemon_set_does_not_wait_for_a_pod_that_is_ending() {
 }
 
 #[test]
-fn what_the_api_server_refuses_is_told_in_the_next_pass() {
+fn what_the_api_server_refuses_is_reported_in_the_next_reconcile() {
     let world = site();
     let observation = world.observe();
     let mut memory = world.memory(&observation);

@@ -88,15 +88,19 @@ fn it_runs_as_garage_does_and_asks_for_no_more() {
 
 /// New Pods take the image that runs here; those that run are as current as before.
 #[test]
-fn an_upgrade_of_this_product_makes_no_member_outdated() {
+fn an_upgrade_of_the_operator_makes_no_member_outdated() {
     let mut world = site(|_| {});
     let next = IMAGE.replace("0.1.0", "0.2.0");
     world.settings.own_image = Some(next.clone());
     world.settle();
     assert_eq!(first(&world, Kind::DaemonSet, SET)["image"], *next);
     assert_eq!(first(&world, Kind::Pod, POD)["image"], IMAGE);
-    let said = world.plan().condition.unwrap();
-    assert_eq!((said.status, said.message.contains("older")), (ConditionStatus::True, false), "{said:?}");
+    let reported = world.plan().condition.unwrap();
+    assert_eq!(
+        (reported.status, reported.message.contains("older")),
+        (ConditionStatus::True, false),
+        "{reported:?}"
+    );
     world.objects.retain(|target, _| target.name != POD);
     world.settle();
     assert_eq!(first(&world, Kind::Pod, POD)["image"], *next);
@@ -105,8 +109,8 @@ fn an_upgrade_of_this_product_makes_no_member_outdated() {
     world.settings.own_image = None;
     world.settle();
     assert_eq!(first(&world, Kind::DaemonSet, SET), Value::Null);
-    let said = world.plan().condition.unwrap();
-    assert!(said.message.contains("3 of them run an older configuration"), "{said:?}");
+    let reported = world.plan().condition.unwrap();
+    assert!(reported.message.contains("3 of them run an older configuration"), "{reported:?}");
 }
 
 #[test]
@@ -119,8 +123,8 @@ fn a_node_that_cannot_get_the_image_is_named_with_the_ways_out() {
         }]);
         pod["status"]["containerStatuses"][0]["state"] = json!({"waiting": {"reason": "PodInitializing"}});
     });
-    let said = world.plan().condition.unwrap();
-    assert_eq!(said.reason, PoolsReason::WaitingForMembers);
+    let reported = world.plan().condition.unwrap();
+    assert_eq!(reported.reason, PoolsReason::WaitingForMembers);
     for word in [
         "Node kn-3",
         IMAGE,
@@ -129,13 +133,13 @@ fn a_node_that_cannot_get_the_image_is_named_with_the_ways_out() {
         "pools.postponeLifecycle=false",
         "delete the Pod after that too",
     ] {
-        assert!(said.message.contains(word), "{word}: {}", said.message);
+        assert!(reported.message.contains(word), "{word}: {}", reported.message);
     }
 }
 
 /// With an init container a kubelet reports `PodInitializing` from the first moment on, mounted or not.
 #[test]
-fn a_disk_that_is_not_mounted_is_told_from_a_garage_that_is_about_to_start() {
+fn a_disk_that_is_not_mounted_is_distinguished_from_a_garage_that_is_about_to_start() {
     let mut world = site(|_| {});
     let mut shown = |init: Value, history: Value| {
         world.edit(Kind::Pod, POD, |pod| {
@@ -205,9 +209,9 @@ fn a_failure_of_the_init_container_is_named_in_the_condition() {
     assert!(!world.plan().condition.unwrap().message.contains("postpone-lifecycle"));
     ran(&mut world, "2026-11-01T00:00:00Z", Some("lifecycle_worker_state: Permission denied"));
     let planned = world.plan();
-    let said = planned.condition.unwrap().message;
+    let reported = planned.condition.unwrap().message;
     for words in ["postpone-lifecycle failed", "fast/kn-3", "Permission denied"] {
-        assert!(said.contains(words), "{words}: {said}");
+        assert!(reported.contains(words), "{words}: {reported}");
     }
     assert_eq!(planned.actions, [], "a member that runs is left alone");
 }

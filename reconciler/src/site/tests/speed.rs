@@ -49,7 +49,7 @@ fn is_set(action: &Action) -> bool {
 }
 
 #[test]
-fn a_member_that_lacks_many_blocks_is_sped_up_once_that_is_written_down_and_slowed_when_it_has_them() {
+fn a_member_that_lacks_many_blocks_is_sped_up_once_that_is_stored_and_slowed_when_it_has_them() {
     let mut world = site(2000);
     let planned = world.plan();
     assert!(!planned.actions.iter().any(is_set), "{:?}", planned.actions);
@@ -192,7 +192,7 @@ struct Watched {
 
 impl Watched {
     /// So much later, after so many requests at each node that took so long and of which so many failed.
-    fn pass(&mut self, seconds: i64, [answered, each, failed]: [u64; 3]) -> [String; 2] {
+    fn reconcile(&mut self, seconds: i64, [answered, each, failed]: [u64; 3]) -> [String; 2] {
         self.at += SignedDuration::from_secs(seconds);
         for requests in self.world.requests.values_mut() {
             requests.answered += answered;
@@ -220,19 +220,19 @@ impl Watched {
 #[test]
 fn a_refill_goes_down_at_once_when_clients_suffer_and_up_after_ten_minutes() {
     let mut site = Watched { world: site(2000), before: BTreeMap::new(), at: now() };
-    assert_eq!(site.pass(5, [1000, 20, 0]), ["8", "0"]);
+    assert_eq!(site.reconcile(5, [1000, 20, 0]), ["8", "0"]);
     assert_eq!(refill(&site.world).unwrap().request_millis, Some(20));
-    assert_eq!(site.pass(5, [100, 39, 0]), ["8", "0"], "less than twice as long");
-    assert_eq!(site.pass(5, [5, 900, 0]), ["8", "0"], "few requests say nothing");
-    assert_eq!(site.pass(5, [1000, 60, 0]), ["2", "1"], "three times as long");
-    assert_eq!(site.pass(5, [100, 20, 0]), ["2", "1"]);
-    assert_eq!(site.pass(600, [100, 20, 0]), ["8", "0"]);
-    assert_eq!(site.pass(5, [100, 20, 5]), ["2", "1"], "errors");
-    assert_eq!(site.pass(5, [100, 20, 5]), ["1", "2"]);
+    assert_eq!(site.reconcile(5, [100, 39, 0]), ["8", "0"], "less than twice as long");
+    assert_eq!(site.reconcile(5, [5, 900, 0]), ["8", "0"], "few requests say nothing");
+    assert_eq!(site.reconcile(5, [1000, 60, 0]), ["2", "1"], "three times as long");
+    assert_eq!(site.reconcile(5, [100, 20, 0]), ["2", "1"]);
+    assert_eq!(site.reconcile(600, [100, 20, 0]), ["8", "0"]);
+    assert_eq!(site.reconcile(5, [100, 20, 5]), ["2", "1"], "errors");
+    assert_eq!(site.reconcile(5, [100, 20, 5]), ["1", "2"]);
     // What they take without us is the new measure: clients may ask for more today.
-    assert_eq!(site.pass(595, [100, 70, 0]), ["1", "2"]);
-    assert_eq!(site.pass(5, [100, 70, 0]), ["2", "1"]);
-    assert_eq!(site.pass(5, [100, 90, 0]), ["2", "1"]);
+    assert_eq!(site.reconcile(595, [100, 70, 0]), ["1", "2"]);
+    assert_eq!(site.reconcile(5, [100, 70, 0]), ["2", "1"]);
+    assert_eq!(site.reconcile(5, [100, 90, 0]), ["2", "1"]);
 }
 
 #[test]
@@ -252,7 +252,7 @@ fn blocks_that_failed_while_a_garage_started_keep_its_refill_going_and_lost_ones
         (Err(Silence::TimedOut), false),
     ] {
         let mut site = Watched { world: site(2000), before: BTreeMap::new(), at: now() };
-        assert_eq!(site.pass(5, [0; 3]), ["8", "0"]);
+        assert_eq!(site.reconcile(5, [0; 3]), ["8", "0"]);
         let mut observation = site.world.observe();
         let garage = &mut observation.garage;
         garage.workers.get_mut(&id(MEMBER)).unwrap().as_mut().unwrap()[0].persistent_errors = Some(2000);
@@ -262,7 +262,7 @@ fn blocks_that_failed_while_a_garage_started_keep_its_refill_going_and_lost_ones
 }
 
 #[test]
-fn where_nobody_tells_how_clients_fare_a_refill_is_slow() {
+fn without_client_metrics_a_refill_is_slow() {
     let mut world = site(2000);
     world.requests.clear();
     world.settle();

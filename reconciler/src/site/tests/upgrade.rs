@@ -202,8 +202,8 @@ fn a_snapshot_outside_of_the_disks_does_not_count_until_the_member_runs_with_ano
     directory: &str,
 ) {
     let mut world = site(&json!({"storage": {"metadataSnapshotsDir": directory}}));
-    let said = world.plan().condition.unwrap();
-    assert!(said.message.contains("snapshots are lost"), "{}", said.message);
+    let reported = world.plan().condition.unwrap();
+    assert!(reported.message.contains("snapshots are lost"), "{}", reported.message);
     patch(&mut world, &json!({"spec": {"image": NEW, "storage": {"metadataSnapshotsDir": null}}}));
     assert_eq!(space(&world, Some(90), 90), Space::Unusable(directory.to_owned()));
     after_eviction(&mut world);
@@ -213,9 +213,9 @@ fn a_snapshot_outside_of_the_disks_does_not_count_until_the_member_runs_with_ano
 #[test]
 fn an_image_that_names_no_version_is_named_in_the_condition() {
     for (image, warns) in [("dxflrs/garage@sha256:00ff", true), ("dxflrs/garage:v2.5.0@sha256:00ff", false)] {
-        let said = site(&json!({"image": image})).plan().condition.unwrap();
-        assert_eq!(said.status, ConditionStatus::True);
-        assert_eq!(said.message.contains("names no Garage version"), warns, "{}", said.message);
+        let reported = site(&json!({"image": image})).plan().condition.unwrap();
+        assert_eq!(reported.status, ConditionStatus::True);
+        assert_eq!(reported.message.contains("names no Garage version"), warns, "{}", reported.message);
     }
 }
 

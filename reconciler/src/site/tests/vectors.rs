@@ -169,7 +169,7 @@ fn several_data_paths_are_sorted_and_each_has_its_volume_and_marker() {
 }
 
 #[test]
-fn every_option_stands_at_its_place_in_garage_toml() {
+fn every_option_is_at_its_place_in_garage_toml() {
     let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
     world.edit(Kind::GarageCluster, "site-a", |cluster| {
         let spec = &mut cluster["spec"];

@@ -39,8 +39,12 @@ fn a_site_that_names_no_image_keeps_the_garage_that_runs() {
         world.settings.image_tag = other.to_owned();
         world.settle();
         assert_eq!(image(world.get(Kind::DaemonSet, SET).unwrap()), "dxflrs/garage:v2.5.0");
-        let said = world.plan().condition.unwrap();
-        assert_eq!((said.status, said.message.contains("older")), (ConditionStatus::True, false), "{said:?}");
+        let reported = world.plan().condition.unwrap();
+        assert_eq!(
+            (reported.status, reported.message.contains("older")),
+            (ConditionStatus::True, false),
+            "{reported:?}"
+        );
         world.objects.retain(|target, _| target.name != POD);
         world.settle();
         assert_eq!(image(world.get(Kind::Pod, POD).unwrap()), "dxflrs/garage:v2.5.0");
@@ -58,12 +62,12 @@ fn an_image_older_than_what_wrote_the_disks_is_not_taken_and_the_condition_says_
     let mut world = site();
     in_spec(&mut world, "dxflrs/garage:v2.0.0");
     assert_eq!(image(world.get(Kind::DaemonSet, SET).unwrap()), "dxflrs/garage:v2.5.0");
-    let said = world.plan().condition.unwrap();
-    assert_eq!((said.status, said.reason), (ConditionStatus::False, PoolsReason::UnsafeChange));
+    let reported = world.plan().condition.unwrap();
+    assert_eq!((reported.status, reported.reason), (ConditionStatus::False, PoolsReason::UnsafeChange));
     for word in
         ["dxflrs/garage:v2.0.0", "Garage 2.5.0 has written", "fast/kn-", "set spec.image to Garage 2.5.0"]
     {
-        assert!(said.message.contains(word), "{word}: {}", said.message);
+        assert!(reported.message.contains(word), "{word}: {}", reported.message);
     }
     in_spec(&mut world, "dxflrs/garage:v2.6.0");
     assert_eq!(image(world.get(Kind::DaemonSet, SET).unwrap()), "dxflrs/garage:v2.6.0");
@@ -98,15 +102,15 @@ fn a_pod_of_a_template_with_an_older_garage_is_not_let_go() {
 
 /// Members of two of them would not see each other.
 #[test]
-fn another_major_version_is_taken_only_where_a_person_renews_the_pods() {
+fn another_major_version_is_taken_only_where_the_administrator_restarts_the_pods() {
     let mut world = site();
     in_spec(&mut world, "dxflrs/garage:v3.0.0");
     assert_eq!(image(world.get(Kind::DaemonSet, SET).unwrap()), "dxflrs/garage:v2.5.0");
     let planned = world.plan();
-    let said = planned.condition.unwrap();
-    assert_eq!((said.status, said.reason), (ConditionStatus::False, PoolsReason::UnsafeChange));
-    assert!(said.message.contains("a different major version from Garage 2.5.0"), "{}", said.message);
-    assert_eq!(planned.rolling.unwrap().refused, Some(said.message));
+    let reported = planned.condition.unwrap();
+    assert_eq!((reported.status, reported.reason), (ConditionStatus::False, PoolsReason::UnsafeChange));
+    assert!(reported.message.contains("a different major version from Garage 2.5.0"), "{}", reported.message);
+    assert_eq!(planned.rolling.unwrap().refused, Some(reported.message));
     world.edit(Kind::GarageCluster, "site-a", |c| c["spec"]["updateStrategy"] = json!({"type": "OnDelete"}));
     world.settle();
     assert_eq!(image(world.get(Kind::DaemonSet, SET).unwrap()), "dxflrs/garage:v3.0.0");
@@ -143,7 +147,7 @@ fn a_garage_that_ended_at_once_has_been_on_the_disk_too() {
 /// A member that starts with another database finds it empty, and one with another factor forgets the layout.
 #[test]
 fn a_setting_that_all_members_take_together_is_not_rolled_out() {
-    for (change, said) in [
+    for (change, reported) in [
         (json!({"database": {"engine": "sqlite"}}), "It is sqlite"),
         (json!({"replication": {"factor": 2}}), "It is 2"),
     ] {
@@ -151,7 +155,7 @@ fn a_setting_that_all_members_take_together_is_not_rolled_out() {
         world.edit(Kind::GarageCluster, "site-a", |cluster| json_patch::merge(&mut cluster["spec"], &change));
         world.settle();
         let refused = world.plan().rolling.unwrap().refused.unwrap_or_default();
-        assert!(refused.contains(said), "{said}: {refused}");
+        assert!(refused.contains(reported), "{reported}: {refused}");
     }
     let mut world = site();
     world.edit(Kind::GarageCluster, "site-a", |cluster| {

@@ -26,8 +26,8 @@ pub fn keep(
     let wrote = newest(kubernetes, records);
     let by_hand = site.by_hand;
     for choice in template_scope::choices(site) {
-        let stands = choice.scope.template_to_follow(kubernetes).and_then(garage_image);
-        let asked = choice.asked.of_pool(stands);
+        let in_template = choice.scope.template_to_follow(kubernetes).and_then(garage_image);
+        let asked = choice.asked.of_pool(in_template);
         let newest =
             wrote.iter().filter(|(pair, _)| choice.scope.has(pair)).max_by_key(|(_, version)| *version);
         *choice.newest = newest.map(|(_, version)| version.clone());
@@ -45,8 +45,8 @@ pub fn keep(
         let fits = |image: &&str| {
             Version::of_image(image).is_some() && !is_before(image, version) && !is_other(image)
         };
-        *choice.image = match stands.filter(fits) {
-            Some(stands) => stands.to_owned(),
+        *choice.image = match in_template.filter(fits) {
+            Some(in_template) => in_template.to_owned(),
             None => format!("{}:v{version}", repository(&asked)),
         };
         if !matches!(choice.asked, AskedImage::Named(_)) {
@@ -72,10 +72,10 @@ pub fn keep(
 
 impl AskedImage {
     /// The image for a pool whose DaemonSet has this one.
-    fn of_pool(&self, stands: Option<&str>) -> String {
-        match (self, stands) {
-            (Self::Default(_), Some(stands)) => stands.to_owned(),
-            (Self::From(image), Some(stands)) => match tag(stands) {
+    fn of_pool(&self, in_template: Option<&str>) -> String {
+        match (self, in_template) {
+            (Self::Default(_), Some(in_template)) => in_template.to_owned(),
+            (Self::From(image), Some(in_template)) => match tag(in_template) {
                 Some(tag) => format!("{}:{tag}", repository(image)),
                 None => image.clone(),
             },

@@ -35,20 +35,20 @@ pub(crate) fn read(
         Action::UpdateLayout { .. } | Action::ApplyLayout { .. } => true,
         _ => false,
     };
-    let stands = |problem: &Problem| problem.reason == PoolsReason::ConfigurationInvalid;
+    let is_invalid = |problem: &Problem| problem.reason == PoolsReason::ConfigurationInvalid;
     let has_workload = |member: &Member<'_>| member.has_workload;
     let is_known = !members.stopped
         && !members.all.is_empty()
         && !planned.iter().any(follows)
-        && !problems.iter().any(stands)
+        && !problems.iter().any(is_invalid)
         && members.all.values().all(has_workload);
     let refused = problems.iter().find(|problem| problem.reason == PoolsReason::UnsafeChange);
     let core = observation.garage.core.as_ref().ok();
-    let rolled = || members.all.values().filter(|member| !member.is_left_alone());
+    let managed = || members.all.values().filter(|member| !member.is_left_alone());
     Pools {
-        members: is_known.then(|| rolled().map(|member| look_at(member, core)).collect()),
+        members: is_known.then(|| managed().map(|member| member_facts(member, core)).collect()),
         refused: refused.map(|problem| problem.message.clone()),
-        obstacle: rolled().filter(|it| !it.is_current).find_map(|it| Some(it.obstacle.clone()?.message)),
+        obstacle: managed().filter(|it| !it.is_current).find_map(|it| Some(it.obstacle.clone()?.message)),
         by_hand: site.by_hand,
         upgrade: upgrade::read(site, members, observation),
         written_nodes: written_nodes(site),
@@ -65,7 +65,7 @@ fn written_nodes(site: &Site) -> Option<String> {
     (!written.is_empty()).then(|| h16(&written.join(" ")))
 }
 
-fn look_at(member: &Member<'_>, core: Option<&Core>) -> rollout::Member {
+fn member_facts(member: &Member<'_>, core: Option<&Core>) -> rollout::Member {
     let pod = member.pod.filter(|pod| !pods::is_gated(pod));
     let runs = member.process.is_some();
     // Its Pod may have come up since the cache heard of it.

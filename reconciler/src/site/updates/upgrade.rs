@@ -162,7 +162,7 @@ fn space(member: &Member<'_>, node: NodeId, observation: &Observation) -> Space 
     // K2V values have no size limit, so row counts say nothing about them.
     let has_k2v = observation.kubernetes.cluster.spec.k2v_api.is_some();
     let rows = observation.garage.databases.get(&node).filter(|_| !has_k2v).map(|database| database.sizes);
-    let needed = largest_snapshot(metadata, rows).saturating_add(evaluate::least_room(target.total));
+    let needed = largest_snapshot(metadata, rows).saturating_add(evaluate::min_free_space(target.total));
     match needed.saturating_sub(target.available) {
         0 => Space::Enough,
         missing => Space::Missing(missing),

@@ -12,7 +12,7 @@ use stateright::{Model, Property};
 
 use super::{Bounds, catches, check, is_sample};
 use crate::lease::{
-    Decision, Seen, Timing, claimed, decide, ends_in_time, holds_until, is_anothers, is_lost, observe,
+    Decision, Seen, Timing, claimed, decide, ends_in_time, holds_until, is_held_by_another, is_lost, observe,
     released,
 };
 
@@ -90,7 +90,7 @@ enum Activity {
     Sleeping(Duration),
     Reading { before: Duration },
     Writing { before: Duration, write: Write, answer: Option<Option<Stored>> },
-    GivingBack,
+    Releasing,
     Ended,
 }
 
@@ -134,7 +134,7 @@ struct State {
 enum Action {
     /// A second passes.
     Tick,
-    Look(usize),
+    Poll(usize),
     ReadFails(usize),
     ReadAnswers(usize),
     /// The API server takes the write, or finds a conflict.
@@ -220,7 +220,7 @@ impl Election {
         for _ in 0..12 {
             for at in 0..2 {
                 state.processes[at].paused = false;
-                for action in [Action::EndsWork(at), Action::Look(at), Action::ReadAnswers(at)] {
+                for action in [Action::EndsWork(at), Action::Poll(at), Action::ReadAnswers(at)] {
                     state = self.next_state(&state, action).unwrap_or(state);
                 }
                 for action in [Action::Stores(at), Action::Answers(at), Action::GivesBack(at)] {
@@ -266,7 +266,7 @@ impl Model for Election {
             }
             match &state.processes[at].step {
                 Activity::Sleeping(until) if *until <= state.processes[at].clock => {
-                    actions.push(Action::Look(at));
+                    actions.push(Action::Poll(at));
                 }
                 Activity::Reading { .. } => {
                     actions.push(Action::ReadAnswers(at));
@@ -289,7 +289,7 @@ impl Model for Election {
                         actions.push(Action::LostAfter(at));
                     }
                 }
-                Activity::GivingBack => actions.push(Action::GivesBack(at)),
+                Activity::Releasing => actions.push(Action::GivesBack(at)),
                 _ => {}
             }
             if state.processes[at].work.is_some() {
@@ -317,7 +317,7 @@ impl Model for Election {
                 }
                 Self::tick(&mut state);
             }
-            Action::Look(at) => {
+            Action::Poll(at) => {
                 let process = &mut state.processes[at];
                 if !matches!(process.step, Activity::Sleeping(until) if until <= process.clock) {
                     return None;
@@ -416,10 +416,10 @@ impl Model for Election {
                 }
                 let held = process.seen.as_ref().and_then(|seen| seen.holder.as_deref())
                     == Some(process.me.as_str());
-                process.step = if held { Activity::GivingBack } else { Activity::Ended };
+                process.step = if held { Activity::Releasing } else { Activity::Ended };
             }
             Action::GivesBack(at) => {
-                if state.processes[at].step != Activity::GivingBack {
+                if state.processes[at].step != Activity::Releasing {
                     return None;
                 }
                 let lease = state.lease.as_ref().map(Stored::lease);
@@ -441,7 +441,7 @@ impl Model for Election {
                 !Self::in_time(state) || state.processes.iter().filter(|p| p.work.is_some()).count() < 2
             }),
             Property::always(READS, |_, state: &State| {
-                let read = |p: &Process| is_anothers(p.seen.as_ref(), &p.me);
+                let read = |p: &Process| is_held_by_another(p.seen.as_ref(), &p.me);
                 (0..2).all(|at| !Self::is_leader(state, at) || !read(&state.processes[at]))
             }),
             Property::always("somebody leads soon after the last fault", |model: &Self, state: &State| {

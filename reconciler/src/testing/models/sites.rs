@@ -110,7 +110,7 @@ struct Site {
     over: bool,
     stored: Status,
     /// It has reconciled in this tick.
-    looked: bool,
+    reconciled: bool,
     due: Option<Due>,
     /// It waits between two of its turns.
     yields: bool,
@@ -146,7 +146,7 @@ struct World {
     now: i64,
     sites: Vec<Site>,
     faults: u8,
-    broken: Option<&'static str>,
+    violated: Option<&'static str>,
 }
 
 impl World {
@@ -162,7 +162,7 @@ impl World {
 enum Action {
     Tick,
     /// A site runs its reconciles of this tick, optionally after a proof was requested.
-    Looks(usize, bool),
+    Reconciles(usize, bool),
     Launches(usize),
     ScanEnds(usize),
     Restarts(usize),
@@ -248,7 +248,7 @@ impl Sites {
     }
 
     /// The reconciles of a site in this tick: until one launches a repair, or nothing changes any more.
-    fn looks(&self, world: &mut World, at: usize) {
+    fn reconciles(&self, world: &mut World, at: usize) {
         let site = self.site(world, at);
         let mut garage = self.seen_by(world, at);
         // An idle reconcile neither reads nor uses the nodes' own views.
@@ -275,14 +275,15 @@ impl Sites {
             let changed = step.redundancy != stored;
             stored = step.redundancy;
             if !changed || !step.actions.is_empty() {
-                let waits = step.condition.is_some_and(|said| said.reason == Reason::WaitingForOtherSite);
+                let waits =
+                    step.condition.is_some_and(|reported| reported.reason == Reason::WaitingForOtherSite);
                 break (step.actions.into_iter().next(), waits);
             }
         };
         let (now, quiet) = (world.now, world.quiet(at));
         let here = &mut world.sites[at];
         let first = matches!(here.phase(), Phase::Idle | Phase::Pending);
-        here.looked = true;
+        here.reconciled = true;
         here.stored = Status::new(stored.map(|stored| essence(stored, time(garage.now - AGES))));
         here.over = here.phase() == Phase::Settling;
         if here.over {
@@ -290,7 +291,7 @@ impl Sites {
         }
         here.scanned = here.scanned.max(now - AGES);
         if waits && quiet > Self::hold_down(at) {
-            world.broken.get_or_insert(WAITS);
+            world.violated.get_or_insert(WAITS);
         }
         here.yields = waits && at != WRITER && !first;
         let Some(Launch::LaunchRepair { node, kind }) = launch else { return };
@@ -301,7 +302,7 @@ impl Sites {
             here.counted = false;
             // A scan that ended after the last reconcile was seen up to a tick before.
             if (first || at != WRITER) && quiet < Self::hold_down(at) - 1 {
-                world.broken.get_or_insert(YIELDS);
+                world.violated.get_or_insert(YIELDS);
             }
         }
     }
@@ -368,7 +369,7 @@ impl Model for Sites {
             asked: false,
             over: false,
             stored: Status::new(None),
-            looked: false,
+            reconciled: false,
             due: None,
             yields: false,
             scanned: -10,
@@ -376,10 +377,10 @@ impl Model for Sites {
             counted: false,
         };
         let sites: Vec<Site> = self.nodes.iter().map(site).collect();
-        let mut world = World { now: -10, sites, faults: self.bounds.faults, broken: None };
+        let mut world = World { now: -10, sites, faults: self.bounds.faults, violated: None };
         for at in 0..world.sites.len() {
-            self.looks(&mut world, at);
-            world.sites[at].looked = false;
+            self.reconciles(&mut world, at);
+            world.sites[at].reconciled = false;
         }
         world.now = 0;
         vec![world]
@@ -391,10 +392,10 @@ impl Model for Sites {
             actions.push(Action::Tick);
         }
         for (at, site) in world.sites.iter().enumerate() {
-            if !site.looked && !site.over {
-                actions.push(Action::Looks(at, false));
+            if !site.reconciled && !site.over {
+                actions.push(Action::Reconciles(at, false));
                 if !site.asked && world.now <= self.bounds.end {
-                    actions.push(Action::Looks(at, true));
+                    actions.push(Action::Reconciles(at, true));
                 }
             }
             if site.due.is_some() {
@@ -415,7 +416,7 @@ impl Model for Sites {
         match action {
             Action::Tick => {
                 let overdue = |node: &Node| node.scanning.is_some_and(|since| now - since >= LONGEST);
-                let open = |site: &Site| site.due.is_some() || !(site.looked || site.over);
+                let open = |site: &Site| site.due.is_some() || !(site.reconciled || site.over);
                 let asks =
                     |site: &Site| if now < self.bounds.end { !site.over } else { site.asked && !site.over };
                 if world.sites.iter().any(|site| open(site) || site.nodes.iter().any(overdue))
@@ -425,15 +426,15 @@ impl Model for Sites {
                 }
                 world.now += 1;
                 for site in &mut world.sites {
-                    site.looked = false;
+                    site.reconciled = false;
                     site.nodes.iter_mut().for_each(|node| node.syncing = false);
                 }
             }
-            Action::Looks(at, asks) => {
+            Action::Reconciles(at, asks) => {
                 world.sites[at].asked |= asks;
-                self.looks(&mut world, at);
+                self.reconciles(&mut world, at);
                 // No site is left that could observe before the launch.
-                if world.sites.iter().all(|site| site.looked || site.over) {
+                if world.sites.iter().all(|site| site.reconciled || site.over) {
                     self.launches(&mut world, at);
                 }
             }
@@ -462,8 +463,8 @@ impl Model for Sites {
             Property::always(ONE, |model: &Self, world: &World| {
                 world.faults < model.bounds.faults || world.sites.iter().all(|site| site.beside <= 1)
             }),
-            Property::always(YIELDS, |_, world: &World| world.broken != Some(YIELDS)),
-            Property::always(WAITS, |_, world: &World| world.broken != Some(WAITS)),
+            Property::always(YIELDS, |_, world: &World| world.violated != Some(YIELDS)),
+            Property::always(WAITS, |_, world: &World| world.violated != Some(WAITS)),
             Property::always(ENDS, |model: &Self, world: &World| world.now < model.bounds.end + ENOUGH),
             Property::sometimes("a Follower has a turn beside a Writer's scan", |_, world: &World| {
                 world.sites.iter().any(|site| site.beside == 1)
@@ -509,8 +510,8 @@ fn two_sites_that_are_asked_at_once_sync_their_tables_side_by_side() {
         world.sites.iter().all(|site| site.nodes.iter().any(|node| node.syncing))
     };
     for tick in 0..2 {
-        go(Action::Looks(0, tick == 0));
-        go(Action::Looks(1, tick == 0));
+        go(Action::Reconciles(0, tick == 0));
+        go(Action::Reconciles(1, tick == 0));
         assert!(go(Action::Launches(0)));
         go(Action::Tick);
     }

@@ -127,7 +127,7 @@ struct Due {
 
 /// A reconcile under way.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Pass {
+enum Reconcile {
     /// It read and decided; nothing is written.
     Decided { next: Status, launch: Option<Due> },
     /// The status is written; the launch is due.
@@ -141,13 +141,13 @@ struct World {
     now: i64,
     nodes: [Node; NODES],
     stored: Status,
-    pass: Option<Pass>,
+    reconcile: Option<Reconcile>,
     /// Number of the proof that is asked for.
     token: u8,
     faults: u8,
     /// Reconciles in this second: one at least, two at most.
-    passes: u8,
-    broken: Option<&'static str>,
+    reconciles: u8,
+    violated: Option<&'static str>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -176,7 +176,7 @@ enum Action {
     Returns(usize),
     Gossip(usize),
     /// An administrator launches a blocks repair.
-    ByHand(usize),
+    ManualRepair(usize),
     /// Another proof is asked for.
     Asks,
 }
@@ -310,14 +310,14 @@ impl Turns {
         assert!(step.actions.len() < 2, "at most one launch a pass");
         let next = Status::new(step.redundancy);
         if launch.is_some() || next != world.stored {
-            world.pass = Some(Pass::Decided { next, launch });
+            world.reconcile = Some(Reconcile::Decided { next, launch });
         }
     }
 
     /// A launch goes out.
     fn launches(&self, world: &mut World, due: Due) {
         if due.over_a_repair {
-            world.broken.get_or_insert(OVER);
+            world.violated.get_or_insert(OVER);
         }
         let written = world.stored.verification();
         let counted = written.is_some_and(|v| {
@@ -325,7 +325,7 @@ impl Turns {
             v.current_node_id == Some(GARAGE.nodes[due.at].id) && used.is_some_and(|n| n > 0)
         });
         if !counted {
-            world.broken.get_or_insert(RECORDED);
+            world.violated.get_or_insert(RECORDED);
         }
         self.executes(world, due);
     }
@@ -389,7 +389,7 @@ impl Turns {
     fn settles(&self, world: &World) -> bool {
         let mut world = world.clone();
         world.token += 1;
-        (world.pass, world.passes) = (None, 0);
+        (world.reconcile, world.reconciles) = (None, 0);
         for at in 0..NODES {
             world.nodes[at].alive = true;
             world.nodes[at].seen = true;
@@ -398,7 +398,7 @@ impl Turns {
             for action in [Action::Reads, Action::Writes, Action::Launches, Action::Records] {
                 world = self.next_state(&world, action).unwrap_or(world);
             }
-            if Self::phase(&world) == Phase::Verified && world.pass.is_none() {
+            if Self::phase(&world) == Phase::Verified && world.reconcile.is_none() {
                 return true;
             }
             for at in 0..NODES {
@@ -406,7 +406,7 @@ impl Turns {
                     world = self.next_state(&world, action).unwrap_or(world);
                 }
             }
-            (world.now, world.passes) = (world.now + 1, 0);
+            (world.now, world.reconciles) = (world.now + 1, 0);
         }
         false
     }
@@ -431,25 +431,25 @@ impl Model for Turns {
             now: 0,
             nodes: [node.clone(), node],
             stored: Status::new(None),
-            pass: None,
+            reconcile: None,
             token: 1,
             faults: self.bounds.faults,
-            passes: 0,
-            broken: None,
+            reconciles: 0,
+            violated: None,
         }]
     }
 
     fn actions(&self, world: &World, actions: &mut Vec<Action>) {
         let may_fail = world.faults > 0;
-        match &world.pass {
+        match &world.reconcile {
             None => actions.extend([Action::Tick, Action::Reads]),
-            Some(pass) => {
-                let faults: &[Action] = match pass {
-                    Pass::Decided { .. } => {
+            Some(reconcile) => {
+                let faults: &[Action] = match reconcile {
+                    Reconcile::Decided { .. } => {
                         actions.push(Action::Writes);
                         &[Action::WriteFailsBefore, Action::WriteFailsAfter]
                     }
-                    Pass::Written { .. } => {
+                    Reconcile::Written { .. } => {
                         actions.push(Action::Launches);
                         &[
                             Action::Refused,
@@ -459,7 +459,7 @@ impl Model for Turns {
                             Action::Killed,
                         ]
                     }
-                    Pass::Launched { .. } => {
+                    Reconcile::Launched { .. } => {
                         actions.push(Action::Records);
                         &[Action::RecordFails]
                     }
@@ -488,7 +488,7 @@ impl Model for Turns {
             if !node.alive {
                 actions.push(Action::Returns(at));
             } else if may_fail {
-                actions.extend([Action::Dies(at), Action::ByHand(at)]);
+                actions.extend([Action::Dies(at), Action::ManualRepair(at)]);
             }
         }
         if may_fail {
@@ -506,24 +506,24 @@ impl Model for Turns {
                     scan || (node.syncing.is_some() && node.old)
                 };
                 let late = |node: &Node| node.late.is_some_and(|(until, _)| now >= until);
-                if world.passes == 0 || world.nodes.iter().any(|node| late(node) || ends(node)) {
+                if world.reconciles == 0 || world.nodes.iter().any(|node| late(node) || ends(node)) {
                     return None;
                 }
                 for node in &mut world.nodes {
                     node.old = node.syncing.is_some();
                     node.repairs.iter_mut().for_each(|repair| repair.old = !repair.done);
                 }
-                (world.now, world.passes) = (now + 1, 0);
+                (world.now, world.reconciles) = (now + 1, 0);
             }
             Action::Reads => {
-                if world.pass.is_some() || world.passes == 2 {
+                if world.reconcile.is_some() || world.reconciles == 2 {
                     return None;
                 }
-                world.passes += 1;
+                world.reconciles += 1;
                 self.reads(&mut world);
             }
             Action::Writes | Action::WriteFailsBefore | Action::WriteFailsAfter => {
-                let Some(Pass::Decided { next, launch }) = world.pass.take() else { return None };
+                let Some(Reconcile::Decided { next, launch }) = world.reconcile.take() else { return None };
                 if action != Action::WriteFailsBefore {
                     let asked = |status: &Status| status.verification().and_then(|v| v.request_token.clone());
                     if asked(&next) != asked(&world.stored) {
@@ -533,7 +533,7 @@ impl Model for Turns {
                     world.stored = next;
                 }
                 if action == Action::Writes || self.bug == Bug::LaunchesUnwritten {
-                    world.pass = launch.map(Pass::Written);
+                    world.reconcile = launch.map(Reconcile::Written);
                 }
                 world.faults -= u8::from(action != Action::Writes);
             }
@@ -543,7 +543,7 @@ impl Model for Turns {
             | Action::LostAfter
             | Action::Late
             | Action::Killed => {
-                let Some(Pass::Written(launch)) = world.pass.take() else { return None };
+                let Some(Reconcile::Written(launch)) = world.reconcile.take() else { return None };
                 world.faults -= u8::from(action != Action::Launches);
                 let alive = world.nodes[launch.at].alive;
                 match action {
@@ -561,10 +561,12 @@ impl Model for Turns {
                     Action::Launches | Action::Refused => Some(false),
                     _ => None,
                 };
-                world.pass = Some(Pass::Launched { launch, accepted });
+                world.reconcile = Some(Reconcile::Launched { launch, accepted });
             }
             Action::Records | Action::RecordFails => {
-                let Some(Pass::Launched { launch, accepted }) = world.pass.take() else { return None };
+                let Some(Reconcile::Launched { launch, accepted }) = world.reconcile.take() else {
+                    return None;
+                };
                 if action == Action::Records {
                     let outcome = match accepted {
                         Some(true) => LaunchOutcome::Accepted,
@@ -613,7 +615,7 @@ impl Model for Turns {
                 }
                 node.seen = node.alive;
             }
-            Action::ByHand(at) => {
+            Action::ManualRepair(at) => {
                 world.faults -= 1;
                 let node = &mut world.nodes[at];
                 let id = node.repairs.len() as u64;
@@ -630,11 +632,11 @@ impl Model for Turns {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::always(TWO, |_, world: &World| Self::running(world) < 2),
-            Property::always(OVER, |_, world: &World| world.broken != Some(OVER)),
-            Property::always(RECORDED, |_, world: &World| world.broken != Some(RECORDED)),
+            Property::always(OVER, |_, world: &World| world.violated != Some(OVER)),
+            Property::always(RECORDED, |_, world: &World| world.violated != Some(RECORDED)),
             Property::always(THREE, |_, world: &World| world.nodes.iter().all(|node| node.scans <= 3)),
-            Property::always(TRUE, |_, world: &World| match &world.pass {
-                Some(Pass::Decided { next, .. }) => {
+            Property::always(TRUE, |_, world: &World| match &world.reconcile {
+                Some(Reconcile::Decided { next, .. }) => {
                     let phase = next.verification().map(|v| v.phase);
                     let becomes = phase == Some(Phase::Verified) && Self::phase(world) != Phase::Verified;
                     !becomes || Self::running(world) == 0

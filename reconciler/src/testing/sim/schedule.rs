@@ -11,7 +11,7 @@ use holdfast_crds::conditions::FullyReplicatedReason;
 use holdfast_crds::status::Phase;
 
 /// Separates the random stream for rollouts from that of all other events.
-const ROLLS: u64 = 0x726f_6c6c_7300_0000;
+const ROLLOUT_SEED: u64 = 0x726f_6c6c_7300_0000;
 
 /// The same for the loss of all databases.
 const LOSSES: u64 = 0x6c6f_7373_6573_0000;
@@ -142,7 +142,7 @@ impl Schedule {
             events: vec![Event::Pass(60)],
         };
         if rng.one_in(2) {
-            out.story(&mut rng);
+            out.scenario(&mut rng);
         }
         if !rng.one_in(8) {
             out.events.push(Event::Request);
@@ -152,10 +152,10 @@ impl Schedule {
             out.events.push(event);
         }
         // By a chance of its own, so that every other schedule stays what it was.
-        let mut rolls = Rng::new(seed ^ ROLLS);
-        if rolls.one_in(8) {
-            let at = usize::try_from(rolls.below(out.events.len() as u64)).unwrap_or(0);
-            out.events.insert(at + 1, Event::Roll(rolls.pick([10, 60, 300, 2400])));
+        let mut rollouts = Rng::new(seed ^ ROLLOUT_SEED);
+        if rollouts.one_in(8) {
+            let at = usize::try_from(rollouts.below(out.events.len() as u64)).unwrap_or(0);
+            out.events.insert(at + 1, Event::Roll(rollouts.pick([10, 60, 300, 2400])));
         }
         // After the first reconcile, which records the databases. Everything else then happens to a site without its metadata.
         let mut losses = Rng::new(seed ^ LOSSES);
@@ -174,7 +174,7 @@ impl Schedule {
     }
 
     /// What chance seldom brings together, before whatever else happens.
-    fn story(&mut self, rng: &mut Rng) {
+    fn scenario(&mut self, rng: &mut Rng) {
         let local = self.local as u64;
         let x = usize::try_from(rng.below(local)).unwrap_or(0);
         let y = usize::try_from(rng.below(local)).unwrap_or(0);

@@ -191,7 +191,7 @@ fn a_scan_that_comes_before_the_tables_turns_deletes_what_it_should_keep() {
 }
 
 #[test]
-fn items_that_are_hashed_after_a_pass_are_waited_for() {
+fn items_that_are_hashed_after_a_sync_are_waited_for() {
     let schedule = a_node_whose_blocks_are_due_after_the_last_turn(Event::Burst(400));
     let caught = run(&schedule, Mutation::IgnoreHashing).expect_err("a bug that was not caught");
     assert!(matches!(caught.broken, Broken::FalseTrue { node: 2, .. } | Broken::ScanTooEarly), "{caught:?}");
@@ -248,7 +248,7 @@ fn a_node_that_alone_takes_the_others_for_dead_is_not_scanned() {
 
 /// Each member misses something while its Pod is renewed, one after the other, and the proof had begun before.
 #[test]
-fn a_roll_that_comes_through_a_proof_hides_nothing_from_it() {
+fn a_rollout_that_comes_through_a_proof_hides_nothing_from_it() {
     for between in [10, 300, 2400] {
         let pass = Event::Pass(700);
         let events = vec![Event::Request, Event::Pass(300), Event::Roll(between), pass, pass, pass];

@@ -7,7 +7,7 @@ use holdfast_crds::node::Refill;
 use holdfast_crds::spec::RefillSpeed;
 use holdfast_crds::status::Time;
 
-use super::{Checks, Clients, Policy, Standing, begin, go_on};
+use super::{Backlog, Checks, Clients, Policy, advance, begin};
 use crate::observe::{GarageView, Requests};
 
 /// Follows how clients fare from one observation to the next.
@@ -31,7 +31,7 @@ impl Policy for Fast {
 
 /// Whether a node lacks so many blocks that the operator would speed it up (R20).
 pub fn is_behind(garage: &GarageView, id: NodeId) -> bool {
-    Checks::read(garage).and_then(|checks| checks.standing(id)) == Some(Standing::Behind)
+    Checks::read(garage).and_then(|checks| checks.backlog(id)) == Some(Backlog::Behind)
 }
 
 /// The variables to set to end a refill. A value that another client set is kept (R21).
@@ -55,9 +55,9 @@ impl Pacer {
         now: Time,
     ) -> (Option<Refill>, Vec<(String, String)>) {
         let clients;
-        (clients, self.requests) = Clients::look(&self.requests, &garage.requests);
+        (clients, self.requests) = Clients::sample(&self.requests, &garage.requests);
         let Some(refill) = previous else { return (begin(&Fast, id, variables, clients, now), Vec::new()) };
-        let whole = Checks::read(garage).and_then(|checks| checks.standing(id)) == Some(Standing::Whole);
-        go_on(&Fast, refill, variables, whole && !more_to_come, clients, now)
+        let whole = Checks::read(garage).and_then(|checks| checks.backlog(id)) == Some(Backlog::Whole);
+        advance(&Fast, refill, variables, whole && !more_to_come, clients, now)
     }
 }

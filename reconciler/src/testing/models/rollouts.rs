@@ -44,7 +44,7 @@ struct Named {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Pass {
+enum Reconcile {
     Decided { next: Stored<MemberRollout>, delete: Option<Named> },
     Written { delete: Named },
 }
@@ -65,7 +65,7 @@ struct World {
     asked: bool,
     held: bool,
     stored: Stored<MemberRollout>,
-    pass: Option<Pass>,
+    reconcile: Option<Reconcile>,
     faults: u8,
     wishes: u8,
 }
@@ -89,7 +89,7 @@ enum Action {
     HoldBegins,
 }
 
-struct Rolls {
+struct Rollouts {
     bug: Bug,
     bounds: Bounds,
 }
@@ -205,16 +205,16 @@ impl World {
         });
         let next = Stored::new(Some(decided.record));
         if delete.is_some() || next != self.stored {
-            self.pass = Some(Pass::Decided { next, delete });
+            self.reconcile = Some(Reconcile::Decided { next, delete });
         }
     }
 }
 
-impl Rolls {
+impl Rollouts {
     /// Nothing fails any more, and nobody asks for a hold: every member gets the change.
     fn settles(&self, world: &World) -> bool {
         let mut world = world.clone();
-        (world.pass, world.asked) = (None, false);
+        (world.reconcile, world.asked) = (None, false);
         world.release();
         for _ in 0..40 {
             for action in [
@@ -242,7 +242,7 @@ impl Rolls {
     }
 }
 
-impl Model for Rolls {
+impl Model for Rollouts {
     type State = World;
     type Action = Action;
 
@@ -263,7 +263,7 @@ impl Model for Rolls {
                 observed_generation: 1,
                 ..MemberRollout::default()
             })),
-            pass: None,
+            reconcile: None,
             faults: self.bounds.faults,
             wishes: 2,
         }]
@@ -285,7 +285,7 @@ impl Model for Rolls {
         match action {
             Action::Tick => {
                 // An action has a deadline.
-                if world.pass.is_some() {
+                if world.reconcile.is_some() {
                     return None;
                 }
                 world.now += 1;
@@ -306,22 +306,22 @@ impl Model for Rolls {
                 world.release();
             }
             Action::Reads => {
-                if world.pass.is_some() {
+                if world.reconcile.is_some() {
                     return None;
                 }
                 world.reads(self.bug);
             }
             Action::Writes | Action::WriteFailsBefore | Action::WriteFailsAfter => {
-                let Some(Pass::Decided { next, delete }) = world.pass.take() else { return None };
+                let Some(Reconcile::Decided { next, delete }) = world.reconcile.take() else { return None };
                 if action != Action::WriteFailsBefore {
                     world.stored = next;
                 }
                 let delete = delete.filter(|_| action == Action::Writes);
-                world.pass = delete.map(|delete| Pass::Written { delete });
+                world.reconcile = delete.map(|delete| Reconcile::Written { delete });
                 world.faults -= u8::from(action != Action::Writes);
             }
             Action::Acts => {
-                let Some(Pass::Written { delete }) = world.pass.take() else { return None };
+                let Some(Reconcile::Written { delete }) = world.reconcile.take() else { return None };
                 let member = &mut world.members[delete.member];
                 // A request that came meanwhile is read once more.
                 if !world.asked && member.pod == delete.pod {
@@ -330,7 +330,7 @@ impl Model for Rolls {
                 }
             }
             Action::ActIsLost => {
-                let Some(Pass::Written { .. }) = world.pass.take() else { return None };
+                let Some(Reconcile::Written { .. }) = world.reconcile.take() else { return None };
                 world.faults -= 1;
             }
             Action::Kubelet => {
@@ -360,7 +360,7 @@ impl Model for Rolls {
                 // The reconcile that starts it makes its own observation.
                 world.notice();
                 let free = !world.is_deleting() || self.bug == Bug::HoldsBesideIt;
-                if !world.asked || world.held || !world.is_allowed() || !free || world.pass.is_some() {
+                if !world.asked || world.held || !world.is_allowed() || !free || world.reconcile.is_some() {
                     return None;
                 }
                 // The same reconcile sees that a hold goes first.
@@ -403,13 +403,13 @@ impl Model for Rolls {
 }
 
 #[test]
-fn a_roll_takes_one_member_at_a_time_and_a_hold_goes_first() {
-    check("rolls", Rolls { bug: Bug::None, bounds: Bounds::of(3, 1) }, 5_000);
+fn a_rollout_takes_one_member_at_a_time_and_a_hold_goes_first() {
+    check("rolls", Rollouts { bug: Bug::None, bounds: Bounds::of(3, 1) }, 5_000);
 }
 
 #[test]
-fn the_model_of_the_rolls_finds_each_seeded_bug() {
+fn the_model_of_rollouts_finds_each_seeded_bug() {
     for bug in [Bug::TwoAtOnce, Bug::HoldsBesideIt, Bug::BelievesTheCache] {
-        catches(&format!("{bug:?}"), Rolls { bug, bounds: Bounds { end: 3, faults: 1 } }, ONE);
+        catches(&format!("{bug:?}"), Rollouts { bug, bounds: Bounds { end: 3, faults: 1 } }, ONE);
     }
 }

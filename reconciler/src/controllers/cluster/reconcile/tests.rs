@@ -279,7 +279,7 @@ async fn the_quorum_comes_from_the_mounted_configuration_when_it_is_not_in_a_cac
 }
 
 #[tokio::test]
-async fn a_proof_whose_status_an_older_definition_cuts_is_never_launched_and_a_person_is_told() {
+async fn a_proof_whose_status_an_older_crd_prunes_is_never_launched_and_this_is_reported() {
     for cuts in [None, Some("redundancy")] {
         let (server, shared, garages) = site(&json!({VERIFY: "one"})).await;
         with(&server, |api| api.cuts = cuts);
@@ -295,20 +295,24 @@ async fn a_proof_whose_status_an_older_definition_cuts_is_never_launched_and_a_p
         }
         let requests = garages.iter().flat_map(Fake::requests);
         let launches = requests.filter(|request| request.contains("LaunchRepairOperation")).count();
-        let (told, said) = (with(&server, |api| api.events.clone()), condition(&server, "StatusPruned"));
+        let (told, reported) = (with(&server, |api| api.events.clone()), condition(&server, "StatusPruned"));
         if cuts.is_none() {
-            assert_eq!((launches, said, told), (1, Value::Null, vec![]));
+            assert_eq!((launches, reported, told), (1, Value::Null, vec![]));
             continue;
         }
         assert_eq!((launches, told), (0, vec![json!("StatusPruned"); 2]));
-        assert_eq!((&said["status"], &said["reason"]), (&json!("True"), &json!("FieldNotStored")), "{said}");
-        assert!(said["message"].as_str().unwrap().contains("does not store redundancy"), "{said}");
+        assert_eq!(
+            (&reported["status"], &reported["reason"]),
+            (&json!("True"), &json!("FieldNotStored")),
+            "{reported}"
+        );
+        assert!(reported["message"].as_str().unwrap().contains("does not store redundancy"), "{reported}");
         assert_eq!(condition(&server, "FullyReplicated")["status"], "Unknown");
     }
 }
 
 #[tokio::test]
-async fn a_blocks_turn_that_was_written_down_has_its_next_pass_a_second_later() {
+async fn a_blocks_turn_that_was_stored_has_its_next_reconcile_a_second_later() {
     let (server, shared, _garages) = site(&json!({VERIFY: "one"})).await;
     for _ in 0..3 {
         pass(&shared, &server).await.unwrap();
@@ -369,10 +373,10 @@ async fn a_hold_that_kubectl_set_is_kept_before_it_begins_and_none_begins_where_
             assert_eq!((metadata.as_object().unwrap().len(), &metadata["uid"]), (4, &json!("a")), "{sent}");
             assert_eq!(metadata["annotations"], json!({HOLD: "fast/kn-1"}));
         }
-        let said = condition(&server, "NodeLocalOutOfService");
-        let names_flux = said["message"].as_str().unwrap().contains("Flux applies this GarageCluster");
+        let reported = condition(&server, "NodeLocalOutOfService");
+        let names_flux = reported["message"].as_str().unwrap().contains("Flux applies this GarageCluster");
         // Once more after the conflict, and never again once it is kept.
-        assert_eq!((applied.len(), names_flux), (2, !permitted), "{said}");
+        assert_eq!((applied.len(), names_flux), (2, !permitted), "{reported}");
     }
 }
 
@@ -383,11 +387,15 @@ async fn a_secret_that_may_not_be_read_leaves_nothing_true() {
     let error = pass(&shared, &server).await.unwrap_err();
     assert_eq!(error.to_string(), "Secret admin could not be read: Forbidden");
     for kind in WATCHED {
-        let said = condition(&server, kind);
-        assert_eq!((&said["status"], &said["reason"]), (&json!("Unknown"), &json!("NotObserved")), "{said}");
+        let reported = condition(&server, kind);
+        assert_eq!(
+            (&reported["status"], &reported["reason"]),
+            (&json!("Unknown"), &json!("NotObserved")),
+            "{reported}"
+        );
         assert!(
-            said["message"].as_str().unwrap().contains("Secret admin could not be read: Forbidden"),
-            "{said}"
+            reported["message"].as_str().unwrap().contains("Secret admin could not be read: Forbidden"),
+            "{reported}"
         );
     }
     let pools = condition(&server, "NodeLocalPoolsReady");
@@ -396,7 +404,7 @@ async fn a_secret_that_may_not_be_read_leaves_nothing_true() {
 }
 
 #[tokio::test]
-async fn a_cluster_that_is_being_deleted_for_hours_says_nothing_true() {
+async fn a_cluster_that_is_being_deleted_for_hours_has_no_true_condition() {
     let mut object = cluster("a", &json!({}), &all_true());
     object["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
     object["metadata"]["finalizers"] = json!(["garagecluster.garage.rajsingh.info/finalizer"]);
@@ -404,8 +412,12 @@ async fn a_cluster_that_is_being_deleted_for_hours_says_nothing_true() {
     let shared = shared(&server, false).await;
     pass(&shared, &server).await.unwrap();
     for kind in WATCHED {
-        let said = condition(&server, kind);
-        assert_eq!((&said["status"], &said["reason"]), (&json!("Unknown"), &json!("NotObserved")), "{said}");
+        let reported = condition(&server, kind);
+        assert_eq!(
+            (&reported["status"], &reported["reason"]),
+            (&json!("Unknown"), &json!("NotObserved")),
+            "{reported}"
+        );
     }
     // Once is enough.
     let version = with(&server, |api| api.object["metadata"]["resourceVersion"].clone());
@@ -416,7 +428,7 @@ async fn a_cluster_that_is_being_deleted_for_hours_says_nothing_true() {
 /// Regression: after a rollback, or with another operator's wider CRD, the cluster was not reconciled and both conditions
 /// stayed True.
 #[tokio::test]
-async fn a_cluster_with_a_value_that_this_release_does_not_know_says_so_and_nothing_true() {
+async fn a_cluster_with_a_value_that_this_release_does_not_know_reports_it_and_has_no_true_condition() {
     let odd: [(&str, &str); 3] = [
         ("/status/redundancy/verification/phase", "status.redundancy.verification.phase"),
         ("/status/nodeLocalService/phase", "status.nodeLocalService.phase"),
@@ -430,13 +442,13 @@ async fn a_cluster_with_a_value_that_this_release_does_not_know_says_so_and_noth
         let error = pass(&shared, &server).await.unwrap_err().to_string();
         assert!(error.contains(field), "{error}");
         for kind in WATCHED {
-            let said = condition(&server, kind);
+            let reported = condition(&server, kind);
             assert_eq!(
-                (&said["status"], &said["reason"]),
+                (&reported["status"], &reported["reason"]),
                 (&json!("Unknown"), &json!("NotObserved")),
-                "{said}"
+                "{reported}"
             );
-            assert!(said["message"].as_str().unwrap().contains(field), "{said}");
+            assert!(reported["message"].as_str().unwrap().contains(field), "{reported}");
         }
         let written = with(&server, |api| api.object.clone());
         assert_eq!(
@@ -482,7 +494,7 @@ async fn our_own_write_whose_answer_was_lost_is_no_other_controllers() {
 }
 
 #[tokio::test]
-async fn a_cluster_made_anew_under_its_name_was_not_changed_by_another_hand() {
+async fn a_cluster_recreated_under_its_name_was_not_changed_by_another_writer() {
     let mut status = all_true();
     status["nodeLocalService"] = Value::Null;
     let server = server(cluster("a", &json!({}), &status));
@@ -494,7 +506,7 @@ async fn a_cluster_made_anew_under_its_name_was_not_changed_by_another_hand() {
 }
 
 #[tokio::test]
-async fn another_hand_is_still_noticed() {
+async fn another_writer_is_still_noticed() {
     let server = server(cluster("a", &json!({}), &all_true()));
     let shared = shared(&server, false).await;
     pass(&shared, &server).await.unwrap();

@@ -13,9 +13,7 @@ use super::memory::Memory;
 use super::observation::{observe, pairs};
 use super::read::{self, Live, Stored};
 use super::status_write::{unwatched, write};
-use super::{
-    Error, Shared, disruption_pass, ledger_pass, monitoring_pass, removal_pass, rollout_pass, service_pass,
-};
+use super::{Error, Shared, disruption_io, ledger_io, maintenance_io, monitoring_io, removal_io, rollout_io};
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
 use crate::backend::claims::retention;
 use crate::finalizers::waits_for;
@@ -75,14 +73,14 @@ pub(super) async fn run(
         return release_finalizers(shared, &live).await;
     }
 
-    let live = service_pass::protect_from_flux(shared, live).await?;
+    let live = maintenance_io::protect_from_flux(shared, live).await?;
     let observation = observe(shared, live.cluster.clone(), clock, now, memory).await;
     shared.metrics.observed(&namespace, &name, &observation.garage);
     shared.metrics.members(&namespace, &name, &observation.kubernetes);
-    ledger_pass::read(shared, &observation, memory, now).await;
+    ledger_io::read(shared, &observation, memory, now).await;
     let mut decided = decide(shared, &live, &observation, memory, now).await?;
     report_unsupported(shared, &live, &observation.kubernetes, &mut decided.parts);
-    let monitor = monitoring_pass::plan(shared, &live, &mut memory.monitoring, &mut decided.parts).await;
+    let monitor = monitoring_io::plan(shared, &live, &mut memory.monitoring, &mut decided.parts).await;
     let is_stored = write(shared, &live, &decided.parts, memory, now).await?;
     if let Some(why) = &observation.kubernetes.unread {
         // Only the budgets and the retention of claims were decided.
@@ -99,9 +97,9 @@ pub(super) async fn run(
         close_budgets(shared, &live).await?;
         return Ok(Next::Active(ACTIVE));
     }
-    let acted = carry_out(shared, &live, &observation, &decided, is_stored, memory).await?;
+    let acted = perform_actions(shared, &live, &observation, &decided, is_stored, memory).await?;
     if let Some(action) = monitor.as_ref().filter(|_| is_stored) {
-        monitoring_pass::act(shared, action, &mut memory.monitoring).await?;
+        monitoring_io::act(shared, action, &mut memory.monitoring).await?;
     }
     Ok(decided.next(acted || monitor.is_some()))
 }
@@ -167,7 +165,7 @@ async fn decide(
     now: Timestamp,
 ) -> Result<Decided, Error> {
     let pairs = pairs(shared, &observation.kubernetes).await;
-    let named = rollout_pass::look(shared, &observation.kubernetes, now).await;
+    let named = rollout_io::read_named_pod(shared, &observation.kubernetes, now).await;
     let entropy: [u8; 32] = rand::random();
     let held = maintenance::held(&observation.kubernetes);
     let input = site::Input {
@@ -199,9 +197,9 @@ async fn decide(
     let mut is_evaluated = true;
     if !service.checks.is_empty() {
         // A dry run that is inconclusive, because an object changed after it was read, is repeated.
-        let judged = service_pass::check(shared, &service.checks).await?;
-        is_evaluated = judged.is_some();
-        service = maintenance::step(&maintenance::Input { dry_run: judged, ..maintained }, Time::new(now));
+        let verdict = maintenance_io::check(shared, &service.checks).await?;
+        is_evaluated = verdict.is_some();
+        service = maintenance::step(&maintenance::Input { dry_run: verdict, ..maintained }, Time::new(now));
     }
 
     let next_service = if is_evaluated { service.service.as_ref() } else { live.cluster.service() };
@@ -212,11 +210,11 @@ async fn decide(
     // From the reconciliation in which a removal begins, no node may go down and no rollout takes a member.
     site.busy = site.busy.or_else(|| removal.busy());
     let mut disruption =
-        disruption_pass::judge(observation, &site, &memory.pool, next_service, &proof, &settings, now);
+        disruption_io::decide(observation, &site, &memory.pool, next_service, &proof, &settings, now);
     if let Some(step) = &mut disruption {
         step.condition = disruption::with_obstacle(step.condition.clone(), pools.obstacle.as_ref());
     }
-    let input = rollout_pass::Input {
+    let input = rollout_io::Input {
         pools: pools.rolling.as_ref(),
         disruption: disruption.as_ref(),
         service: next_service,
@@ -225,7 +223,7 @@ async fn decide(
         copies: &memory.copies,
         timings: &settings.timings,
     };
-    let rollout = rollout_pass::judge(observation, &input, now);
+    let rollout = rollout_io::decide(observation, &input, now);
 
     // A budget evicts single members, so it does not ask which of them share a Node.
     if let Some(guard) = &pools.eviction {
@@ -244,7 +242,7 @@ async fn decide(
     }
     // While a member is behind, that is the more urgent answer.
     if let Some(step) = disruption.as_mut().filter(|step| step.is_allowed())
-        && let Some(condition) = disruption_pass::shared_machine(observation, &site, &memory.pool)
+        && let Some(condition) = disruption_io::shared_machine(observation, &site, &memory.pool)
     {
         step.condition = condition;
     }
@@ -254,11 +252,11 @@ async fn decide(
     parts.set_or_remove(ConditionType::FullyReplicated, proof.condition.clone());
     parts.remember("redundancy", proof.redundancy.as_ref()).map_err(Error::Status)?;
     if is_evaluated {
-        service_pass::add_to_status(&service, &mut parts)?;
+        maintenance_io::add_to_status(&service, &mut parts)?;
     }
-    disruption_pass::add_to_status(disruption.as_ref(), &mut parts)?;
-    rollout_pass::add_to_status(live, rollout.as_ref(), &mut parts)?;
-    removal_pass::add_to_status(&removal, &mut parts)?;
+    disruption_io::add_to_status(disruption.as_ref(), &mut parts)?;
+    rollout_io::add_to_status(live, rollout.as_ref(), &mut parts)?;
+    removal_io::add_to_status(&removal, &mut parts)?;
     parts.recover(&pools.recovered, &live.raw["status"]);
     memory.add_to_status(&mut parts, now);
     let places = Places::read(observation, &memory.pool);
@@ -281,7 +279,7 @@ async fn decide(
 
 /// Performs the actions after the status write, and returns whether any ran. If a newer status prevented the write, only the
 /// site's actions run, because they do not depend on it.
-async fn carry_out(
+async fn perform_actions(
     shared: &Shared,
     live: &Live,
     observation: &Observation,
@@ -291,26 +289,26 @@ async fn carry_out(
 ) -> Result<bool, Error> {
     let Decided { pools, proof, service, places, .. } = decided;
     if decided.is_evaluated {
-        service_pass::publish(shared, live, service, places).await?;
+        maintenance_io::publish(shared, live, service, places).await?;
     }
     // Maintenance goes first, while the observation is fresh: `SkipDeadNodes` acknowledges for every node that is down when
     // it runs.
     let mut acted = false;
     if is_stored && !service.actions.is_empty() {
         let clients = clients(shared, &observation.kubernetes, memory);
-        acted = service_pass::act(shared, live, service, &clients).await?;
+        acted = maintenance_io::act(shared, live, service, &clients).await?;
     }
     if is_stored && (decided.removal.condition.is_some() || !decided.removal.actions.is_empty()) {
         let clients = clients(shared, &observation.kubernetes, memory);
-        acted |= removal_pass::act(shared, live, &decided.removal, &clients, places).await?;
+        acted |= removal_io::act(shared, live, &decided.removal, &clients, places).await?;
     }
     if let Some(rollout) = decided.rollout.as_ref().filter(|_| is_stored) {
         let copies = memory.copies.clone();
-        acted |= rollout_pass::act(shared, live, rollout, observation, &memory.pool, &copies, places).await?;
+        acted |= rollout_io::act(shared, live, rollout, observation, &memory.pool, &copies, places).await?;
     }
     let launches = if is_stored { proof.actions.as_slice() } else { &[] };
     acted |= act(shared, observation, live, pools, launches, proof.redundancy.as_ref(), memory).await?;
-    ledger_pass::write(shared, observation, &pools.ledger, memory).await?;
+    ledger_io::write(shared, observation, &pools.ledger, memory).await?;
     Ok(acted || !pools.recovered.is_empty())
 }
 
@@ -328,12 +326,12 @@ impl Decided {
         } else if proving || self.removal.is_open() || !pools_ready.is_none_or(Condition::is_true) {
             within(ACTIVE)
         } else {
-            let wakes = [
+            let delays = [
                 self.pools.wake_after.map(jiff::SignedDuration::unsigned_abs),
                 self.disruption.as_ref().and_then(|step| step.wake_after),
                 self.rollout.as_ref().and_then(|step| step.wake_after),
             ];
-            wakes.into_iter().flatten().min().map_or(Next::Idle, Next::Active)
+            delays.into_iter().flatten().min().map_or(Next::Idle, Next::Active)
         }
     }
 }
@@ -396,8 +394,8 @@ async fn record_launch(
     }
     let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
     let Some(fresh) = read::live(&shared.context.client, &namespace, &name).await? else { return Ok(()) };
-    let stands = fresh.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
-    if proof::merge(Some(written), stands) == proof::Merged::Fresh {
+    let stored = fresh.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
+    if proof::merge(Some(written), stored) == proof::Merged::Fresh {
         return Ok(());
     }
     let mut parts = Parts::default();

@@ -11,7 +11,7 @@ use crate::status::Parts;
 use crate::{proof, site};
 
 /// Decides whether one more node may go down. `None` for a cluster without its own storage.
-pub(super) fn judge(
+pub(super) fn decide(
     observation: &Observation,
     site: &proof::Site,
     memory: &site::Memory,

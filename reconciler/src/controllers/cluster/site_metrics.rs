@@ -31,7 +31,7 @@ impl Cluster {
 
 /// The metrics of one site.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Figures {
+pub(super) struct SiteMetrics {
     redundancy: Option<Redundancy>,
     service: Option<NodeLocalService>,
     rollout: Option<MemberRollout>,
@@ -42,7 +42,7 @@ pub(super) struct Figures {
     snapshots: BTreeMap<String, Snapshots>,
 }
 
-impl Figures {
+impl SiteMetrics {
     /// Applies a status write. Values that it does not contain are kept.
     pub(super) fn take(&mut self, parts: &Parts) {
         if let Some(redundancy) = parts.records.get("redundancy") {
@@ -77,7 +77,7 @@ impl Figures {
     }
 
     /// Records the disk usage from the last observation.
-    pub(super) fn room(&mut self, view: &GarageView) {
+    pub(super) fn record_disks(&mut self, view: &GarageView) {
         self.without_room = without_room(view);
     }
 }
@@ -102,7 +102,7 @@ fn labels<'a, const N: usize>(site: &'a Cluster, more: [(&'a str, &'a str); N]) 
 
 /// Every site, read when it is scraped.
 #[derive(Debug)]
-pub(super) struct Sites(pub Arc<Mutex<BTreeMap<Cluster, Figures>>>);
+pub(super) struct Sites(pub Arc<Mutex<BTreeMap<Cluster, SiteMetrics>>>);
 
 impl Collector for Sites {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
@@ -118,8 +118,8 @@ impl Collector for Sites {
             None,
             MetricType::Gauge,
         )?;
-        for (site, figures) in &sites {
-            for (state, count) in states(figures) {
+        for (site, site_metrics) in &sites {
+            for (state, count) in states(site_metrics) {
                 metric.encode_family(&labels(site, [("state", state)]).as_slice())?.encode_gauge(&count)?;
             }
         }
@@ -130,8 +130,8 @@ impl Collector for Sites {
             None,
             MetricType::Gauge,
         )?;
-        for (site, figures) in &sites {
-            if let Some(service) = &figures.service {
+        for (site, site_metrics) in &sites {
+            if let Some(service) = &site_metrics.service {
                 let (operation, phase) = (format!("{:?}", service.operation), format!("{:?}", service.phase));
                 let labels = labels(site, [("operation", &operation), ("phase", &phase)]);
                 metric.encode_family(&labels)?.encode_gauge(&1_i64)?;
@@ -144,8 +144,8 @@ impl Collector for Sites {
             None,
             MetricType::Gauge,
         )?;
-        for (site, figures) in &sites {
-            for (kind, (status, reason)) in &figures.conditions {
+        for (site, site_metrics) in &sites {
+            for (kind, (status, reason)) in &site_metrics.conditions {
                 let labels = labels(site, [("type", kind), ("status", status.as_str()), ("reason", reason)]);
                 metric.encode_family(&labels)?.encode_gauge(&1_i64)?;
             }
@@ -155,7 +155,7 @@ impl Collector for Sites {
 }
 
 /// Reads one metric of a site. `None` if it is unknown.
-type Read = fn(&Figures) -> Option<i64>;
+type Read = fn(&SiteMetrics) -> Option<i64>;
 
 /// The name, help text and source of each metric.
 const PER_SITE: &[(&str, &str, Read)] = &[
@@ -226,19 +226,19 @@ const PER_SITE: &[(&str, &str, Read)] = &[
     ),
 ];
 
-fn status_of(figures: &Figures, condition: &str) -> Option<i64> {
-    figures.conditions.get(condition).map(|(status, _)| match status {
+fn status_of(site_metrics: &SiteMetrics, condition: &str) -> Option<i64> {
+    site_metrics.conditions.get(condition).map(|(status, _)| match status {
         ConditionStatus::True => 1,
         ConditionStatus::False => 0,
         ConditionStatus::Unknown => -1,
     })
 }
 
-fn per_site(encoder: &mut DescriptorEncoder<'_>, sites: &BTreeMap<Cluster, Figures>) -> std::fmt::Result {
+fn per_site(encoder: &mut DescriptorEncoder<'_>, sites: &BTreeMap<Cluster, SiteMetrics>) -> std::fmt::Result {
     for (name, help, read) in PER_SITE {
         let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (labels, figures) in sites {
-            if let Some(value) = read(figures) {
+        for (labels, site_metrics) in sites {
+            if let Some(value) = read(site_metrics) {
                 metric.encode_family(labels)?.encode_gauge(&value)?;
             }
         }
@@ -265,12 +265,15 @@ const PER_MEMBER: &[(&str, &str, OfMember)] = &[
     ),
 ];
 
-fn per_member(encoder: &mut DescriptorEncoder<'_>, sites: &BTreeMap<Cluster, Figures>) -> std::fmt::Result {
+fn per_member(
+    encoder: &mut DescriptorEncoder<'_>,
+    sites: &BTreeMap<Cluster, SiteMetrics>,
+) -> std::fmt::Result {
     for (name, help, read) in PER_MEMBER {
         let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (site, figures) in sites {
+        for (site, site_metrics) in sites {
             for (member, value) in
-                figures.snapshots.iter().filter_map(|(member, it)| Some((member, read(it)?)))
+                site_metrics.snapshots.iter().filter_map(|(member, it)| Some((member, read(it)?)))
             {
                 metric.encode_family(&labels(site, [("member", member)]))?.encode_gauge(&value)?;
             }
@@ -289,11 +292,12 @@ const PHASES: [Phase; 7] = [
     Phase::Verified,
 ];
 
-fn phases(encoder: &mut DescriptorEncoder<'_>, sites: &BTreeMap<Cluster, Figures>) -> std::fmt::Result {
+fn phases(encoder: &mut DescriptorEncoder<'_>, sites: &BTreeMap<Cluster, SiteMetrics>) -> std::fmt::Result {
     let help = "1 for the current phase of the proof, 0 for the other phases";
     let mut metric = encoder.encode_descriptor("proof_phase", help, None, MetricType::Gauge)?;
-    for (site, figures) in sites {
-        let Some(verification) = figures.redundancy.as_ref().and_then(|r| r.verification.as_ref()) else {
+    for (site, site_metrics) in sites {
+        let Some(verification) = site_metrics.redundancy.as_ref().and_then(|r| r.verification.as_ref())
+        else {
             continue;
         };
         for one in PHASES {
@@ -305,10 +309,10 @@ fn phases(encoder: &mut DescriptorEncoder<'_>, sites: &BTreeMap<Cluster, Figures
     Ok(())
 }
 
-fn states(figures: &Figures) -> Vec<(&'static str, i64)> {
+fn states(site_metrics: &SiteMetrics) -> Vec<(&'static str, i64)> {
     let mut states = Vec::new();
     let count = |n: usize| i64::try_from(n).unwrap_or(i64::MAX);
-    if let Some(redundancy) = &figures.redundancy {
+    if let Some(redundancy) = &site_metrics.redundancy {
         if let Some(nodes) = redundancy.storage_nodes {
             states.extend([
                 ("total", nodes.total.into()),
@@ -323,7 +327,7 @@ fn states(figures: &Figures) -> Vec<(&'static str, i64)> {
         states.push(("repair_failed", count(failed)));
         states.push(("silent", count(redundancy.nodes.iter().filter(|n| !n.observed).count())));
     }
-    states.extend(figures.without_room.map(|n| ("without_room", n)));
+    states.extend(site_metrics.without_room.map(|n| ("without_room", n)));
     states
 }
 
@@ -378,7 +382,7 @@ mod tests {
     fn a_site_is_shown_as_its_status_says_and_ends_with_it() {
         let mut registry = Registry::with_prefix("garage_holdfast");
         let metrics = Metrics::register(&mut registry);
-        metrics.said("objects", "site-a", &parts(), false);
+        metrics.record_status("objects", "site-a", &parts(), false);
         let text = scrape(&registry);
         let site = r#"namespace="objects",cluster="site-a""#;
         for line in [
@@ -417,14 +421,14 @@ mod tests {
             )
             .unwrap()
         };
-        let mut figures = Figures::default();
+        let mut site_metrics = SiteMetrics::default();
         let taken = Some("2026-01-02T03:00:00Z");
-        figures.members(
+        site_metrics.members(
             [node("a", "Failing", None), node("b", "Scheduled", taken), node("c", "Disabled", None)].iter(),
         );
         let mut registry = Registry::default();
         registry.register_collector(Box::new(Sites(Arc::new(Mutex::new(
-            [(Cluster::new("o", "s"), figures)].into(),
+            [(Cluster::new("o", "s"), site_metrics)].into(),
         )))));
         let text = scrape(&registry).replace(r#"namespace="o",cluster="s","#, "");
         assert_eq!(
@@ -438,18 +442,26 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_leaves_a_part_alone_leaves_its_figures_alone() {
-        let mut figures = Figures::default();
-        figures.take(&parts());
-        figures.take(&Parts::default());
-        assert!(figures.redundancy.is_some() && figures.service.is_some() && figures.conditions.len() == 1);
+    fn a_write_that_omits_a_part_keeps_its_metrics() {
+        let mut site_metrics = SiteMetrics::default();
+        site_metrics.take(&parts());
+        site_metrics.take(&Parts::default());
+        assert!(
+            site_metrics.redundancy.is_some()
+                && site_metrics.service.is_some()
+                && site_metrics.conditions.len() == 1
+        );
         let gone = Parts {
             records: [("redundancy", None), ("nodeLocalService", None)].into(),
             removed_conditions: vec!["FullyReplicated".to_owned()],
             ..Parts::default()
         };
-        figures.take(&gone);
-        assert!(figures.redundancy.is_none() && figures.service.is_none() && figures.conditions.is_empty());
+        site_metrics.take(&gone);
+        assert!(
+            site_metrics.redundancy.is_none()
+                && site_metrics.service.is_none()
+                && site_metrics.conditions.is_empty()
+        );
     }
 
     #[test]

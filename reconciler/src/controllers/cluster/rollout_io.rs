@@ -65,7 +65,7 @@ const DEADLINE: Duration = Duration::from_secs(5);
 
 /// What became of the Pod that `status.memberRollout` names. Where the cache has it for longer than a deletion takes, the API server
 /// is asked.
-pub(super) async fn look(shared: &Shared, view: &KubernetesView, now: Timestamp) -> NamedPod {
+pub(super) async fn read_named_pod(shared: &Shared, view: &KubernetesView, now: Timestamp) -> NamedPod {
     let record = view.cluster.status.as_ref().and_then(|status| status.member_rollout.as_ref());
     let Some((record, pod)) = record.and_then(|record| Some((record, operations::named_by_roll(view)?)))
     else {
@@ -75,13 +75,13 @@ pub(super) async fn look(shared: &Shared, view: &KubernetesView, now: Timestamp)
         return NamedPod::Cached { is_there: None };
     }
     let api: Api<Pod> = Api::namespaced(shared.context.client.clone(), &pod.namespace().unwrap_or_default());
-    let stands = |found: Option<Pod>| {
+    let is_live = |found: Option<Pod>| {
         found.is_some_and(|found| {
             found.metadata.uid == pod.metadata.uid && found.metadata.deletion_timestamp.is_none()
         })
     };
     let is_there = match tokio::time::timeout(DEADLINE, api.get_opt(&pod.name_any())).await {
-        Ok(Ok(found)) => Some(stands(found)),
+        Ok(Ok(found)) => Some(is_live(found)),
         _ => None,
     };
     NamedPod::Cached { is_there }
@@ -143,7 +143,11 @@ pub(super) struct Input<'a> {
 }
 
 /// Decides the next step. `None` if this operator does not manage the members.
-pub(super) fn judge(observation: &Observation, input: &Input<'_>, now: Timestamp) -> Option<RolloutDecision> {
+pub(super) fn decide(
+    observation: &Observation,
+    input: &Input<'_>,
+    now: Timestamp,
+) -> Option<RolloutDecision> {
     let pools = input.pools?;
     if pools.members.is_some() {
         input.copies.retain(&pools.upgrade.pending);

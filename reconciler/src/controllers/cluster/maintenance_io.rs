@@ -96,7 +96,7 @@ pub(super) async fn publish(
         let event = Event {
             regarding: target(&live.cluster),
             uid: live.cluster.metadata.uid.clone().unwrap_or_default(),
-            warning: asks_for_a_person(kind.as_str(), reason),
+            warning: needs_manual_action(kind.as_str(), reason),
             reason: (*reason).to_owned(),
             note: places.name(message),
         };
@@ -109,7 +109,7 @@ pub(super) async fn publish(
 }
 
 /// Whether the reason requires manual action.
-fn asks_for_a_person(kind: &str, reason: &str) -> bool {
+fn needs_manual_action(kind: &str, reason: &str) -> bool {
     explain(kind, reason).is_some_and(|explanation| explanation.urgency == Urgency::Act)
 }
 
