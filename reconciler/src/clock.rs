@@ -19,7 +19,7 @@ impl Clock {
     /// Checks the clock. `now` is its reading at `moment`, and `server` is the API server's time in whole seconds.
     ///
     /// # Errors
-    /// Why nothing may be counted by it in this pass, in words that do not change.
+    /// A stable message that explains why the clock cannot be trusted in this reconcile.
     pub fn look(
         &mut self,
         moment: Instant,

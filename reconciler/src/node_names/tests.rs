@@ -98,7 +98,7 @@ fn read<T: serde::de::DeserializeOwned>(value: Value) -> Arc<T> {
     Arc::new(serde_json::from_value(value).unwrap())
 }
 
-/// The place that one reconcile over a settled site gives to an identity, after a change of what it saw.
+/// The place that one reconcile of a settled site gives to an identity, after a change of what it saw.
 fn place(id: NodeId, change: impl FnOnce(&mut Observation)) -> Option<String> {
     let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
     world.settle();

@@ -488,7 +488,7 @@ pub(super) async fn until<K: Ord, T, F: Future<Output = (K, T)>>(
     answers
 }
 
-/// Whether nodes were queried and no response was usable.
+/// Whether no response was usable.
 fn all_failed<T>(answers: &BTreeMap<NodeId, Result<T, Silence>>) -> bool {
     answers.values().all(Result::is_err)
 }

@@ -75,8 +75,8 @@ pub struct Expansion {
     pub(crate) refusal: String,
 }
 
-/// One run of a process: another Pod, another address or a restart of the container is another run, and
-/// may be another identity.
+/// Identifies one run of a process. A new Pod, a new address or a container restart is a new run, which may have another
+/// identity.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Incarnation {
     /// UID of the Pod.
@@ -149,8 +149,7 @@ impl SitePlan {
         self.actions.iter().any(|action| !matches!(action, Action::ConnectNodes { .. }))
     }
 
-    /// Notes what became of `actions[index]`: a worker variable that was set is not set again in the same run
-    /// of the process.
+    /// Records the outcome of `actions[index]`, so that a worker variable is set only once per process.
     pub fn note(&self, index: usize, outcome: &Outcome, memory: &mut Memory) {
         if let Some(expansion) = self.expansions.get(&index) {
             if let Outcome::NotExecuted(Refusal::Denied { target, message }) = outcome {

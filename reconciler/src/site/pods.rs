@@ -155,8 +155,7 @@ pub fn is_ready(pod: &Pod) -> bool {
 pub(crate) const ADMIN_TOKEN: (&str, &str) = ("GARAGE_ADMIN_TOKEN", "admin-token");
 pub(crate) const METRICS_TOKEN: (&str, &str) = ("GARAGE_METRICS_TOKEN", "metrics-token");
 
-/// The Secret and key that hold the token which a running Pod takes: what its environment names, on older
-/// Pods its volume.
+/// The Secret and key of the token that a running Pod uses: from its environment or, on older Pods, from its volume.
 pub(crate) fn token_key(pod: &Pod, (variable, volume): (&str, &str)) -> Option<(String, String)> {
     let spec = pod.spec.as_ref()?;
     let container = spec.containers.iter().find(|container| container.name == "garage")?;

@@ -3,7 +3,7 @@
 use holdfast_crds::conditions::{self, PoolsReason};
 use holdfast_crds::ids::KubernetesNodeName;
 
-/// Something that keeps the pools from being ready.
+/// Something that keeps the members from being ready.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
     /// Its reason.

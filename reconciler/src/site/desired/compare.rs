@@ -34,7 +34,7 @@ pub fn same_map(found: Option<&Value>, wanted: Option<&Value>) -> bool {
         }
 }
 
-/// Whether `found` has every entry of `wanted`, a map of users' texts: there an empty value is one.
+/// Whether `found` has every entry of `wanted`, a map of user-defined strings in which an empty value is significant.
 pub fn has_texts(found: &Value, wanted: &Value) -> bool {
     wanted.as_object().is_none_or(|wanted| wanted.iter().all(|(key, value)| found.get(key) == Some(value)))
 }
@@ -102,7 +102,7 @@ mod tests {
             assert!(covers(&json!({"name": "A"}), &wanted), "{wanted}");
         }
         assert!(!covers(&json!({"name": "A", "value": "b"}), &json!({"name": "A", "value": ""})));
-        // Kept where they are written, and not the same as nothing.
+        // The API server preserves these values, and they differ from an absent field.
         assert!(!covers(&json!({}), &json!({"runAsUser": 0})));
         assert!(!covers(&json!({}), &json!({"allowPrivilegeEscalation": false})));
     }

@@ -19,7 +19,7 @@ use super::model::{
     AskedImage, Logging, PodTemplate, Pool, SecretKey, SecretSources, ServiceInput, Settings, Site,
 };
 
-/// A GarageCluster as the pools ask about it.
+/// The queries that the planners make about a GarageCluster.
 pub struct ClusterView<'a> {
     cluster: &'a GarageCluster,
     empty: BTreeMap<String, String>,
@@ -60,7 +60,7 @@ impl<'a> ClusterView<'a> {
     /// written by hand.
     pub(crate) fn layout_is_manual_for(&self, member: &Pair) -> bool {
         let spec = &self.cluster.spec;
-        // The tier's is any word in v1beta1, and conversion keeps it.
+        // In v1beta1 the tier's value can be any string, and conversion preserves it.
         let of_tier = json(spec.storage.as_ref().and_then(|storage| storage.layout_policy.as_ref()));
         let is_manual = spec.layout_policy == Some(LayoutPolicy::Manual)
             || of_tier.is_some_and(|policy| policy == "Manual");
@@ -249,7 +249,7 @@ fn pool(pool: &NodeLocalPool, image: &str) -> Result<Pool, Invalid> {
             )));
         }
     }
-    // One inside the other would be read and written as two things.
+    // Nested directories would be treated as independent ones.
     let directories: Vec<String> = std::iter::once(&disks.metadata_host_path)
         .chain(disks.data_paths().iter().map(|path| &path.host_path))
         .map(|path| clean_path(path))

@@ -35,7 +35,7 @@ pub fn unread<'a>(kubernetes: &'a KubernetesView, memory: &Memory) -> Vec<(&'a P
         .collect()
 }
 
-/// Drops what is remembered of runs that are over.
+/// Drops the cached data of processes that have exited.
 pub fn forget(kubernetes: &KubernetesView, memory: &mut Memory) {
     let runs: std::collections::BTreeSet<Incarnation> =
         kubernetes.pods.iter().filter_map(|pod| incarnation(pod)).collect();
@@ -77,7 +77,7 @@ pub fn has_a_past(pair: &Pair, id: NodeId) -> String {
     )
 }
 
-/// The identity of a replacement that holds the role now: a Node that is recreated meanwhile is claimed for it.
+/// The identity that currently holds the role during a replacement. A Node that is recreated meanwhile is claimed for it.
 pub fn of_role(input: &Input<'_>) -> Option<NodeId> {
     let (_, from, to) = replacement(input)?;
     let roles = &input.observation.garage.core.as_ref().ok()?.layout.roles;

@@ -81,7 +81,7 @@ impl Record {
         self.text("metadata", "deletionTimestamp").is_some()
     }
 
-    /// What its deletion waits for, where that is another operator's to end.
+    /// Describes another operator's finalizers that block its deletion.
     pub fn held_up(&self) -> Option<String> {
         let finalizers = self.value["metadata"]["finalizers"].as_array().into_iter().flatten();
         let finalizers: Vec<String> = finalizers.filter_map(|f| f.as_str().map(str::to_owned)).collect();

@@ -71,7 +71,7 @@ pub(crate) enum NotRunning {
     },
 }
 
-/// A Node that cannot get the image of this very program, which every new Pod of a pool runs first (N23).
+/// Reports a Node that cannot pull the operator's image, which every new Pod of a pool runs first (N23).
 fn without_own_image(pair: &Pair, node: &str, pod: &Pod) -> Option<Problem> {
     let inits = pod.status.as_ref()?.init_container_statuses.as_ref()?;
     let ours = inits.iter().find(|init| init.name == POSTPONE_LIFECYCLE)?;

@@ -11,7 +11,7 @@ use crate::site::desired::model::Pool;
 /// The key in the object, and the file's name in the Pod.
 pub const KEY: &str = "garage.toml";
 
-/// A pool's configuration: its text and what is computed from it.
+/// A member's rendered configuration, with its name and hash.
 #[derive(Debug, Clone, PartialEq)]
 pub struct MemberConfig {
     /// Name of the object; content-addressed.

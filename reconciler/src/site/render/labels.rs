@@ -1,4 +1,4 @@
-//! Labels of what a pool consists of.
+//! The labels of a site's objects.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use holdfast_crds::ids::PoolName;
 use holdfast_crds::names::{ClusterId, label};
 use serde_json::{Map, Value, json};
 
-/// Labels of everything of the cluster.
+/// The labels of every object of the cluster.
 pub fn cluster(id: &ClusterId) -> Map<String, Value> {
     let mut labels = Map::new();
     labels.insert(label::APP_NAME.into(), label::APP_NAME_GARAGE.into());
@@ -17,7 +17,7 @@ pub fn cluster(id: &ClusterId) -> Map<String, Value> {
     labels
 }
 
-/// Labels of a pool's DaemonSet, and after the user's of its Pods.
+/// The labels of a pool's DaemonSet. On its Pods, they override the user's.
 pub fn pool(id: &ClusterId, pool: &PoolName) -> Map<String, Value> {
     let mut labels = cluster(id);
     labels.insert(label::TIER.into(), label::TIER_STORAGE.into());
@@ -37,7 +37,7 @@ pub fn pool_selector(id: &ClusterId, pool: &PoolName) -> Map<String, Value> {
     labels
 }
 
-/// Whether a user may give a Pod this label.
+/// Whether this Pod label is reserved for the operator.
 pub fn is_reserved(key: &str) -> bool {
     [
         label::APP_NAME,
@@ -57,7 +57,7 @@ pub fn is_reserved(key: &str) -> bool {
     .contains(&key)
 }
 
-/// The user's entries under ours.
+/// Merges the user's entries with the operator's, which take precedence.
 pub fn with_user(user: &BTreeMap<String, String>, ours: Map<String, Value>) -> Map<String, Value> {
     let mut all: Map<String, Value> =
         user.iter().filter(|(key, _)| !is_reserved(key)).map(|(k, v)| (k.clone(), json!(v))).collect();

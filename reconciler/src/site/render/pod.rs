@@ -157,7 +157,7 @@ fn postpone_lifecycle(site: &Site, template: &PodTemplate, image: &str) -> Value
     if site.local_days {
         args.push("--local-days");
     }
-    // The same amounts as Garage's: with others the Pod would need more than before, or a quota could refuse it.
+    // Use Garage's resources. Other values could raise the Pod's requirements or violate a quota.
     let mut resources = template.resources.clone().unwrap_or_default();
     if let Some(resources) = resources.as_object_mut() {
         resources.retain(|key, _| key == "requests" || key == "limits");
@@ -183,7 +183,7 @@ fn as_garage(template: &PodTemplate) -> Value {
     for key in ["runAsUser", "runAsGroup", "runAsNonRoot", "seLinuxOptions"] {
         put(&mut context, key, said(key).cloned());
     }
-    // Garage's own image names no user, ours does. Where root is forbidden, the user is one of an image that is not known.
+    // Garage's image sets no user, but the operator's does. If root is forbidden, the user comes from an unknown image.
     if said("runAsUser").is_none() && said("runAsNonRoot") != Some(&Value::Bool(true)) {
         context.insert("runAsUser".into(), 0.into());
     }

@@ -16,7 +16,7 @@ use crate::site::problem::{Condition, Problem};
 use crate::site::runtime::connect::Apart;
 use crate::site::{Input, pods};
 
-/// Most problems that one message names.
+/// The maximum number of problems in one message.
 const NAMED: usize = 4;
 
 /// Which reason is shown first.
@@ -89,7 +89,7 @@ pub(crate) fn note_outdated(condition: &mut Condition, members: &Roster<'_>) {
     }
 }
 
-/// Names members whose data disk is clearly smaller than they promise: Garage shares data out by the promise.
+/// Names members whose data disk is clearly smaller than their capacity, by which Garage distributes data.
 pub(crate) fn note_small(condition: &mut Condition, members: &Roster<'_>, garage: &GarageView) {
     let Ok(core) = &garage.core else { return };
     let is_small = |member: &&Member<'_>| {

@@ -1,4 +1,4 @@
-//! What the pools fill in the GarageCluster's status.
+//! The members' fields in the GarageCluster's status.
 
 use std::collections::BTreeMap;
 

@@ -34,7 +34,7 @@ const SOON: SignedDuration = SignedDuration::from_secs(5);
 /// Whether each process has been serving or failing, and since when.
 pub type Seen = BTreeMap<Incarnation, Streak>;
 
-/// What a run does, and since when it does so.
+/// Whether a process serves clients, and since when.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Streak {
     /// It serves; else it fails its clients.
@@ -188,9 +188,9 @@ fn assess(pod: &Pod, input: &Input<'_>) -> Serving {
     }
 }
 
-/// Why a node that is up does not read or write its own metadata. Garage calls it healthy all the same, and it answers S3 with
-/// errors or misses what is written. It shows in two ways, one or the other: its block errors, which are listed from that
-/// database, cannot be listed while its workers can; or workers that touch nothing else fail again and again.
+/// Why a node that is up cannot read or write its metadata. Garage still reports it as healthy, but it returns S3 errors or
+/// misses writes. Either it lists its workers but not its block errors, which are in that database, or workers that use only
+/// the database fail repeatedly.
 pub fn wrong_with_database(garage: &GarageView, core: &Core, id: NodeId) -> Option<&'static str> {
     let full = evaluate::database_fault(garage, core, id)? == evaluate::DatabaseFault::Full;
     Some(if full {
@@ -214,7 +214,7 @@ fn is_unheard(input: &Input<'_>, run: &Incarnation) -> bool {
     state.and_then(|state| state.last_seen_secs_ago).is_some_and(|ago| ago > HEARD_WITHIN)
 }
 
-/// Sends clients to the Pod, or no more.
+/// Adds the Pod to the client Service, or removes it.
 fn send(pod: &Pod, to_it: bool) -> Action {
     let patch = PatchBuilder::new().test(["metadata", "uid"], pod.metadata.uid.clone().unwrap_or_default());
     let key = ["metadata", "labels", label::API_SERVING];

@@ -90,7 +90,7 @@ pub(crate) fn create_config(wanted: &Object, kubernetes: &KubernetesView, action
     }
 }
 
-/// Makes an object, or brings `spec`, labels and annotations up to date.
+/// Creates an object, or updates its `spec`, labels and annotations.
 pub(crate) fn reconcile(
     cluster: &ClusterId,
     wanted: Object,
@@ -143,7 +143,7 @@ pub(crate) fn merge(found: &mut Value, map: &str, wanted: &Value) {
     }
 }
 
-/// Old revisions go when no Pod mounts them and the rollout is complete.
+/// Deletes old revisions once no Pod mounts them and the rollout is complete.
 pub(crate) fn drop_old_configs(
     site: &Site,
     current: &BTreeSet<String>,

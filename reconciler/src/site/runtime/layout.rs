@@ -245,7 +245,7 @@ pub(crate) fn plan(
     actions.push(Action::ApplyLayout { at, version: core.layout.version.next(), staged });
 }
 
-/// What to do where a storage node's machine never comes back.
+/// The advice for a storage node whose machine is permanently lost.
 fn replacement_of(id: NodeId, role: &Role, members: &Roster<'_>) -> String {
     let on_claims = |member: &&Member<'_>| member.recorded == Some(id) && member.pair.garage_node().is_some();
     if let Some(member) = members.all.values().find(on_claims) {

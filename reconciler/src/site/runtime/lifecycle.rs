@@ -8,9 +8,9 @@ use jiff::civil::Date;
 use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
 
-/// The note's name in `metadata_dir`.
+/// The record's file name in `metadata_dir`.
 pub const FILE: &str = "lifecycle_worker_state";
-/// No note of Garage's is as long.
+/// An upper bound on the length of Garage's record.
 pub const LONGEST: usize = 256;
 
 /// The bytes before the date: Garage's format marker, a MessagePack map of one entry, its key, and the header of a ten-byte
@@ -19,7 +19,7 @@ const BEFORE_THE_DAY: &[u8] = b"G09lwp\x81\xaelast_completed\xaa";
 
 /// The tables of a member that returned are compared within minutes, and filled within hours.
 const MIN_DELAY: SignedDuration = SignedDuration::from_hours(12);
-/// Where Garage counts days in local time: in no zone is it later.
+/// The largest time zone offset, for a Garage that counts days in local time.
 const EASTERNMOST: SignedDuration = SignedDuration::from_hours(14);
 
 /// What becomes of the note.
@@ -33,9 +33,9 @@ pub enum Note {
     Foreign,
 }
 
-/// Puts the lifecycle worker's next run off far enough. `local_days`: Garage counts days in local time.
+/// Postpones the lifecycle worker's next run far enough. `local_days`: Garage counts days in local time.
 pub fn put_off(note: &[u8], now: Timestamp, local_days: bool) -> Note {
-    // Garage writes in place: what a power cut left of that is empty, or zeros.
+    // Garage writes the file in place, so a power cut can leave it empty or zeroed.
     let day = if note.iter().all(|byte| *byte == 0) {
         None
     } else {

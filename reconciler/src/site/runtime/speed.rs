@@ -22,24 +22,25 @@ use crate::site::members::member::Roster;
 use crate::site::{Input, SitePlan};
 
 const WORKERS: &str = "resync-worker-count";
-/// How many times as long as it worked a worker pauses.
+/// The ratio of a worker's pause to its working time.
 const TRANQUILITY: &str = "resync-tranquility";
 
-/// So many blocks take Garage half a minute at its own pace. For fewer nothing is changed.
+/// The smallest backlog that is sped up. Garage fetches it in half a minute at its default pace.
 const FEW: u64 = 500;
 /// A member is far behind if its resync queue is this many times as long as its peers'.
 const FAR: u64 = 4;
-/// By so many blocks the queues of whole nodes differ for as long as clients write. Garage's own pace brings them in two seconds.
+/// The normal difference between the queues of complete nodes under write load. Garage's default pace clears it in two
+/// seconds.
 const STRAY: u64 = 20;
-/// A block that failed so often was tried for an hour, and no speed brings it.
+/// After this many failures a block has been retried for an hour, and a higher speed will not help.
 const TRIES: u64 = 7;
-/// So many seconds a speed stays before the next higher one is tried.
+/// The seconds at one speed before the next higher one is tried.
 const CALM: i64 = 600;
 /// The number of requests that is needed to assess the impact on clients.
 const ENOUGH: u64 = 20;
-/// Clients suffer when their requests take twice as long as before, and so many milliseconds longer,
+/// Clients are degraded if their latency doubles and rises by at least this many milliseconds.
 const LONGER: u64 = 10;
-/// or when more than one in so many fails.
+/// Clients are also degraded if more than one in this many requests fails.
 const FAILS: u64 = 100;
 /// A member is polled frequently during a refill and for this long after its identity was replaced, because its blocks are
 /// checked two RPC timeouts later.
@@ -76,7 +77,7 @@ struct Left {
     blocks: u64,
     /// None of them is due.
     idle: bool,
-    /// Some failed and may come at the next try, or it is not known that none does.
+    /// Some blocks failed and a retry may succeed, or that cannot be ruled out.
     retries: bool,
 }
 
@@ -130,7 +131,7 @@ impl<'a> Checks<'a> {
         let capacity = |id: NodeId| self.core.layout.roles.get(&id)?.capacity.filter(|bytes| *bytes > 0);
         let mine = capacity(id)?;
         let others = self.left.iter().filter(|(other, _)| **other != id);
-        // A larger disk has more of it.
+        // A larger disk has proportionally more checks.
         let usual = others
             .filter_map(|(other, left)| Some(left.blocks.saturating_mul((mine / capacity(*other)?).max(1))))
             .min()?;
@@ -167,7 +168,7 @@ pub fn needs_variables(kubernetes: &KubernetesView, garage: &GarageView) -> BTre
 struct Clients {
     /// At least one node reported its requests.
     watched: bool,
-    /// What they asked since the nodes started.
+    /// Their requests since the nodes started.
     ever: Requests,
     /// The same since the last observation.
     lately: Requests,
@@ -202,7 +203,7 @@ impl Clients {
         (Self { watched: !now.is_empty(), ever, lately }, next.collect())
     }
 
-    /// Against what a request took before.
+    /// Whether requests fail, or are much slower than the latency `before`.
     fn are_degraded(self, before: Option<i64>) -> bool {
         let Some(mean) = self.lately.mean().filter(|_| self.lately.answered >= ENOUGH) else { return false };
         let before = before.and_then(|millis| u64::try_from(millis).ok());
@@ -216,7 +217,7 @@ fn millis(mean: Option<u64>) -> Option<i64> {
     mean.and_then(|millis| i64::try_from(millis).ok())
 }
 
-/// What a speed sets, where before was this value: never anything slower than that.
+/// A variable's value at this speed. It is never slower than the original value `before`.
 fn value(speed: RefillSpeed, name: &str, before: &str) -> String {
     let Ok(was) = before.parse::<u32>() else { return before.to_owned() };
     let set = match (speed, name) {
@@ -256,7 +257,7 @@ pub(crate) fn plan(
         };
         let Some(id) = member.identity() else { continue };
         let variables = input.observation.garage.worker_variables.get(&id);
-        // Another identity is another disk, and what was set there went with the old one.
+        // A new identity has a new disk, which does not have the changed settings.
         let known = record.refill();
         let next = match (known.clone().filter(|refill| refill.node_id == id), variables) {
             (Some(refill), None) => Some(refill),
@@ -286,7 +287,7 @@ pub(crate) fn plan(
     refills
 }
 
-/// What is written down before anything is changed. `None`: there is nothing to change.
+/// The record to store before any variable is changed. `None` if there is nothing to change.
 fn begin(
     site: &impl Policy,
     id: NodeId,
@@ -354,7 +355,7 @@ fn advance(
     ((!over).then_some(refill), set)
 }
 
-/// R22: one speed down as soon as clients suffer, and one up after ten minutes.
+/// R22: lowers the speed by one level as soon as clients are degraded, and raises it by one after ten minutes.
 fn follow_clients(refill: &mut Refill, asked: RefillSpeed, clients: Clients, now: Time) {
     use RefillSpeed::{Fast, Off, Slow};
     if refill.request_millis.is_none() && clients.ever.answered >= ENOUGH {
@@ -369,7 +370,7 @@ fn follow_clients(refill: &mut Refill, asked: RefillSpeed, clients: Clients, now
         Slow if clients.are_degraded(refill.request_millis) => Off,
         Slow if calm => most,
         Off if calm => {
-            // What a request takes without us is what it is compared with from now on.
+            // The latency without an accelerated refill becomes the new baseline.
             refill.request_millis = millis(clients.lately.mean()).or(refill.request_millis);
             Slow
         }

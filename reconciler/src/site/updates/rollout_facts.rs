@@ -1,4 +1,4 @@
-//! What a rollout needs to know about the pools' members (`rollout`).
+//! What a rollout needs to know about the members.
 
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::names::h16;
@@ -68,7 +68,7 @@ fn written_nodes(site: &Site) -> Option<String> {
 fn member_facts(member: &Member<'_>, core: Option<&Core>) -> rollout::Member {
     let pod = member.pod.filter(|pod| !pods::is_gated(pod));
     let runs = member.process.is_some();
-    // Its Pod may have come up since the cache heard of it.
+    // Its Pod may have started since the cache was updated.
     let is_seen = member.recorded.is_some_and(|id| core.is_some_and(|core| evaluate::is_up(core, id)));
     rollout::Member {
         pair: member.pair.clone(),
@@ -84,7 +84,7 @@ fn member_facts(member: &Member<'_>, core: Option<&Core>) -> rollout::Member {
     }
 }
 
-/// Its Garage never started, or its kubelet has given up starting it again at once.
+/// Whether its Garage never started, or its kubelet is backing off from restarting it.
 fn is_stuck(pod: &Pod) -> bool {
     let statuses = pod.status.as_ref().and_then(|status| status.container_statuses.as_ref());
     let Some(garage) = statuses.into_iter().flatten().find(|container| container.name == "garage") else {
@@ -97,7 +97,7 @@ fn is_stuck(pod: &Pod) -> bool {
     backs_off || !pods::was_started(garage)
 }
 
-/// Whether another Garage comes.
+/// Whether the next Pod may run another Garage version.
 fn changes_version(pod: &Pod, next: &str) -> bool {
     pod.spec.as_ref().and_then(pods::garage_image).is_some_and(|runs| image::is_another_version(runs, next))
 }
