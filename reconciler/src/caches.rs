@@ -29,31 +29,31 @@ pub mod ended;
 mod index;
 
 use ended::Ended;
-use index::{Entry, Whose};
+use index::{Entry, Owner};
 pub use index::{Index, Objects};
 
-/// A pass that somebody wants.
+/// A request to reconcile.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wake {
-    /// Of one cluster.
+    /// Reconcile one cluster.
     Cluster(ObjectRef<GarageCluster>),
-    /// Of every cluster: a Node changed.
+    /// Reconcile every cluster, because a Node changed.
     All,
 }
 
-/// The wakes of one set of caches.
+/// The reconcile requests from one set of caches.
 pub type Wakes = mpsc::Receiver<Wake>;
 
 type Tasks = tokio::task::JoinSet<&'static str>;
 
-/// A GarageCluster as its cache keeps it: a pass reads the rest live. So one that this release cannot read has its passes
-/// too, which say so.
+/// The cached part of a GarageCluster. The rest is read live, so an object that this release cannot parse is still
+/// reconciled, and reports the error.
 pub type ClusterMeta = PartialObjectMeta<GarageCluster>;
 
-/// A kind of objects, as a role names it.
+/// A resource as an RBAC rule names it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Watched {
-    /// Its API group; empty is the core's.
+    /// Its API group. Empty for the core group.
     pub group: Cow<'static, str>,
     /// Its plural.
     pub resource: Cow<'static, str>,
@@ -65,8 +65,9 @@ impl Watched {
     }
 }
 
-/// What is watched. The first pass waits for every one of them, so the chart's roles must permit each (a test compares
-/// the two); and what nobody reads is neither watched nor permitted: only the pools look at what they made themselves.
+/// The watched resources. The first reconcile waits for all of them, so the chart's roles must permit each, which a test
+/// checks. Unused resources are neither watched nor permitted: owned objects are read only if the operator manages the
+/// members.
 pub fn watched(pools_managed: bool) -> Vec<Watched> {
     let mut all = vec![
         Watched::of::<GarageCluster>(),
@@ -87,15 +88,15 @@ pub fn watched(pools_managed: bool) -> Vec<Watched> {
     all
 }
 
-/// Caches that a pass reads, filled by watches. All of them must have been filled once before the first
-/// pass ([`Index::filled`]).
+/// Caches that a reconcile reads, filled by watches. All of them must have been filled once before the first reconcile
+/// ([`Index::filled`]).
 #[derive(Clone)]
 pub struct Stores {
     /// All GarageNodes. One that cannot be read counts as an unreadable list.
     pub garage_nodes: Index<GarageNode>,
     /// Pods with the label `garage.rajsingh.info/cluster`.
     pub pods: Index<Pod>,
-    /// Of these, whose end was seen.
+    /// The Pods that were observed to terminate.
     pub ended: Ended,
     /// All Nodes.
     pub nodes: Index<Node>,
@@ -113,20 +114,20 @@ pub struct Stores {
     pub disruption_budgets: Index<PodDisruptionBudget>,
 }
 
-/// What the kubelet of a Node, or who misses it, says of it.
+/// A Node's `Ready` condition, which its kubelet or the node controller writes.
 pub fn ready_condition(node: &Node) -> Option<&NodeCondition> {
     node.status.as_ref()?.conditions.iter().flatten().find(|condition| condition.type_ == "Ready")
 }
 
-/// Starts the watches of one namespace (or all): those of [`watched`]. `tasks` gets one task a watch; one that ends, ends
-/// the process.
+/// Starts the watches of [`watched`] in one namespace, or in all. Adds one task per watch to `tasks`. If a task ends, the
+/// process exits.
 pub fn start(
     client: &Client,
     namespace: Option<&str>,
     kinds: &[Watched],
     tasks: &mut Tasks,
 ) -> (Store<ClusterMeta>, Stores, Wakes) {
-    // A full channel only delays a watch: it waits until passes catch up.
+    // A full channel only delays a watch: it waits until reconciles catch up.
     let (wakes, receiver) = mpsc::channel(1024);
     let ended = Ended::default();
     let stores = Stores {
@@ -134,7 +135,7 @@ pub fn start(
             let index = Index::default();
             let events = listed(api::<DeserializeGuard<GarageNode>>(client, namespace), "");
             let events = indexed(events, &index, of_garage_node);
-            tasks.spawn(pump(events, "GarageNodes", wakes.clone(), face_of_garage_node));
+            tasks.spawn(pump(events, "GarageNodes", wakes.clone(), garage_node_fingerprint));
             index
         },
         pods: {
@@ -147,9 +148,11 @@ pub fn start(
             let index = Index::default();
             let events = indexed(listed(Api::<Node>::all(client.clone()), ""), &index, |node| Entry {
                 key: key(node),
-                whose: Whose::Of(String::new(), node.clone()),
+                whose: Owner::Of(String::new(), node.clone()),
             });
-            tasks.spawn(pump(events, "Nodes", wakes.clone(), |node| Some((Wake::All, face_of_node(node)))));
+            tasks.spawn(pump(events, "Nodes", wakes.clone(), |node| {
+                Some((Wake::All, node_fingerprint(node)))
+            }));
             index
         },
         daemon_sets: watch_labelled(client, namespace, "DaemonSets", kinds, tasks, wakes.clone(), |_| ()),
@@ -178,7 +181,7 @@ pub fn start(
     let writer = Writer::default();
     let clusters = writer.as_reader();
     let events = listed(api::<ClusterMeta>(client, namespace), "").reflect(writer);
-    tasks.spawn(pump(events, "GarageClusters", wakes, face_of_cluster));
+    tasks.spawn(pump(events, "GarageClusters", wakes, cluster_fingerprint));
     (clusters, stores, receiver)
 }
 
@@ -191,7 +194,7 @@ pub fn index_garage_nodes(client: &Client, namespace: Option<&str>, tasks: &mut 
         indexed(events, &index, of_garage_node),
         "GarageNodes",
         mpsc::channel(1).0,
-        face_of_garage_node,
+        garage_node_fingerprint,
     ));
     index
 }
@@ -205,17 +208,17 @@ pub fn watch_garage_nodes(
     let writer = Writer::default();
     let store = writer.as_reader();
     let events = listed(api::<DeserializeGuard<GarageNode>>(client, namespace), "").reflect(writer);
-    // The channel is closed at once: nobody is woken.
-    tasks.spawn(pump(events, "GarageNodes", mpsc::channel(1).0, face_of_garage_node));
+    // The channel is closed immediately, so no reconcile is triggered.
+    tasks.spawn(pump(events, "GarageNodes", mpsc::channel(1).0, garage_node_fingerprint));
     store
 }
 
 #[allow(clippy::unnecessary_wraps)] // As the other faces.
-fn face_of_cluster(cluster: &ClusterMeta) -> Option<(Wake, u64)> {
-    Some((Wake::Cluster(ObjectRef::from(cluster).into_kind_unchecked(())), face(cluster)))
+fn cluster_fingerprint(cluster: &ClusterMeta) -> Option<(Wake, u64)> {
+    Some((Wake::Cluster(ObjectRef::from(cluster).into_kind_unchecked(())), fingerprint(cluster)))
 }
 
-fn face_of_garage_node(node: &DeserializeGuard<GarageNode>) -> Option<(Wake, u64)> {
+fn garage_node_fingerprint(node: &DeserializeGuard<GarageNode>) -> Option<(Wake, u64)> {
     let readable = node.0.as_ref();
     if let Err(invalid) = readable {
         let object = node.name_any();
@@ -227,13 +230,13 @@ fn face_of_garage_node(node: &DeserializeGuard<GarageNode>) -> Option<(Wake, u64
     }
     let mut cluster = ObjectRef::new(&readable.ok()?.spec.cluster_ref.name);
     cluster.namespace = node.namespace();
-    Some((Wake::Cluster(cluster), face(node)))
+    Some((Wake::Cluster(cluster), fingerprint(node)))
 }
 
 fn of_garage_node(node: &DeserializeGuard<GarageNode>) -> Entry<GarageNode> {
     let whose = match &node.0 {
-        Ok(node) => Whose::Of(node.spec.cluster_ref.name.clone(), node.clone()),
-        Err(_) => Whose::Unknown,
+        Ok(node) => Owner::Of(node.spec.cluster_ref.name.clone(), node.clone()),
+        Err(_) => Owner::Unknown,
     };
     Entry { key: key(node), whose }
 }
@@ -243,8 +246,8 @@ fn key(object: &impl Resource) -> (String, String) {
     (meta.namespace.clone().unwrap_or_default(), meta.name.clone().unwrap_or_default())
 }
 
-/// The objects of a kind that carry the label of a cluster; of a kind that is not among `kinds` there are none. `also` hears
-/// each event.
+/// Watches the objects of a kind that have a cluster label. The cache is empty if the kind is not in `kinds`. `also`
+/// receives every event.
 fn watch_labelled<K>(
     client: &Client,
     namespace: Option<&str>,
@@ -269,14 +272,14 @@ where
     let index = Index::default();
     let events = indexed(listed(api::<K>(client, namespace), label::CLUSTER), &index, |object: &K| {
         let cluster = object.labels().get(label::CLUSTER).cloned();
-        let whose = cluster.map_or(Whose::Nobodys, |cluster| Whose::Of(cluster, object.clone()));
+        let whose = cluster.map_or(Owner::Unowned, |cluster| Owner::Of(cluster, object.clone()));
         Entry { key: key(object), whose }
     });
     let events = events.inspect_ok(also);
     tasks.spawn(pump(events, kind, wakes, |object: &K| {
         let mut cluster = ObjectRef::new(object.labels().get(label::CLUSTER)?);
         cluster.namespace = object.namespace();
-        // Everything of these matters to a pass, their status included.
+        // Every field of these objects affects a reconcile, including the status.
         Some((Wake::Cluster(cluster), hash(&(object.uid(), object.resource_version()))))
     }));
     index
@@ -308,7 +311,7 @@ where
     events.modify(|object| object.managed_fields_mut().clear()).boxed()
 }
 
-/// The same events; what they say is in `index` by the time that they come.
+/// Applies each event to `index` before yielding it.
 fn indexed<T: Send + 'static, K: Send + Sync + 'static>(
     events: Events<T>,
     index: &Index<K>,
@@ -318,12 +321,12 @@ fn indexed<T: Send + 'static, K: Send + Sync + 'static>(
     events.inspect_ok(move |event| index.take(event, read)).boxed()
 }
 
-/// Sends a wake for every object whose face changed. Returns only when the watch ended.
+/// Triggers a reconcile for every object whose fingerprint changed. Returns only if the watch ends.
 async fn pump<K>(
     events: impl Stream<Item = Result<watcher::Event<K>, watcher::Error>> + Send,
     kind: &'static str,
     wakes: mpsc::Sender<Wake>,
-    face: fn(&K) -> Option<(Wake, u64)>,
+    fingerprint: fn(&K) -> Option<(Wake, u64)>,
 ) -> &'static str
 where
     K: Resource<DynamicType = ()> + Send,
@@ -355,7 +358,7 @@ where
             }
         };
         let Some((object, deleted)) = object else { continue };
-        let Some((wake, now)) = face(&object) else { continue };
+        let Some((wake, now)) = fingerprint(&object) else { continue };
         let uid = object.meta().uid.clone();
         let changed =
             if deleted { faces.remove(&uid).is_some() } else { faces.insert(uid, now) != Some(now) };
@@ -366,7 +369,7 @@ where
     kind
 }
 
-/// What a person can do about a failing watch, without the server's raw text.
+/// Advice for the administrator about a failing watch, without the server's raw text.
 pub(crate) fn explain(error: &watcher::Error) -> &'static str {
     let source = match error {
         watcher::Error::InitialListFailed(e)
@@ -398,14 +401,14 @@ fn hash(value: &impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// What a pass reads of any object but its status.
-fn face<K: Resource>(object: &K) -> u64 {
+/// A fingerprint of what a reconcile reads from an object, excluding its status.
+fn fingerprint<K: Resource>(object: &K) -> u64 {
     let meta = object.meta();
     hash(&(&meta.uid, meta.generation, &meta.annotations, &meta.labels, meta.deletion_timestamp.is_some()))
 }
 
-/// Of a Node: identity, labels, annotations, taints, readiness and the machine's run; not its heartbeats.
-fn face_of_node(node: &Node) -> u64 {
+/// A fingerprint of a Node's identity, labels, annotations, taints, readiness and boot ID. Heartbeats are excluded.
+fn node_fingerprint(node: &Node) -> u64 {
     let ready = ready_condition(node);
     let spec = node.spec.as_ref();
     let taints: Vec<_> = spec
@@ -413,7 +416,7 @@ fn face_of_node(node: &Node) -> u64 {
         .flat_map(|s| s.taints.iter().flatten())
         .map(|t| (t.key.as_str(), t.effect.as_str(), t.value.as_deref()))
         .collect();
-    // Everybody writes annotations to a Node, some every few seconds.
+    // Many controllers annotate Nodes, some every few seconds.
     let ours = |(key, _): &(&String, &String)| key.starts_with(names::PREFIX);
     let annotations: Vec<_> = node.annotations().iter().filter(ours).collect();
     let meta = &node.metadata;
@@ -423,7 +426,7 @@ fn face_of_node(node: &Node) -> u64 {
     hash(&(identity, ready.map(|c| c.status.as_str()), run, taints, spec.and_then(|s| s.unschedulable)))
 }
 
-/// Waits until every cache was filled once, or says which was not within `within`.
+/// Waits for the initial listing of every cache. The error names a cache that missed the deadline `within`.
 pub async fn filled(
     clusters: &Store<ClusterMeta>,
     stores: &Stores,
@@ -448,12 +451,12 @@ pub async fn filled(
         one("Services", &mut stores.services.filled().boxed()).await?;
         one("PodDisruptionBudgets", &mut stores.disruption_budgets.filled().boxed()).await
     };
-    without_wakes(wakes, all).await
+    discarding_triggers(wakes, all).await
 }
 
-/// Throws wakes away until the caches are filled. A watch waits where the channel is full, so in a cluster with more
-/// objects than it holds nobody would ever fill them.
-async fn without_wakes<T>(wakes: &mut Wakes, filled: impl Future<Output = T>) -> T {
+/// Discards triggers until the caches are filled. A watch blocks while the channel is full, so a listing larger than the
+/// channel would otherwise deadlock.
+async fn discarding_triggers<T>(wakes: &mut Wakes, filled: impl Future<Output = T>) -> T {
     let mut filled = std::pin::pin!(filled);
     loop {
         tokio::select! {
@@ -483,7 +486,8 @@ mod tests {
         format!("{group}/{}", parts[parts.len() - 1])
     }
 
-    /// Of an API server that permits `permitted` alone: whether all caches were filled, and what was asked for.
+    /// Runs against an API server that allows only `permitted`. Returns whether all caches were filled, and what was
+    /// requested.
     async fn fills(kinds: &[Watched], permitted: &[Watched]) -> (Result<(), &'static str>, BTreeSet<String>) {
         let name = |kind: &Watched| format!("{}/{}", kind.group, kind.resource);
         let permitted: BTreeSet<String> = permitted.iter().map(name).collect();
@@ -500,7 +504,7 @@ mod tests {
                     std::future::pending::<()>().await;
                 }
                 let (code, body) = if may {
-                    // A word that this release does not know.
+                    // A value that this release does not know.
                     let odd = json!({"metadata": {"name": "odd", "namespace": "objects", "uid": "a"},
                                      "spec": {"layoutPolicy": "Later"}});
                     let items = if clusters { vec![odd] } else { vec![] };
@@ -524,16 +528,16 @@ mod tests {
         (filled, asked)
     }
 
-    /// Beside another operator three kinds were watched that no role permitted, and no pass was ever made.
+    /// Regression: beside another operator, three kinds were watched without permission, so no reconcile ever ran.
     #[tokio::test]
-    async fn exactly_what_is_said_to_be_watched_is_asked_for_and_is_enough_for_the_first_pass() {
+    async fn exactly_the_declared_kinds_are_watched_and_suffice_for_the_first_reconcile() {
         for pools_managed in [true, false] {
             let kinds = watched(pools_managed);
             let (filled, asked) = fills(&kinds, &kinds).await;
             assert_eq!(filled, Ok(()), "members.manage={pools_managed}");
-            let said: BTreeSet<String> =
+            let declared: BTreeSet<String> =
                 kinds.iter().map(|k| format!("{}/{}", k.group, k.resource)).collect();
-            assert_eq!(asked, said);
+            assert_eq!(asked, declared);
         }
         assert_eq!(
             fills(&watched(true), &watched(false)).await.0,
@@ -543,7 +547,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_status_write_of_ours_wakes_nobody_and_a_new_token_does() {
+    async fn the_operators_status_write_triggers_no_reconcile_and_a_new_token_does() {
         let events = [("1", "one", "Idle"), ("2", "one", "Pending"), ("3", "two", "Pending")];
         let events = events.map(|(version, token, phase)| {
             let object = json!({
@@ -558,13 +562,13 @@ mod tests {
         for (seen, woken) in [(1, 1), (2, 1), (3, 2)] {
             let (sender, wakes) = mpsc::channel(8);
             let events = stream::iter(events[..seen].iter().cloned().map(Ok));
-            Box::pin(pump(events, "GarageClusters", sender, face_of_cluster)).await;
+            Box::pin(pump(events, "GarageClusters", sender, cluster_fingerprint)).await;
             assert_eq!(wakes.len(), woken, "P19: after event {seen}");
         }
     }
 
-    /// A cluster with more objects than the channel of wakes holds was never reconciled: the watch that fills the cache
-    /// waited for somebody to take a wake, who waited for the cache.
+    /// Regression: a listing larger than the trigger channel deadlocked. The watch waited for the consumer, which waited for
+    /// the cache.
     #[tokio::test]
     async fn a_first_listing_of_more_objects_than_the_channel_holds_fills_the_cache() {
         let (sender, mut wakes) = mpsc::channel(8);
@@ -583,8 +587,9 @@ mod tests {
         let store = writer.as_reader();
         let reflected =
             kube::runtime::reflector(writer, stream::iter(events.map(Ok)).chain(stream::pending()));
-        let pumped = tokio::spawn(pump(reflected, "Nodes", sender, |node| Some((Wake::All, face(node)))));
-        let filled = without_wakes(&mut wakes, store.wait_until_ready());
+        let pumped =
+            tokio::spawn(pump(reflected, "Nodes", sender, |node| Some((Wake::All, fingerprint(node)))));
+        let filled = discarding_triggers(&mut wakes, store.wait_until_ready());
         tokio::time::timeout(Duration::from_secs(5), filled).await.unwrap().unwrap();
         assert_eq!(store.len(), 1000);
         pumped.abort();

@@ -9,17 +9,17 @@ use jiff::Timestamp;
 /// ends of it differ by less than the margin of the proof's quiet period.
 pub const TOLERANCE: i64 = 20;
 
-/// The clock as it stood at the last look.
+/// The clock's reading at the last check.
 #[derive(Debug, Default)]
 pub struct Clock {
     last: Option<(Instant, Timestamp)>,
 }
 
 impl Clock {
-    /// Looks at it: `now` is what it shows at `moment`, and `server` what the API server's shows, in whole seconds.
+    /// Checks the clock. `now` is its reading at `moment`, and `server` is the API server's time in whole seconds.
     ///
     /// # Errors
-    /// Why nothing may be counted by it in this pass, in words that do not change.
+    /// A stable message that explains why the clock cannot be trusted in this reconcile.
     pub fn look(
         &mut self,
         moment: Instant,
@@ -76,13 +76,13 @@ mod tests {
         }
     }
 
-    /// Both on one machine, and the machine's clock is set: only what passed by the monotonic clock shows it.
+    /// Both run on one machine whose clock is adjusted, which only the monotonic clock reveals.
     #[rstest]
     #[case::forward(700, true)]
     #[case::back(-700, true)]
     #[case::not(0, false)]
     #[case::slewed(15, false)]
-    fn a_clock_that_jumps_together_with_the_api_servers_is_not_believed_for_a_pass(
+    fn a_clock_that_jumps_together_with_the_api_servers_is_not_trusted_for_a_reconcile(
         #[case] by: i64,
         #[case] jumps: bool,
     ) {
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_time_without_a_pass_is_no_jump() {
+    fn a_long_time_without_a_reconcile_is_no_jump() {
         let (mut clock, begun) = (Clock::default(), Instant::now());
         assert_eq!(clock.look(begun, at(0), Some(at(0))), Ok(()));
         assert_eq!(clock.look(begun + Duration::from_secs(5000), at(5000), Some(at(5000))), Ok(()));

@@ -1,6 +1,6 @@
 //! The operator's controllers, and the decisions that they take about a Garage site.
 //!
-//! Each controller is a folder in [`controllers`]. One reconciliation of a GarageCluster (`controllers/cluster/pass.rs`) uses
+//! Each controller is a folder in [`controllers`]. One reconciliation of a GarageCluster (`controllers/cluster/reconcile.rs`) uses
 //! these modules, from top to bottom:
 //!
 //! ```text
@@ -43,7 +43,6 @@ mod backend;
 mod buckets;
 pub mod caches;
 pub mod clock;
-mod cluster_facts;
 mod compat;
 pub mod controllers;
 pub mod disruption;
@@ -56,7 +55,9 @@ pub mod maintenance;
 mod node_names;
 pub mod observe;
 pub mod operate;
+mod operations;
 pub mod proof;
+mod proof_input;
 pub mod requeue;
 pub mod rollout;
 pub mod site;

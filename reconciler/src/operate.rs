@@ -16,16 +16,18 @@ pub use crate::backend::keep;
 use crate::backend::{self, Declared, Members, restart};
 use crate::observe::KubernetesView;
 use crate::rollout;
-use crate::site::condition::{self, Condition, Problem};
-use crate::site::connect::{self, Apart};
-use crate::site::model::Site;
+use crate::site::desired::model::Site;
+use crate::site::desired::spec;
+use crate::site::members::{last_run, removed};
+use crate::site::problem::{Condition, Problem};
 use crate::site::recovery::Recovery;
-use crate::site::secrets::{self, Ready};
-use crate::site::{
-    Input, PoolStep, Settings, adoption, clients, eviction, last_run, layout, lifecycle_guard, node_status,
-    objects, owners, removed, rolling, running, snapshot_default, snapshot_status, spec, speed, status,
-    tokens, upgrade, workers,
-};
+use crate::site::report::{condition, node_status, snapshot_status, status};
+use crate::site::resources::secrets::{self, Ready};
+use crate::site::resources::{clients, eviction, objects, owners};
+use crate::site::runtime::connect::{self, Apart};
+use crate::site::runtime::{layout, lifecycle_guard, speed, workers};
+use crate::site::updates::{adoption, rollout_facts, running_config, snapshot_default, tokens, upgrade};
+use crate::site::{Input, Settings, SitePlan};
 
 /// The names of the Secrets that a reconcile must read for this cluster, given those that it has. None if the operator runs no
 /// members for it.
@@ -39,7 +41,7 @@ pub fn secrets_to_read(
         return BTreeSet::new();
     }
     let Ok(site) = spec::read(&view, settings) else { return BTreeSet::new() };
-    let kept = running::as_recorded(&site, cluster);
+    let kept = running_config::as_recorded(&site, cluster);
     let inherited = adoption::other_form(kept.as_ref().unwrap_or(&site), cluster);
     let forms = || kept.iter().chain(&inherited).chain([&site]);
     let defaulted: Vec<Site> =
@@ -48,7 +50,7 @@ pub fn secrets_to_read(
 }
 
 /// Plans one reconcile of a site's members.
-pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
+pub fn step(input: &Input<'_>, now: Timestamp) -> SitePlan {
     let kubernetes = &input.observation.kubernetes;
     let cluster = spec::ClusterView::new(&kubernetes.cluster);
     if !input.settings.manage
@@ -56,7 +58,7 @@ pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
         || cluster.is_handle()
         || !backend::has_members(kubernetes)
     {
-        return PoolStep::default();
+        return SitePlan::default();
     }
     let site = spec::read(&cluster, input.settings);
     let tokens = site.as_ref().ok().and_then(|site| tokens::read(site, kubernetes, cluster.is_suspended()));
@@ -64,7 +66,7 @@ pub fn step(input: &Input<'_>, now: Timestamp) -> PoolStep {
     if let Some(rolling) = &mut step.rolling {
         rolling.tokens = tokens;
     }
-    step.running = running::observe(kubernetes);
+    step.running = running_config::observe(kubernetes);
     // N74: protection does not depend on whether the site is operated.
     if step.status.is_none() {
         step.obstacle = restart::of_site(kubernetes, |_| false);
@@ -98,8 +100,8 @@ fn plan(
     cluster: &spec::ClusterView<'_>,
     site: Result<Site, Refusal>,
     now: Timestamp,
-) -> Result<PoolStep, Refusal> {
-    let (mut step, mut problems) = (PoolStep::default(), Vec::new());
+) -> Result<SitePlan, Refusal> {
+    let (mut step, mut problems) = (SitePlan::default(), Vec::new());
     let declared = read_declared(input, cluster, site, &mut problems)?;
     let secrets = plan_secrets(&declared.site, input, cluster, &mut step, &mut problems);
     let members = Members::read(&declared, input, now, &mut problems);
@@ -169,7 +171,7 @@ impl<'a> Planner<'a> {
         now: Timestamp,
     ) -> Self {
         let recovery = Recovery::read(&declared.site.id, input);
-        let mut pauses = condition::other_hands(cluster, &declared.records);
+        let mut pauses = condition::external_operations(cluster, &declared.records);
         pauses.extend(members.external_operations());
         pauses.extend(recovery.pause());
         let apart = connect::apart(&members.roster, input);
@@ -185,7 +187,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Protects the members from evictions and reboots.
-    fn budgets(&self, has_secrets: bool, step: &mut PoolStep, problems: &mut Vec<Problem>) {
+    fn budgets(&self, has_secrets: bool, step: &mut SitePlan, problems: &mut Vec<Problem>) {
         let (site, roster, view) =
             (&self.declared.site, &self.members.roster, &self.input.observation.kubernetes);
         step.obstacle = restart::of_site(view, |member| roster.starts(member));
@@ -198,7 +200,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Activates the members, connects their processes and configures their workers.
-    fn processes(&self, step: &mut PoolStep, problems: &mut Vec<Problem>) {
+    fn processes(&self, step: &mut SitePlan, problems: &mut Vec<Problem>) {
         let (site, roster, input) = (&self.declared.site, &self.members.roster, self.input);
         problems.extend(self.pauses.iter().cloned());
         self.members.plan_activation(self.may_change(), step, problems);
@@ -210,7 +212,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Assigns roles, and keeps the records of who had which.
-    fn layout(&self, step: &mut PoolStep, problems: &mut Vec<Problem>) {
+    fn layout(&self, step: &mut SitePlan, problems: &mut Vec<Problem>) {
         let (site, roster, input) = (&self.declared.site, &self.members.roster, self.input);
         let doubt = self.recovery.doubt(input);
         let may_assign = self.may_change() && doubt.is_none();
@@ -220,13 +222,13 @@ impl<'a> Planner<'a> {
     }
 
     /// Fills in the GarageCluster's status and what a rollout has to know.
-    fn status(&self, step: &mut PoolStep, mut problems: Vec<Problem>) {
+    fn status(&self, step: &mut SitePlan, mut problems: Vec<Problem>) {
         let (site, roster, input) = (&self.declared.site, &self.members.roster, self.input);
         let view = &input.observation.kubernetes;
         if let Some(time) = condition::waiting(roster, input, &mut problems) {
             step.wake_within(time);
         }
-        step.rolling = Some(rolling::read(site, roster, input.observation, &step.actions, &problems));
+        step.rolling = Some(rollout_facts::read(site, roster, input.observation, &step.actions, &problems));
         if self.declared.withheld(view).is_none() && site.not_managed.is_empty() && self.may_change() {
             step.left_behind = &OF_THE_FULL_OPERATOR;
         }
@@ -254,7 +256,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Adopts the objects that another operator or an earlier GarageCluster left.
-    fn ownership(&self, step: &mut PoolStep) {
+    fn ownership(&self, step: &mut SitePlan) {
         if self.may_change() {
             let observation = self.input.observation;
             adoption::plan(observation, &self.declared.records, &mut step.actions);
@@ -268,7 +270,7 @@ fn plan_secrets(
     site: &Site,
     input: &Input<'_>,
     cluster: &spec::ClusterView<'_>,
-    step: &mut PoolStep,
+    step: &mut SitePlan,
     problems: &mut Vec<Problem>,
 ) -> Option<Ready> {
     let have = &input.observation.kubernetes.secrets;
@@ -293,10 +295,10 @@ fn plan_secrets(
 }
 
 /// A step that changes nothing and reports why.
-fn refused((reason, message): Refusal) -> PoolStep {
-    PoolStep {
+fn refused((reason, message): Refusal) -> SitePlan {
+    SitePlan {
         condition: Some(condition::from_problems(vec![Problem::new(reason, message)], 0)),
         rolling: Some(rollout::Pools::default()),
-        ..PoolStep::default()
+        ..SitePlan::default()
     }
 }

@@ -2,7 +2,7 @@
 
 use holdfast_crds::ids::NodeId;
 use holdfast_reconciler::garage::{Error, TlsError};
-use holdfast_reconciler::observe::{Core, judge};
+use holdfast_reconciler::observe::{Core, evaluate};
 use holdfast_terminal::shell::quote;
 
 use crate::access::{Access, Address, Origin, noted};
@@ -154,7 +154,7 @@ pub(crate) fn newcomer(
 /// The next step for a storage node that is down.
 pub(crate) fn down(access: &Access, observation: &Observation, core: &Core, id: NodeId) -> String {
     match newcomer(access, observation, core, id) {
-        Some((new, address)) if !judge::is_up(core, id) => format!(
+        Some((new, address)) if !evaluate::is_up(core, id) => format!(
             "{address} answers with a new identity ({}). If that node lost its metadata, run `garage-holdfast replace {}`",
             new.short(),
             quote(&address.to_string())

@@ -25,23 +25,23 @@ use serde_json::json;
 
 /// What one process measured.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-struct Figures {
+struct Measurements {
     clusters: usize,
     nodes: usize,
     passes: u64,
-    /// Processor time of a pass, in microseconds: the first tenth of the passes, and the last one.
+    /// Processor time of a reconcile, in microseconds: the first tenth of the reconciles, and the last one.
     early: f64,
     late: f64,
     /// Of all.
     pass: f64,
-    /// Resident bytes: with filled caches, after the first tenth of the passes, and at the end.
+    /// Resident bytes: with filled caches, after the first tenth of the reconciles, and at the end.
     filled: u64,
     begun: u64,
     ended: u64,
-    /// Of one pass: reads of Kubernetes, calls of Garage.
+    /// Of one reconcile: reads of Kubernetes, calls of Garage.
     reads: f64,
     calls: f64,
-    /// Writes of all passes after the first ones.
+    /// Writes of all reconciles after the first ones.
     writes: u64,
 }
 
@@ -77,7 +77,7 @@ impl Sites {
         BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
         let address = line.trim().strip_prefix("serves ").expect("the sites are not served").to_owned();
         let sites = Self(child, address);
-        // Another process writes what a first look has to say, so that there is nothing left to write here.
+        // Another process writes the initial status, so that nothing is left to write here.
         assert!(role(&["settle", &sites.1]).status().unwrap().success());
         sites
     }
@@ -100,7 +100,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
 }
 
-/// The product's passes, with filled caches.
+/// The operator's reconciler, with filled caches.
 struct Reconciler {
     client: kube::Client,
     passes: Passes,
@@ -118,7 +118,7 @@ impl Reconciler {
         Self { client, passes, all }
     }
 
-    /// So many passes, over one cluster after the other.
+    /// Runs this many reconciles, taking the clusters in turn.
     async fn round(&self, count: usize) {
         stream::iter(self.all.iter().cycle().take(count))
             .map(|cluster| self.passes.pass(cluster.clone()))
@@ -134,8 +134,8 @@ impl Reconciler {
     }
 }
 
-/// About `wanted` passes over all clusters.
-fn measure(clusters: usize, nodes: usize, wanted: usize) -> Figures {
+/// About `wanted` reconciles over all clusters.
+fn measure(clusters: usize, nodes: usize, wanted: usize) -> Measurements {
     let sites = Sites::start(clusters, nodes);
     block_on(async {
         let reconciler = Reconciler::start(&sites.1).await;
@@ -157,7 +157,7 @@ fn measure(clusters: usize, nodes: usize, wanted: usize) -> Figures {
         }
         let done = parts.len() * each;
         let [reads, calls, writes] = reconciler.counts().await;
-        Figures {
+        Measurements {
             clusters,
             nodes,
             passes: done as u64,
@@ -174,19 +174,22 @@ fn measure(clusters: usize, nodes: usize, wanted: usize) -> Figures {
     })
 }
 
-/// The same in a process of its own, whose memory nobody else has used.
-fn measured(clusters: usize, nodes: usize, wanted: usize) -> Figures {
+/// The same in a separate process with a fresh heap.
+fn measured(clusters: usize, nodes: usize, wanted: usize) -> Measurements {
     let numbers = [clusters, nodes, wanted].map(|n| n.to_string());
     let child = role(&["measure", &numbers[0], &numbers[1], &numbers[2]]).spawn().unwrap();
     let output = child.wait_with_output().unwrap();
-    let figures: Figures = serde_json::from_slice(&output.stdout).expect("nothing was measured");
-    assert!(figures.passes > 0 && figures.pass > 0.0 && figures.calls >= 5.0, "{figures:?}");
-    assert_eq!(figures.writes, 0, "nothing changes, and yet it is written: {figures:?}");
-    figures
+    let measurements: Measurements = serde_json::from_slice(&output.stdout).expect("nothing was measured");
+    assert!(
+        measurements.passes > 0 && measurements.pass > 0.0 && measurements.calls >= 5.0,
+        "{measurements:?}"
+    );
+    assert_eq!(measurements.writes, 0, "nothing changes, and yet it is written: {measurements:?}");
+    measurements
 }
 
-/// A short round ends before the product does what waits for a time, and a long one does not.
-fn later_passes_write_nothing_either() {
+/// A short round ends before the operator's timers expire, and a long one does not.
+fn later_reconciles_write_nothing_either() {
     let sites = Sites::start(1, 3);
     block_on(async {
         let reconciler = Reconciler::start(&sites.1).await;
@@ -200,15 +203,15 @@ fn later_passes_write_nothing_either() {
 }
 
 fn short() {
-    let later = std::thread::spawn(later_passes_write_nothing_either);
+    let later = std::thread::spawn(later_reconciles_write_nothing_either);
     let one = measured(1, 3, 20);
     let many = measured(20, 3, 20);
     let large = measured(1, 12, 20);
-    // Each node tells whom it sees and its metrics. Nobody is asked more because there are more of them.
-    for figures in [&many, &large] {
-        let others = 2.0 * (figures.nodes - one.nodes) as f64;
-        assert!((figures.calls - one.calls - others).abs() < 0.01, "{one:?} {figures:?}");
-        assert!((figures.reads - one.reads).abs() < 0.01, "{one:?} {figures:?}");
+    // Each node reports its peers and its metrics. The calls per node do not grow with the site.
+    for measurements in [&many, &large] {
+        let others = 2.0 * (measurements.nodes - one.nodes) as f64;
+        assert!((measurements.calls - one.calls - others).abs() < 0.01, "{one:?} {measurements:?}");
+        assert!((measurements.reads - one.reads).abs() < 0.01, "{one:?} {measurements:?}");
     }
     later.join().unwrap();
     println!("passes: {one:?}\n{many:?}\n{large:?}");
@@ -243,8 +246,8 @@ fn long(arguments: &[String]) {
     for (clusters, nodes, wanted) in
         [(1, 3, 2000), (1, 32, 1000), (1, 255, 200), (100, 3, 4000), (1000, 3, 10_000)]
     {
-        let all: Vec<Figures> = (0..rounds).map(|_| measured(clusters, nodes, wanted)).collect();
-        let of = |figure: fn(&Figures) -> f64| median(all.iter().map(figure).collect());
+        let all: Vec<Measurements> = (0..rounds).map(|_| measured(clusters, nodes, wanted)).collect();
+        let of = |measurement: fn(&Measurements) -> f64| median(all.iter().map(measurement).collect());
         let (pass, ratio) = (of(|f| f.pass), of(|f| f.late / f.early));
         let [filled, begun, ended] =
             [of(|f| f.filled as f64), of(|f| f.begun as f64), of(|f| f.ended as f64)]

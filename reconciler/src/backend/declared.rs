@@ -7,12 +7,15 @@ use serde_json::{Map, Value, json};
 
 use super::{claims, images, node_local};
 use crate::observe::KubernetesView;
-use crate::site::condition::Problem;
-use crate::site::model::Site;
-use crate::site::record::{self, Record};
-use crate::site::secrets::{self, Ready};
-use crate::site::snapshot_default::{self, Disks};
-use crate::site::{Input, adoption, removed, running, spec};
+use crate::site::Input;
+use crate::site::desired::model::Site;
+use crate::site::desired::spec;
+use crate::site::members::record::{self, Record};
+use crate::site::members::removed;
+use crate::site::problem::Problem;
+use crate::site::resources::secrets::{self, Ready};
+use crate::site::updates::snapshot_default::{self, Disks};
+use crate::site::updates::{adoption, running_config};
 
 /// Whether the site asks for members of any backend.
 pub(crate) fn has_members(view: &KubernetesView) -> bool {
@@ -79,8 +82,8 @@ pub fn keep(
     adoption::keep_config(site, kubernetes);
     images::keep(site, kubernetes, records, problems);
     node_local::disks::keep(site, kubernetes, records, problems);
-    running::keep(site, kubernetes, records, problems);
-    running::keep_logging(site, kubernetes, problems);
+    running_config::keep(site, kubernetes, records, problems);
+    running_config::keep_logging(site, kubernetes, problems);
     node_local::placement::keep(site, kubernetes, records, problems);
     images::withhold_unprepared(site, kubernetes, records);
     snapshot_default::keep(site, kubernetes, &snapshot_default::Workloads { configuration_names, disks });

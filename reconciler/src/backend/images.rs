@@ -11,11 +11,12 @@ use super::scope::{self, Choice};
 use crate::garage::Version;
 use crate::garage::version::{repository, tag};
 use crate::observe::KubernetesView;
-use crate::site::condition::Problem;
-use crate::site::image::{self, is_before, newest, of_garage};
-use crate::site::model::{AskedImage, Site};
-use crate::site::record::Record;
-use crate::site::upgrade::is_waived;
+use crate::site::desired::model::{AskedImage, Site};
+use crate::site::members::record::Record;
+use crate::site::pods::{self, garage_image};
+use crate::site::problem::Problem;
+use crate::site::updates::image::{self, is_before, newest};
+use crate::site::updates::upgrade::is_waived;
 
 /// Gives each workload its image, and says where that is not the one that the spec names.
 pub fn keep(
@@ -27,7 +28,7 @@ pub fn keep(
     let wrote = newest(kubernetes, records);
     let by_hand = site.by_hand;
     for choice in scope::choices(site) {
-        let current = choice.scope.template_to_follow(kubernetes).and_then(of_garage);
+        let current = choice.scope.template_to_follow(kubernetes).and_then(garage_image);
         let asked = choice.asked.given(current);
         let newest =
             wrote.iter().filter(|(pair, _)| choice.scope.has(pair)).max_by_key(|(_, version)| *version);
@@ -96,7 +97,7 @@ pub(super) fn withhold_unprepared(
     let wrote = newest(kubernetes, records);
     let by_hand = site.by_hand;
     for choice in scope::choices(site) {
-        let in_template = choice.scope.template(kubernetes).and_then(of_garage);
+        let in_template = choice.scope.template(kubernetes).and_then(garage_image);
         if choice.stays {
             if let Some(image) = in_template {
                 image.clone_into(choice.image);
@@ -135,8 +136,8 @@ fn current_image(
         _ => true,
     };
     let pods = || kubernetes.pods.iter().map(AsRef::as_ref).filter(|pod| choice.scope.owns(pod));
-    let has_started = |pod: &&Pod| image::garage_status(pod).is_some_and(image::was_started);
-    let started = || pods().filter(has_started).filter_map(|pod| of_garage(pod.spec.as_ref()?));
+    let has_started = |pod: &&Pod| pods::garage_status(pod).is_some_and(pods::was_started);
+    let started = || pods().filter(has_started).filter_map(|pod| garage_image(pod.spec.as_ref()?));
     // An image that the spec has dropped and that no member ever started may be a typo: no member could return with it.
     let is_usable = |image: &&str| {
         !image::is_another_version(image, choice.image)
@@ -144,7 +145,7 @@ fn current_image(
             || choice.newest.is_some() && *choice.newest == Version::of_image(image)
     };
     let usable = in_template.filter(is_usable).into_iter().chain(started());
-    let in_pods = pods().filter_map(|pod| of_garage(pod.spec.as_ref()?));
+    let in_pods = pods().filter_map(|pod| garage_image(pod.spec.as_ref()?));
     let found = usable.chain(in_template).chain(in_pods).find(fits).map(str::to_owned);
     found.or_else(|| Some(format!("{}:v{}", repository(choice.image), choice.newest.as_ref()?)))
 }

@@ -11,8 +11,8 @@ use kube::Client;
 use super::{LiveObjects, LiveState, Pins, SiteState, Write};
 use crate::act::Action;
 use crate::observe::{Core, KubernetesView, Role};
-use crate::site::member::Profile;
-use crate::site::record::Record;
+use crate::site::members::member::Profile;
+use crate::site::members::record::Record;
 
 /// One member. No method has a default, so that a guard cannot exist for only one backend by omission.
 pub(crate) trait MemberBackend: Send + Sync {

@@ -8,12 +8,14 @@ use jiff::Timestamp;
 use super::node_local::membership::Members as PoolMembers;
 use super::{Declared, claims, images, node_local, restart};
 use crate::observe::KubernetesView;
-use crate::site::condition::{Condition, Problem};
-use crate::site::member::Roster;
-use crate::site::model::Site;
-use crate::site::record::Record;
-use crate::site::secrets::Ready;
-use crate::site::{Input, PoolStep, objects, spec};
+use crate::site::desired::model::Site;
+use crate::site::desired::spec;
+use crate::site::members::member::Roster;
+use crate::site::members::record::Record;
+use crate::site::problem::{Condition, Problem};
+use crate::site::resources::objects;
+use crate::site::resources::secrets::Ready;
+use crate::site::{Input, SitePlan};
 
 /// The members of a site in one reconcile.
 pub(crate) struct Members<'a> {
@@ -54,7 +56,7 @@ impl<'a> Members<'a> {
         &self,
         secrets: Option<&Ready>,
         may_start: bool,
-        step: &mut PoolStep,
+        step: &mut SitePlan,
         problems: &mut Vec<Problem>,
     ) {
         let Declared { site, records, runs_claims } = self.declared;
@@ -98,7 +100,7 @@ impl<'a> Members<'a> {
     }
 
     /// Records and activates the members that their workload alone does not start.
-    pub(crate) fn plan_activation(&self, may_change: bool, step: &mut PoolStep, problems: &mut Vec<Problem>) {
+    pub(crate) fn plan_activation(&self, may_change: bool, step: &mut SitePlan, problems: &mut Vec<Problem>) {
         self.pools.plan(&self.declared.site, self.input, may_change, step, problems);
     }
 

@@ -3,7 +3,7 @@
 use holdfast_crds::ids::NodeId;
 
 use crate::act::{Action, Kind, PatchBuilder, Target};
-use crate::site::record::Record;
+use crate::site::members::record::Record;
 
 /// The records of a member's identity, and the writes that move them to a new one. A backend without one of these records
 /// reports it as already moved.

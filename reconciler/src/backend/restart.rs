@@ -15,12 +15,11 @@ use kube::ResourceExt as _;
 use super::scope::Scope;
 use crate::act::Action;
 use crate::observe::KubernetesView;
-use crate::site::condition::Problem;
-use crate::site::member::{Member, Roster};
-use crate::site::obstacle::{Cause, Obstacle};
-use crate::site::pods;
-use crate::site::scheduling::{self, Rules};
-use crate::site::tokens::{ADMIN_TOKEN, token_key};
+use crate::site::members::member::{Member, Roster};
+use crate::site::members::obstacle::{Cause, Obstacle};
+use crate::site::members::scheduling::{self, Rules};
+use crate::site::pods::{self, ADMIN_TOKEN, token_key};
+use crate::site::problem::Problem;
 
 /// A Secret or ConfigMap without which the kubelet does not start a Pod.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -9,7 +9,7 @@ use kube::ResourceExt as _;
 
 use crate::garage::Version;
 use crate::observe::KubernetesView;
-use crate::site::model::{AskedImage, Site};
+use crate::site::desired::model::{AskedImage, Site};
 use crate::site::pods;
 
 /// The members that share one Pod template.

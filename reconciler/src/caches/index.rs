@@ -15,16 +15,16 @@ type Key = (String, String);
 /// An object as a cache keeps it.
 pub(super) struct Entry<K> {
     pub key: Key,
-    pub whose: Whose<K>,
+    pub whose: Owner<K>,
 }
 
-/// Whose it is.
-pub(super) enum Whose<K> {
+/// The cluster that an object belongs to.
+pub(super) enum Owner<K> {
     /// Of the cluster of this name, in the object's namespace.
     Of(String, K),
-    /// Nobody's.
-    Nobodys,
-    /// It does not parse, so nobody knows.
+    /// It belongs to no cluster.
+    Unowned,
+    /// It cannot be parsed, so its cluster is unknown.
     Unknown,
 }
 
@@ -36,38 +36,38 @@ struct Inner<K> {
     filled: watch::Sender<bool>,
 }
 
-/// What is there, and a listing that is under way.
+/// The current objects, and the listing in progress.
 struct Both<K> {
-    now: Shelves<K>,
-    listing: Shelves<K>,
+    now: Entries<K>,
+    listing: Entries<K>,
 }
 
-struct Shelves<K> {
+struct Entries<K> {
     of: HashMap<Key, Objects<K>>,
-    /// Where each object stands: by cluster, or among those that do not parse.
+    /// Where each object is indexed: under its cluster, or as unparsable.
     places: HashMap<Key, Option<String>>,
     unknown: HashMap<String, usize>,
 }
 
-impl<K> Default for Shelves<K> {
+impl<K> Default for Entries<K> {
     fn default() -> Self {
         Self { of: HashMap::new(), places: HashMap::new(), unknown: HashMap::new() }
     }
 }
 
-impl<K> Shelves<K> {
+impl<K> Entries<K> {
     fn put(&mut self, Entry { key, whose: of }: Entry<K>) {
         match of {
-            Whose::Of(cluster, object) => {
-                if self.places.get(&key).is_none_or(|stands| stands.as_ref() != Some(&cluster)) {
+            Owner::Of(cluster, object) => {
+                if self.places.get(&key).is_none_or(|indexed| indexed.as_ref() != Some(&cluster)) {
                     self.remove(&key);
                 }
                 let objects = self.of.entry((key.0.clone(), cluster.clone())).or_default();
                 Arc::make_mut(objects).insert(key.1.clone(), Arc::new(object));
                 self.places.insert(key, Some(cluster));
             }
-            Whose::Nobodys => self.remove(&key),
-            Whose::Unknown => {
+            Owner::Unowned => self.remove(&key),
+            Owner::Unknown => {
                 self.remove(&key);
                 *self.unknown.entry(key.0.clone()).or_default() += 1;
                 self.places.insert(key, None);
@@ -104,13 +104,13 @@ impl<K> Clone for Index<K> {
 
 impl<K> Default for Index<K> {
     fn default() -> Self {
-        let shelves = RwLock::new(Both { now: Shelves::default(), listing: Shelves::default() });
+        let shelves = RwLock::new(Both { now: Entries::default(), listing: Entries::default() });
         Self(Arc::new(Inner { shelves, filled: watch::Sender::new(false) }))
     }
 }
 
 impl<K> Index<K> {
-    /// Of a kind that nobody reads: it is empty, and nobody has to wait for it.
+    /// An empty index that counts as filled, for a kind that is not watched.
     pub fn unwatched() -> Self {
         let index = Self::default();
         index.0.filled.send_replace(true);
@@ -123,18 +123,18 @@ impl<K> Index<K> {
         shelves.now.of.get(&(namespace.to_owned(), cluster.to_owned())).cloned().unwrap_or_default()
     }
 
-    /// Whether every object of the namespace parses: one that does not may be anybody's.
+    /// Whether every object in the namespace can be parsed. An unparsable one may belong to any cluster.
     pub fn is_readable(&self, namespace: &str) -> bool {
         let shelves = self.0.shelves.read().unwrap_or_else(PoisonError::into_inner);
         shelves.now.unknown.get(namespace).is_none_or(|count| *count == 0)
     }
 
-    /// Has an object of a cluster, without a watch.
+    /// Inserts an object without a watch.
     #[cfg(test)]
     pub fn put(&self, namespace: &str, cluster: &str, name: &str, object: K) {
         let key = (namespace.to_owned(), name.to_owned());
         let mut shelves = self.0.shelves.write().unwrap_or_else(PoisonError::into_inner);
-        shelves.now.put(Entry { key, whose: Whose::Of(cluster.to_owned(), object) });
+        shelves.now.put(Entry { key, whose: Owner::Of(cluster.to_owned(), object) });
     }
 
     /// Whether the first listing is complete.
@@ -148,13 +148,13 @@ impl<K> Index<K> {
         let _ = self.0.filled.subscribe().wait_for(|filled| *filled).await;
     }
 
-    /// Takes what a watch says.
+    /// Applies a watch event.
     pub(super) fn take<T>(&self, event: &Event<T>, read: impl Fn(&T) -> Entry<K>) {
         let mut shelves = self.0.shelves.write().unwrap_or_else(PoisonError::into_inner);
         match event {
             Event::Apply(object) => shelves.now.put(read(object)),
             Event::Delete(object) => shelves.now.remove(&read(object).key),
-            Event::Init => shelves.listing = Shelves::default(),
+            Event::Init => shelves.listing = Entries::default(),
             Event::InitApply(object) => shelves.listing.put(read(object)),
             Event::InitDone => {
                 shelves.now = std::mem::take(&mut shelves.listing);
@@ -172,9 +172,9 @@ mod tests {
 
     fn read((name, cluster, content): &Object) -> Entry<u32> {
         let whose = match *cluster {
-            Some("") => Whose::Unknown,
-            Some(cluster) => Whose::Of(cluster.to_owned(), *content),
-            None => Whose::Nobodys,
+            Some("") => Owner::Unknown,
+            Some(cluster) => Owner::Of(cluster.to_owned(), *content),
+            None => Owner::Unowned,
         };
         Entry { key: ("ns".to_owned(), (*name).to_owned()), whose }
     }
@@ -219,7 +219,7 @@ mod tests {
         take(Event::Init);
         take(Event::InitApply(("y", Some("a"), 2)));
         assert_eq!(holds(&index, "a"), [("x".to_owned(), 1)]);
-        // A listing that is begun anew forgets what it had.
+        // A restarted listing discards its partial result.
         take(Event::Init);
         take(Event::InitApply(("z", Some("a"), 3)));
         take(Event::InitDone);

@@ -9,22 +9,22 @@ use holdfast_crds::status::Time;
 
 use super::Input;
 use super::faults::{self, Fault};
-use crate::observe::judge::Room;
+use crate::observe::evaluate::Room;
 use crate::proof::{Facts, NodeFacts, Timings};
 
-/// Nothing but a look ends a wait that is over.
+/// The polling interval near the end of a wait. Only an observation can end it.
 const SOON: Duration = Duration::from_secs(5);
-/// So often all are looked at: a machine is back from a reboot within a minute, and Kubernetes may tell nothing of it before.
-const LOOKS: Duration = Duration::from_secs(15);
+/// The longest polling interval. A machine can reboot within a minute, before Kubernetes reports anything.
+const POLL_INTERVAL: Duration = Duration::from_secs(15);
 
 /// What the phase of a record waits for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Waits {
-    /// Until then at least.
+    /// The earliest end of the wait.
     pub(super) until: Option<Time>,
-    /// For this node to be seen as it has to be.
+    /// A node that has not yet been observed in the required state.
     pub(super) node: Option<NodeId>,
-    /// Another pass is due then at the latest.
+    /// The longest delay until the next reconcile.
     pub(super) wake_after: Option<Duration>,
 }
 
@@ -47,10 +47,10 @@ pub fn progress(
     let machines = BTreeMap::new();
     let input =
         Input { facts: Ok(facts), machines: &machines, service: None, no_spare: None, verified_at, timings };
-    let (mut record, mut waits) = look(&input, facts, previous);
+    let (mut record, mut waits) = update(&input, facts, previous);
     // The caller may not observe again for a long time. If the disturbance is over, the wait starts now.
     if record.phase == Phase::Away {
-        (record, waits) = look(&input, facts, Some(&record));
+        (record, waits) = update(&input, facts, Some(&record));
     }
     let (until, quiet) = (waits.until.unwrap_or(facts.now), facts.quiet_period(timings));
     let earliest = match record.phase {
@@ -62,8 +62,8 @@ pub fn progress(
     Progress { record, earliest }
 }
 
-/// Looks once: takes back what no longer holds, and goes on as far as this pass shows.
-pub(super) fn look(
+/// Applies one observation: discards progress that is no longer valid, then advances as far as possible.
+pub(super) fn update(
     input: &Input<'_>,
     facts: &Facts<'_>,
     previous: Option<&Disruption>,
@@ -74,17 +74,17 @@ pub(super) fn look(
         if next.phase != Phase::Away {
             next = Disruption::default();
         }
-        // That nobody is on record before the first look says nothing of anybody.
+        // Before the first observation every process looks new, which does not indicate a disturbance.
         if previous.is_some() {
             next.node_id = match lacks {
-                Lacks::Known(id) => Some(id),
-                Lacks::Somebody => None,
+                Affected::Known(id) => Some(id),
+                Affected::Unknown => None,
             };
             next.disturbed_at.get_or_insert(facts.now);
         }
         next.runs = runs;
         next.topology_hash.clone_from(&facts.topology_hash);
-        return (next, Waits { wake_after: Some(LOOKS), ..Waits::default() });
+        return (next, Waits { wake_after: Some(POLL_INTERVAL), ..Waits::default() });
     }
     next.runs = runs;
     next.topology_hash.clone_from(&facts.topology_hash);
@@ -92,14 +92,14 @@ pub(super) fn look(
     if let (Some(then), Some(now)) = (next.missed_writes, missed_writes(facts)) {
         next.missed_writes = Some(then.min(now));
     }
-    // A proof has asked for more, and looked at each block.
+    // A proof is stricter than this check, and has examined every block.
     if next.phase != Phase::CaughtUp && input.verified_at.is_some_and(|at| Some(at) > next.disturbed_at) {
         enter(&mut next, Phase::CaughtUp, facts);
         count(&mut next, facts);
     }
     let mut waits =
-        if facts.site.clock.is_none() { go_on(input, facts, &mut next) } else { Waits::default() };
-    waits.wake_after = Some(waits.wake_after.map_or(LOOKS, |other| other.min(LOOKS)));
+        if facts.site.clock.is_none() { advance(input, facts, &mut next) } else { Waits::default() };
+    waits.wake_after = Some(waits.wake_after.map_or(POLL_INTERVAL, |other| other.min(POLL_INTERVAL)));
     (next, waits)
 }
 
@@ -108,7 +108,7 @@ pub(super) fn lacking(facts: &Facts<'_>) -> Option<(NodeId, Fault)> {
     facts.local.iter().find_map(|id| Some((*id, faults::blocks(facts, *id)?)))
 }
 
-/// The run of each local node's process. Of one whose Pod shows none the last stays.
+/// A hash that identifies each local node's process. A node without a running Pod keeps its previous hash.
 fn runs(input: &Input<'_>, facts: &Facts<'_>, before: &Disruption) -> BTreeMap<NodeId, String> {
     let run = |id: &NodeId| {
         let Some(pod) = facts.site.pods.get(id) else { return Some((*id, before.runs.get(id)?.clone())) };
@@ -118,36 +118,36 @@ fn runs(input: &Input<'_>, facts: &Facts<'_>, before: &Disruption) -> BTreeMap<N
     facts.local.iter().filter_map(run).collect()
 }
 
-/// Who may lack something.
-enum Lacks {
+/// The node that may have missed writes.
+enum Affected {
     Known(NodeId),
-    Somebody,
+    Unknown,
 }
 
-/// Who may lack something since the last look.
-fn disturbed(facts: &Facts<'_>, runs: &BTreeMap<NodeId, String>, before: &Disruption) -> Option<Lacks> {
-    let is_away = |id: &&NodeId| !facts.up(**id);
+/// Whether a node may have missed writes since the last observation.
+fn disturbed(facts: &Facts<'_>, runs: &BTreeMap<NodeId, String>, before: &Disruption) -> Option<Affected> {
+    let is_down = |id: &&NodeId| !facts.up(**id);
     let is_new = |id: &&NodeId| runs.get(*id).is_some_and(|run| before.runs.get(*id) != Some(run));
     let is_full = |id: &&NodeId| matches!(facts.node(**id).map(|node| node.room), Some(Room::None(_)));
     let cut = || facts.unseen.iter().map(|(_, unseen)| *unseen).next();
-    let found = facts.storage.iter().find(is_away).or_else(|| facts.storage.iter().find(is_new));
+    let found = facts.storage.iter().find(is_down).or_else(|| facts.storage.iter().find(is_new));
     let found = found.or_else(|| facts.storage.iter().find(is_full)).copied().or_else(cut);
     if let Some(id) = found {
-        return Some(Lacks::Known(id));
+        return Some(Affected::Known(id));
     }
     let rose =
         |then: Option<i64>, now: Option<i64>| matches!((then, now), (Some(then), Some(now)) if now > then);
-    // While the tables are compared an error only costs that comparison.
+    // During the table comparison, an error restarts only that comparison.
     let errors = before.phase > Phase::Comparing && rose(before.sync_errors, sync_errors(facts));
     // Counters that were not readable when the wait began may have risen at any time since.
     let counted = before.missed_writes.or((before.phase >= Phase::Comparing).then_some(0));
     // A record of an older release has no hash, which is not a change.
     let moved = before.topology_hash.is_some() && before.topology_hash != facts.topology_hash;
-    (rose(counted, missed_writes(facts)) || errors || moved).then_some(Lacks::Somebody)
+    (rose(counted, missed_writes(facts)) || errors || moved).then_some(Affected::Unknown)
 }
 
-/// Errors of the syncs of all storage nodes; `None` while one does not tell. In a federation other sites that are away cost
-/// errors as well.
+/// The total sync errors of all storage nodes. `None` if a node does not report them, and in a federation, where an outage
+/// of another site causes errors too.
 fn sync_errors(facts: &Facts<'_>) -> Option<i64> {
     if facts.remote().next().is_some() {
         return None;
@@ -177,16 +177,16 @@ fn enter(next: &mut Disruption, phase: Phase, facts: &Facts<'_>) {
     };
 }
 
-/// Remembers how much has failed so far.
+/// Records the current error counters as the baseline.
 fn count(next: &mut Disruption, facts: &Facts<'_>) {
     next.sync_errors = sync_errors(facts);
     next.failed_sync_calls = failed_sync_calls(facts);
     next.missed_writes = missed_writes(facts).or(next.missed_writes);
 }
 
-fn go_on(input: &Input<'_>, facts: &Facts<'_>, next: &mut Disruption) -> Waits {
+fn advance(input: &Input<'_>, facts: &Facts<'_>, next: &mut Disruption) -> Waits {
     if let Some(id) = facts.storage.iter().find(|id| !facts.reporting(**id)) {
-        // A late answer takes nothing back, and this pass judges nothing.
+        // A late response discards no progress, but this reconcile cannot advance.
         return Waits { node: Some(*id), ..Waits::default() };
     }
     if next.phase == Phase::Away {
@@ -194,7 +194,8 @@ fn go_on(input: &Input<'_>, facts: &Facts<'_>, next: &mut Disruption) -> Waits {
         next.missed_writes = missed_writes(facts);
     }
     if next.phase == Phase::Hashing {
-        // A comparison that runs already may have gone past what is missing, and one that begins goes past what is not hashed.
+        // A comparison that is already running may be past the missing items, and a new one skips items that are not hashed
+        // yet.
         if !all_seen(facts, next, |node| is_synced(node) && is_hashed(node)) {
             return waits_for_node(next);
         }
@@ -202,7 +203,7 @@ fn go_on(input: &Input<'_>, facts: &Facts<'_>, next: &mut Disruption) -> Waits {
         count(next, facts);
     }
     if next.phase == Phase::Comparing {
-        // It goes past a node that it does not reach, and ends all the same.
+        // A comparison skips an unreachable node and still completes.
         let failed = |then: Option<i64>, now: Option<i64>| matches!((then, now), (Some(then), Some(now)) if now != then);
         if failed(next.sync_errors, sync_errors(facts))
             || failed(next.failed_sync_calls, failed_sync_calls(facts))
@@ -244,8 +245,8 @@ fn go_on(input: &Input<'_>, facts: &Facts<'_>, next: &mut Disruption) -> Waits {
     Waits::default()
 }
 
-/// What it waits for, while fewer than so many seconds of this phase are over. A begin in the future means that the clock
-/// went back: the wait begins again.
+/// The remaining wait, until this phase has lasted `seconds`. A start in the future means that the clock went back, so the
+/// wait restarts.
 fn waits_until(facts: &Facts<'_>, next: &mut Disruption, seconds: i64) -> Option<Waits> {
     let since = next.since.filter(|since| *since <= facts.now).unwrap_or(facts.now);
     next.since = Some(since);
@@ -258,20 +259,21 @@ fn waits_for_node(next: &Disruption) -> Waits {
     Waits { until: None, node: next.waits_for_node_ids.first().copied(), wake_after: Some(SOON) }
 }
 
-/// Takes out whoever is seen as it has to be once; whether that was everybody. On a site that is written to they are never
-/// all so in one pass.
-fn all_seen(facts: &Facts<'_>, next: &mut Disruption, is_so: impl Fn(&NodeFacts) -> bool) -> bool {
-    next.waits_for_node_ids.retain(|id| !facts.node(*id).is_some_and(|node| node.reporting && is_so(node)));
+/// Stops waiting for each node that meets the condition now, and returns whether none is left. Under write load, the nodes
+/// never all meet it in the same reconcile.
+fn all_seen(facts: &Facts<'_>, next: &mut Disruption, meets_condition: impl Fn(&NodeFacts) -> bool) -> bool {
+    next.waits_for_node_ids
+        .retain(|id| !facts.node(*id).is_some_and(|node| node.reporting && meets_condition(node)));
     next.waits_for_node_ids.is_empty()
 }
 
-/// No comparison of its tables runs.
+/// Whether no table comparison is running on the node.
 fn is_synced(node: &NodeFacts) -> bool {
     let tables = node.workers.as_ref().and_then(|workers| workers.tables.as_ref());
     tables.is_some_and(|tables| tables.idle_and_empty)
 }
 
-/// Everything that it has can be compared.
+/// Whether all of the node's items are in its Merkle trees, and so can be compared.
 fn is_hashed(node: &NodeFacts) -> bool {
     node.workers.as_ref().is_some_and(|workers| workers.metadata_queue == Some(0))
 }

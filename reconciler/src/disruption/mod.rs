@@ -24,35 +24,37 @@ use kube::ResourceExt as _;
 pub use catch_up::{Progress, progress};
 pub(crate) use placement::{shared_machine, with_obstacle};
 
-use crate::observe::KubernetesView;
-use crate::observe::judge;
+pub use crate::compat::items::disruption::Step;
+pub use crate::compat::items::is_judged;
 use crate::observe::kubernetes::ready_condition;
+use crate::observe::{KubernetesView, evaluate};
 use crate::proof::{Facts, Timings};
-use crate::site::{self, identity};
+use crate::site;
+use crate::site::members::identity;
 
 /// The Kubernetes Node under a storage node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Machine {
     /// Its name.
     pub name: String,
-    /// Its kubelet reports, and says that it is ready.
+    /// Its kubelet is reporting, and the Node is Ready.
     pub is_ready: bool,
-    /// Its run: another one after each start. Empty where its kubelet does not tell.
+    /// Changes with every boot. Empty if the kubelet does not report it.
     pub boot_id: String,
 }
 
-/// What [`step`] decides from, beside what the proof reads.
+/// The inputs of [`step`], in addition to those of the proof.
 #[derive(Debug)]
 pub struct Input<'a> {
-    /// What this pass saw, or what did not answer.
+    /// The current observation, or what failed to respond.
     pub facts: Result<&'a Facts<'a>, &'a str>,
     /// The machine of each storage node of this site.
     pub machines: &'a BTreeMap<NodeId, Machine>,
-    /// The hold or the replacement as this pass leaves it.
+    /// The hold or replacement after this reconcile.
     pub service: Option<&'a NodeLocalService>,
-    /// Why the site cannot do without any one node, by arithmetic.
+    /// Why the site needs every node to reach a quorum.
     pub no_spare: Option<String>,
-    /// When the proof that stands was completed.
+    /// When the currently valid proof was completed.
     pub verified_at: Option<Time>,
     /// Waiting times.
     pub timings: &'a Timings,
@@ -63,27 +65,31 @@ pub type Condition = conditions::Condition<Reason>;
 
 /// What [`step`] decided.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Step {
+pub struct DisruptionDecision {
     /// The next `status.disruption`.
     pub record: Option<Disruption>,
     /// `DisruptionAllowed`.
     pub condition: Condition,
-    /// Another pass is due then at the latest.
+    /// The longest delay until the next reconcile.
     pub wake_after: Option<Duration>,
 }
 
-impl Step {
-    /// Whether one more node may go.
+impl DisruptionDecision {
+    /// Whether one more node may go down.
     pub fn is_allowed(&self) -> bool {
         self.condition.is_true()
     }
 }
 
-/// N30: decides one pass. `previous` is `status.disruption` as it was read.
-pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> Step {
+/// N30: decides one reconcile. `previous` is the stored `status.disruption`.
+pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> DisruptionDecision {
     let no = Condition::no;
     if let Some(why) = &input.no_spare {
-        return Step { record: None, condition: no(Reason::NoSpareNode, why.clone()), wake_after: None };
+        return DisruptionDecision {
+            record: None,
+            condition: no(Reason::NoSpareNode, why.clone()),
+            wake_after: None,
+        };
     }
     let facts = match input.facts {
         Ok(facts) => facts,
@@ -92,13 +98,13 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> Step {
                 "do not take a node down, because the state of the site is unknown: no answer from {what}"
             );
             let condition = Condition::unknown(Reason::NotObserved, message);
-            return Step { record: previous.cloned(), condition, wake_after: None };
+            return DisruptionDecision { record: previous.cloned(), condition, wake_after: None };
         }
     };
-    let (record, waits) = catch_up::look(input, facts, previous);
-    let condition = if let Some(why) = in_hand(input, facts) {
+    let (record, waits) = catch_up::update(input, facts, previous);
+    let condition = if let Some(why) = blocking_operation(input, facts) {
         no(Reason::PreconditionsNotMet, why)
-    } else if let Some(why) = away(input, facts) {
+    } else if let Some(why) = first_unavailable(input, facts) {
         no(Reason::NodeAway, why)
     } else if let Some(why) = unasked(facts) {
         Condition::unknown(Reason::NotObserved, why)
@@ -114,11 +120,11 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> Step {
     } else {
         no(Reason::CatchingUp, catching_up(&record, &waits))
     };
-    Step { record: Some(record), condition, wake_after: waits.wake_after }
+    DisruptionDecision { record: Some(record), condition, wake_after: waits.wake_after }
 }
 
-/// Who has a member or the layout in hand, or what has to be mended first.
-fn in_hand(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
+/// An operation in progress on a member or the layout, or a problem that must be fixed first.
+fn blocking_operation(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     if let Some(service) = input.service.filter(|service| service.is_under_way()) {
         let what =
             if service.is_hold() { "is held out of service" } else { "is having its identity replaced" };
@@ -127,14 +133,14 @@ fn in_hand(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     if let Some(busy) = &facts.site.busy {
         return Some(busy.what.clone());
     }
-    if let Err(why) = judge::settled(facts.core) {
+    if let Err(why) = evaluate::settled(facts.core) {
         return Some(why.to_string());
     }
     facts.storage.iter().find_map(|id| Some(faults::space(facts, *id)?.of(*id)))
 }
 
-/// The first storage node that is not there for everybody.
-fn away(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
+/// The first storage node that is unavailable to any other node.
+fn first_unavailable(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     if facts.storage.is_empty() {
         return Some("the layout has no storage node".to_owned());
     }
@@ -152,10 +158,10 @@ fn away(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     }
     let views = facts.garage.peer_views.as_ref();
     let viewers = facts.local.difference(&facts.unasked).copied().collect();
-    judge::all_healthy(views, &viewers, &facts.storage).err().map(|missed| missed.to_string())
+    evaluate::all_healthy(views, &viewers, &facts.storage).err().map(|missed| missed.to_string())
 }
 
-/// A node that did not answer for itself in this pass: it may see less than the others.
+/// A node that did not report its own view in this reconcile. It may reach fewer peers than the others do.
 fn unasked(facts: &Facts<'_>) -> Option<String> {
     let id = facts.unasked.first().or_else(|| facts.local.iter().find(|id| !facts.reporting(**id)))?;
     Some(format!(
@@ -186,7 +192,7 @@ fn catching_up(record: &Disruption, waits: &catch_up::Waits) -> String {
 
 /// Explains why the site needs every node: by its spec, or by the settings that its processes still run with.
 pub(crate) fn needs_every_node(view: &KubernetesView) -> Option<String> {
-    no_spare(&view.cluster).or_else(|| site::running::needs_every_node(view))
+    no_spare(&view.cluster).or_else(|| site::updates::running_config::needs_every_node(view))
 }
 
 /// Explains why a site that runs as its spec says needs every node.
@@ -219,8 +225,8 @@ pub fn machines(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId
     recorded.chain(answered).filter_map(machine).collect()
 }
 
-/// Whether a pass has to ask each node for its own view and its counters: two nodes that do not reach each other are both
-/// reached by the third, and only who wrote knows at once whom a write missed.
-pub fn is_judged(cluster: &GarageCluster) -> bool {
+/// Whether a reconcile must read each node's own view and counters. A third node cannot see a broken link between two
+/// others, and only the sender of a write knows immediately which node missed it.
+pub fn needs_peer_views(cluster: &GarageCluster) -> bool {
     cluster.spec.storage.is_some() && cluster.spec.connect_to.is_none() && no_spare(cluster).is_none()
 }

@@ -4,13 +4,14 @@
 //! answer.
 
 pub mod databases;
+pub mod evaluate;
 pub mod fetch;
 pub mod garage;
-pub mod judge;
 pub mod kubernetes;
 pub mod locality;
 pub(crate) mod peers;
 
+pub use crate::compat::items::judge;
 pub use fetch::{Ask, Endpoint, Limits, observe_garage, worker_variables};
 pub use garage::{
     BlockError, BlockErrors, Core, Database, GarageView, Health, History, HistoryStatus, HistoryVersion,
@@ -20,11 +21,11 @@ pub use garage::{
 pub use kubernetes::KubernetesView;
 pub use locality::Locality;
 
-/// Everything one pass saw.
+/// Everything that one reconcile observed.
 #[derive(Debug, Clone)]
 pub struct Observation {
-    /// What the Kubernetes API (or its caches) said.
+    /// The state of Kubernetes, from the API server or the caches.
     pub kubernetes: KubernetesView,
-    /// What Garage said.
+    /// The state of Garage.
     pub garage: GarageView,
 }

@@ -12,15 +12,15 @@ use super::Settings;
 use super::databases::Databases;
 use super::facts::Facts;
 use super::rollback;
-use super::turns::Pass;
-use crate::observe::judge::{self, Room};
+use super::turns::Evaluation;
+use crate::observe::evaluate::{self, Room};
 
-/// Most entries of `nodes` and `deferredNodes`.
+/// The maximum length of `nodes` and `deferredNodes`.
 const MAX_NODES: usize = 256;
 
-/// The status of a pass, equal to the previous one where nothing is to be written.
-pub(super) fn assemble(pass: &Pass<'_>, previous: Option<&Redundancy>) -> Redundancy {
-    let f = pass.facts;
+/// Builds the next status. It equals the previous one if no write is needed.
+pub(super) fn assemble(evaluation: &Evaluation<'_>, previous: Option<&Redundancy>) -> Redundancy {
+    let f = evaluation.facts;
     let count = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
     let total = f.storage.len();
     let local = f.local.len();
@@ -30,24 +30,24 @@ pub(super) fn assemble(pass: &Pass<'_>, previous: Option<&Redundancy>) -> Redund
             total: count(total),
             local: count(local),
             remote: count(total - local),
-            verified: count(pass.verification.completed_node_ids.len()),
+            verified: count(evaluation.verification.completed_node_ids.len()),
         }),
         verification: Some(Verification {
-            evidence: (pass.evidence != Evidence::default()).then(|| pass.evidence.clone()),
-            ..pass.verification.clone()
+            evidence: (evaluation.evidence != Evidence::default()).then(|| evaluation.evidence.clone()),
+            ..evaluation.verification.clone()
         }),
-        deferred_nodes: pass.deferred.values().take(MAX_NODES).cloned().collect(),
-        coordination: pass.coordination.record.clone(),
-        databases: pass.databases.records(),
+        deferred_nodes: evaluation.deferred.values().take(MAX_NODES).cloned().collect(),
+        coordination: evaluation.coordination.record.clone(),
+        databases: evaluation.databases.records(),
         ..Redundancy::default()
     };
     let nodes = observe_nodes(
         f,
         previous,
-        &pass.unscrubbed,
-        Some((&pass.verification, pass.evidence.repair_worker_id)),
+        &evaluation.unscrubbed,
+        Some((&evaluation.verification, evaluation.evidence.repair_worker_id)),
     );
-    with_progress(next, nodes, previous, pass.notes.progressed, f, pass.settings)
+    with_progress(next, nodes, previous, evaluation.notes.progressed, f, evaluation.settings)
 }
 
 /// Of a federated site without a role: `verification`, `scope` and `storageNodes` are absent, `nodes` is still filled.
@@ -63,8 +63,8 @@ pub(super) fn without_verification(
     with_progress(next, nodes, previous, false, f, settings)
 }
 
-/// `nodes` is rewritten only when a value changed, at most once in 60 s unless something else of
-/// redundancy changes in the same pass. `lastProgressAt` moves in steps of 60 s.
+/// `nodes` is rewritten only when a value changed, at most once in 60 s unless something else of redundancy changes in the
+/// same reconcile. `lastProgressAt` moves in steps of 60 s.
 fn with_progress(
     mut next: Redundancy,
     nodes: Vec<NodeRedundancy>,
@@ -121,7 +121,7 @@ fn observe_nodes(
     let before: BTreeMap<NodeId, &NodeRedundancy> =
         previous.map(|r| r.nodes.iter().map(|n| (n.node_id, n)).collect()).unwrap_or_default();
     let small = |n: i64| i32::try_from(n).unwrap_or(i32::MAX);
-    let at_rest = judge::settled(f.core).is_ok()
+    let at_rest = evaluate::settled(f.core).is_ok()
         && proof.is_none_or(|(v, _)| matches!(v.phase, Phase::Idle | Phase::Verified));
     f.nodes
         .iter()
@@ -130,9 +130,9 @@ fn observe_nodes(
         .map(|(id, n)| {
             let b = before.get(id);
             let workers = n.workers.as_ref();
-            // With nothing in its queue a worker only looked: that is no news, and an idle site would be written for it.
+            // A busy worker with an empty queue is only polling. Recording that would cause status writes on an idle site.
             let was_idle = b.is_some_and(|b| b.resync_queue_length == Some(0) && b.resync_idle == Some(true));
-            // Garage compares its tables every ten minutes by itself. An idle site would be written for that, too.
+            // Garage syncs its tables automatically every ten minutes, which would also cause status writes on an idle site.
             let had_compared = at_rest && b.is_some_and(|b| b.metadata_sync_partitions == Some(0));
             let adopted = proof.and_then(|(v, adopted)| adopted.filter(|_| v.current_node_id == Some(*id)));
             NodeRedundancy {
@@ -175,12 +175,12 @@ fn observe_nodes(
         .collect()
 }
 
-/// Later than any clock, in seconds.
+/// An offset in seconds that exceeds any clock error.
 const CENTURY: i64 = 100 * 365 * 86_400;
 
-/// Who had no room under a Garage that does not notice a failed block write, and since when no
-/// scrub has looked. The time moves only when a scrub ended while there was still no room. By a clock that is wrong it is
-/// later than any scrub, until one that is right tells it.
+/// The nodes that ran out of space on a Garage version that ignores failed block writes, each with the time after which a
+/// scrub is needed. That time advances only if a scrub ended while the disk was still full. While the clock is untrusted, it
+/// is set later than any scrub, and corrected afterwards.
 pub(super) fn unscrubbed(f: &Facts<'_>, previous: Option<&Redundancy>) -> BTreeMap<NodeId, Time> {
     let before: BTreeMap<NodeId, Time> = previous
         .map(|r| r.nodes.iter().filter_map(|n| Some((n.node_id, n.no_room_seen_at?))).collect())
@@ -204,7 +204,7 @@ pub(super) fn unscrubbed(f: &Facts<'_>, previous: Option<&Redundancy>) -> BTreeM
         .collect()
 }
 
-impl Pass<'_> {
+impl Evaluation<'_> {
     /// The 30-minute window in which a growing count of block errors shows. It opens with the
     /// first listed error, so that a steady count reads `BlockErrors` from the start.
     pub(super) fn watch_block_errors(&mut self) {
@@ -226,7 +226,7 @@ impl Pass<'_> {
     }
 
     /// What runs now, for messages.
-    pub(super) fn stage_words(&self) -> String {
+    pub(super) fn describe_stage(&self) -> String {
         let node = self.verification.current_node_id.map(|id| id.short()).unwrap_or_default();
         match (self.verification.phase, self.evidence.node_stage) {
             (_, Some(NodeStage::Tables)) => format!("the tables repair on node {node}"),

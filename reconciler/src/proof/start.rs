@@ -6,9 +6,9 @@ use holdfast_crds::status::{Evidence, Phase, Trigger, Verification};
 
 use super::site::SiteRole;
 use super::topology::{Difference, difference, of_the_full_operator};
-use super::turns::Pass;
+use super::turns::Evaluation;
 
-impl Pass<'_> {
+impl Evaluation<'_> {
     /// Records the baseline, starts a proof, or lets one go stale.
     pub(super) fn start(&mut self) {
         let hash = self.facts.topology_hash.clone();
@@ -17,7 +17,7 @@ impl Pass<'_> {
             Some(old) != hash.as_ref() && *old == of_the_full_operator(&self.facts.core.layout)
         });
         let changed = match (&self.verification.topology_hash, &hash) {
-            // The first layout with storage roles is a baseline, and one without is none.
+            // The first layout with storage roles becomes the baseline.
             (None, _) => None,
             _ if is_of_another => None,
             (Some(_), None) => Some(Difference::Nodes),
@@ -27,8 +27,8 @@ impl Pass<'_> {
         if changed.is_some() {
             (self.verification.was_whole, self.verification.others_were_whole) = (None, None);
         }
-        self.follow_service();
-        // A higher version with an equal hash is followed.
+        self.track_maintenance();
+        // A higher version with the same hash is only recorded.
         self.verification.layout_version = version;
 
         let token = self
@@ -40,18 +40,18 @@ impl Pass<'_> {
         if let Some(token) = token {
             self.verification.request_token = Some(token);
             self.restart(Trigger::Requested);
-        } else if self.is_needed_anew(changed.is_some()) {
+        } else if self.is_required_by_removal(changed.is_some()) {
             self.restart(Trigger::NodeChanged);
         } else if is_of_another {
             match self.verification.trigger.filter(|_| self.verification.phase.is_active()) {
-                // It was asked for there, and nobody had an answer yet.
+                // The proof was requested from the other operator, which did not finish it.
                 Some(trigger) => self.restart(trigger),
                 None => self.stop(
                     "another operator ran the last proof and did not record which processes it covered",
                 ),
             }
         } else if let Some(difference) = changed {
-            if self.facts.topology_hash.is_some() && self.may_start_itself() {
+            if self.facts.topology_hash.is_some() && self.may_start_automatically() {
                 self.restart(match difference {
                     Difference::Nodes => Trigger::NodeChanged,
                     Difference::Roles => Trigger::LayoutChanged,
@@ -68,7 +68,7 @@ impl Pass<'_> {
                 }
                 (_, Some(trigger)) => {
                     self.restart(trigger);
-                    // What it launched last may not show yet.
+                    // The last launched repair may not be visible yet.
                     self.notes.waits_for = Some(
                         "the next reconciliation, because the proof's evidence cannot be read and the \
                          proof restarts"
@@ -84,16 +84,16 @@ impl Pass<'_> {
     }
 
     /// Whether a removal waits for a proof that is neither running nor finished (D8).
-    fn is_needed_anew(&self, layout_changed: bool) -> bool {
+    fn is_required_by_removal(&self, layout_changed: bool) -> bool {
         let v = &self.verification;
         self.facts.site.needed_since.is_some_and(|since| {
             layout_changed || v.phase == Phase::Idle || v.started_at.is_none_or(|started| started < since)
         })
     }
 
-    /// Whoever has a disk in his hands may change what is on it, and only a new proof of all tells then. Until that one, the
-    /// others of the first such member were whole, and those of a second one were not.
-    fn follow_service(&mut self) {
+    /// Maintenance may change a disk's contents, which only a new proof of all nodes can verify. Until then, the peers of
+    /// the first maintained member count as complete, but those of a second one do not.
+    fn track_maintenance(&mut self) {
         if let Some(serviced) = self.facts.site.serviced {
             self.doubt_only(serviced);
         }
@@ -108,7 +108,8 @@ impl Pass<'_> {
         }
     }
 
-    /// A member is out of service since the last pass, or back: what was proven is about others than those that count now.
+    /// Handles a member that went out of service or returned since the last reconcile. The existing evidence covers a
+    /// different set of nodes.
     fn leave_out(&mut self) {
         let (before, now) = (self.verification.without_node_id, self.facts.without);
         self.verification.without_node_id = now;
@@ -117,7 +118,7 @@ impl Pass<'_> {
         }
         let finished = self.was_true() || self.verification.others_verified_at.is_some();
         if let Some(trigger) = self.verification.trigger.filter(|_| !finished) {
-            // It was asked for, and goes on about those who are there.
+            // The request is still open, so the proof restarts with the current nodes.
             self.restart(trigger);
         } else {
             let why = |id: NodeId, what: &str| format!("storage node {} {what} the last proof", id.short());
@@ -132,14 +133,14 @@ impl Pass<'_> {
     }
 
     /// Only with the flag on, never on a Follower, and in a federation only on the Writer.
-    fn may_start_itself(&self) -> bool {
+    fn may_start_automatically(&self) -> bool {
         let role = self.facts.site.site_role;
         self.facts.site.on_topology_change
             && role != SiteRole::Follower
             && (!self.facts.federated || role == SiteRole::Writer)
     }
 
-    /// Begins a proof from nothing. `verifiedAt`, the token and the baseline stay.
+    /// Starts a proof from scratch. Keeps `verifiedAt`, the token and the baseline.
     pub(super) fn restart(&mut self, trigger: Trigger) {
         self.verification = Verification {
             phase: Phase::Pending,
@@ -160,7 +161,7 @@ impl Pass<'_> {
         self.deferred.clear();
     }
 
-    /// A proof that no longer speaks of this layout goes, with its evidence and its lists.
+    /// Discards a proof that no longer applies to this layout, with its evidence and lists.
     pub(super) fn stop(&mut self, why: &str) {
         if self.verification.phase != Phase::Idle || self.verification.verified_at.is_some() {
             self.notes.idle_because = Some(why.to_owned());

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 
 use holdfast_crds::status::Phase;
 
-use super::{Busy, SiteRole, Step};
+use super::{Busy, ProofDecision, SiteRole};
 use crate::testing::sim::observe::ReadFault;
 use crate::testing::sim::{Garage, GarageVersion, PassFault, World, WriteFault};
 
@@ -28,9 +28,9 @@ const PHASES: [Phase; 7] = [
 /// What happens, in the words of the page.
 struct Event {
     what: &'static str,
-    /// It happens to the world, before the pass.
+    /// A change to the simulated site before the reconcile.
     to: fn(&mut World),
-    /// It happens in the pass.
+    /// A fault during the reconcile.
     fault: PassFault,
 }
 
@@ -121,7 +121,7 @@ fn events() -> Vec<Event> {
     ]
 }
 
-/// A site in this phase, by a story that gets there.
+/// Runs a scenario that brings a site to this phase.
 fn world_in(phase: Phase) -> World {
     let mut w = World::new(Garage::new(7, GarageVersion::V250, 3, 0), SiteRole::Unset);
     for _ in 0..3 {
@@ -130,7 +130,7 @@ fn world_in(phase: Phase) -> World {
     w.run(120, 60).unwrap();
     if phase != Phase::Idle {
         if phase == Phase::Pending {
-            // Somebody has the layout in hand: the request waits.
+            // Another operation controls the layout, so the request waits.
             w.garage.layout.staged = true;
         }
         if phase == Phase::Partial {
@@ -148,7 +148,7 @@ fn world_in(phase: Phase) -> World {
     panic!("{phase:?} was not reached: {:?}, {:?}", w.phase(), w.site.condition);
 }
 
-/// What the next pass makes of the event, and where ten minutes of it lead.
+/// The result of the event after one reconcile, and after ten minutes.
 fn outcome(before: &World, event: &Event) -> (String, String) {
     let mut w = before.clone();
     w.garage.advance(60);
@@ -160,17 +160,17 @@ fn outcome(before: &World, event: &Event) -> (String, String) {
         (false, false) => ", launches nothing",
         (true, false) => "",
     };
-    let next = format!("{}{launches}", said(phase, &step));
+    let next = format!("{}{launches}", format_cell(phase, &step));
     let mut last = step;
     for _ in 0..9 {
         w.garage.advance(60);
         last = w.pass(event.fault).unwrap();
     }
-    (next, said(phase, &last))
+    (next, format_cell(phase, &last))
 }
 
-/// The phase, bold where it is another, and the condition.
-fn said(before: Phase, step: &Step) -> String {
+/// The phase, in bold if it changed, and the condition.
+fn format_cell(before: Phase, step: &ProofDecision) -> String {
     let Some(redundancy) = step.redundancy.as_ref() else {
         return "`status.redundancy` and the condition are removed".to_owned();
     };
@@ -225,7 +225,7 @@ fn the_page_of_transitions_is_what_the_code_does() {
 }
 
 #[test]
-fn no_event_leads_to_true_within_one_pass() {
+fn no_event_leads_to_true_within_one_reconcile() {
     for phase in PHASES.into_iter().filter(|phase| *phase != Phase::Verified) {
         let world = world_in(phase);
         for event in events() {

@@ -1,48 +1,32 @@
 //! What every site has, whichever backend runs its members: the spec, Secrets, configuration, Services, the layout, refill speed
 //! and the status.
 //!
-//! The planners here are pure functions from a [`member::Roster`] to actions. [`crate::operate`] calls them in order.
+//! The planners here are pure functions from a `Roster` to actions. [`crate::operate`] calls them in order.
+//!
+//! A module uses only those above it:
+//!
+//! | Module | Subject |
+//! | --- | --- |
+//! | `problem`, `pods` | What planners report, and what a Pod shows |
+//! | `desired` | The validated spec |
+//! | [`render`] | The objects that the spec describes |
+//! | `members` | Records, identities and processes |
+//! | [`recovery`] | The history of a recreated GarageCluster |
+//! | `resources` | Secrets, Services, disruption budgets and the ServiceMonitor |
+//! | `updates` | Changes of image, configuration and tokens |
+//! | `runtime` | Garage's layout, connections and workers |
+//! | `report` | Conditions and status |
 
-pub(crate) mod adoption;
-pub mod clients;
-pub mod compare;
-pub mod condition;
-mod configuration;
-pub(crate) mod connect;
-pub mod eviction;
-pub mod identity;
-pub mod image;
-pub(crate) mod last_run;
-pub mod layout;
-pub mod lifecycle;
-pub(crate) mod lifecycle_guard;
-pub(crate) mod member;
-pub mod model;
-pub(crate) mod monitoring;
-pub(crate) mod node_status;
-pub(crate) mod objects;
-pub(crate) mod obstacle;
-pub(crate) mod owners;
+pub(crate) mod desired;
+pub(crate) mod members;
 pub(crate) mod pods;
-pub mod record;
+pub(crate) mod problem;
 pub mod recovery;
-pub(crate) mod removed;
 pub mod render;
-pub(crate) mod rolling;
-pub(crate) mod running;
-pub(crate) mod scheduling;
-pub mod secrets;
-pub(crate) mod snapshot_default;
-pub(crate) mod snapshot_status;
-pub mod spec;
-pub mod speed;
-pub(crate) mod start;
-pub mod status;
-pub(crate) mod template;
-pub(crate) mod tokens;
-pub(crate) mod unsupported;
-pub(crate) mod upgrade;
-pub(crate) mod workers;
+pub(crate) mod report;
+pub(crate) mod resources;
+pub(crate) mod runtime;
+pub(crate) mod updates;
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -54,23 +38,26 @@ use holdfast_crds::running::RunningConfig;
 use jiff::Timestamp;
 
 use crate::act::{Action, Outcome, Refusal};
+pub use crate::compat::site_paths::*;
 use crate::observe::{Observation, Requests};
 use crate::rollout;
-use condition::Condition;
-pub use model::Settings;
+pub use desired::model::Settings;
+use problem::Condition;
+// Other crates use these modules.
+pub use {members::identity, runtime::lifecycle, runtime::speed};
 
-/// What the shell remembers between passes. It spares calls; losing it costs nothing else.
+/// What the controller remembers between reconciles. It saves calls, and losing it has no other effect.
 #[derive(Debug, Clone, Default)]
 pub struct Memory {
     /// What each running process answered to `GetNodeInfo?node=self` (see [`identity::unread`]).
     pub identities: BTreeMap<Incarnation, NodeId>,
     /// Worker variables that were set on a process since its start, with their values.
     pub variables: BTreeMap<Incarnation, BTreeMap<String, String>>,
-    /// What the API server refused of the last pass, by object: told in the next.
+    /// The writes that the API server rejected in the last reconcile, by object. The next one reports them.
     pub refused: BTreeMap<String, String>,
-    /// Whether each run was seen to serve, so that not everybody is asked in every pass.
-    pub seen: clients::Seen,
-    /// What clients had asked of each node at an earlier look.
+    /// Whether each process was observed to serve, so that not every node is queried in every reconcile.
+    pub seen: resources::clients::Seen,
+    /// Each node's client request counters at an earlier observation.
     pub requests: BTreeMap<NodeId, Requests>,
     /// The claims that the API server refused to expand, by name.
     pub unexpanded: BTreeMap<String, Expansion>,
@@ -88,8 +75,8 @@ pub struct Expansion {
     pub(crate) refusal: String,
 }
 
-/// One run of a process: another Pod, another address or a restart of the container is another run, and
-/// may be another identity.
+/// Identifies one run of a process. A new Pod, a new address or a container restart is a new run, which may have another
+/// identity.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Incarnation {
     /// UID of the Pod.
@@ -102,7 +89,7 @@ pub struct Incarnation {
 
 /// What [`step`](crate::operate::step) decides from.
 pub struct Input<'a> {
-    /// What this pass saw.
+    /// What this reconcile saw.
     pub observation: &'a Observation,
     /// What the processes answered.
     pub memory: &'a Memory,
@@ -116,54 +103,53 @@ pub struct Input<'a> {
 
 /// What [`step`](crate::operate::step) decided.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct PoolStep {
-    /// What to do, in this order. Each one is safe on its own; after a failure the rest may go on.
+pub struct SitePlan {
+    /// The actions, in order. Each is safe on its own, so the rest may continue after a failure.
     pub actions: Vec<Action>,
-    /// Which actions set a worker variable: index in `actions` -> run of the process. The shell notes the
+    /// The process for each action that sets a worker variable, by its index in `actions`. The controller records the
     /// executed ones in [`Memory::variables`].
     pub variables: BTreeMap<usize, Incarnation>,
     /// Which actions expand a claim, by their index in `actions`.
     pub expansions: BTreeMap<usize, Expansion>,
     /// What decides about evictions on a site with members on claims.
-    pub eviction: Option<eviction::Guard>,
+    pub eviction: Option<resources::eviction::Guard>,
     /// Why no member may be evicted and no machine rebooted: one would not start again.
-    pub obstacle: Option<obstacle::Obstacle>,
+    pub obstacle: Option<members::obstacle::Obstacle>,
     /// The next [`Memory::seen`].
-    pub seen: clients::Seen,
+    pub seen: resources::clients::Seen,
     /// The next [`Memory::requests`].
     pub requests: BTreeMap<NodeId, Requests>,
     /// `NodeLocalPoolsReady`; `None` removes it (no pools, or not managed here).
     pub condition: Option<Condition>,
-    /// What a roll has to know; `None` where pools are not run here.
+    /// The inputs of a rollout. `None` if this operator does not manage the members.
     pub rolling: Option<rollout::Pools>,
     /// The next `status.runningConfig`; `None` removes it.
     pub running: Option<RunningConfig>,
-    /// What the pools fill in the GarageCluster's status; `None` leaves those fields alone.
-    pub status: Option<status::ClusterPart>,
-    /// Conditions that another operator left: where this product runs the whole site, nobody renews them.
+    /// The members' fields in the GarageCluster's status. `None` leaves them unchanged.
+    pub status: Option<report::status::ClusterPart>,
+    /// Conditions that another operator left, and that nothing updates once this operator runs the whole site.
     pub left_behind: &'static [&'static str],
     /// What the status lost with an earlier GarageCluster, and gets back.
     pub recovered: recovery::Past,
     /// The entries that the ledger in Garage lacks.
     pub ledger: Vec<crate::garage::ledger::Entry>,
-    /// Another pass is due then at the latest, because time alone changes something.
+    /// The longest delay until the next reconcile, because a timer expires then.
     pub wake_after: Option<jiff::SignedDuration>,
 }
 
-impl PoolStep {
-    /// Asks for another pass within this time.
+impl SitePlan {
+    /// Asks for another reconcile within this time.
     pub(crate) fn wake_within(&mut self, time: jiff::SignedDuration) {
         self.wake_after = Some(self.wake_after.map_or(time, |other| other.min(time)));
     }
 
-    /// Whether a pass has to look soon at what became of the actions. Two members that cannot reach each other are introduced in
-    /// every pass, and are no reason for one.
+    /// Whether the effects of the actions must be observed soon. Connection attempts do not count: they are repeated in
+    /// every reconcile while two members cannot reach each other.
     pub fn changes_anything(&self) -> bool {
         self.actions.iter().any(|action| !matches!(action, Action::ConnectNodes { .. }))
     }
 
-    /// Notes what became of `actions[index]`: a worker variable that was set is not set again in the same run
-    /// of the process.
+    /// Records the outcome of `actions[index]`, so that a worker variable is set only once per process.
     pub fn note(&self, index: usize, outcome: &Outcome, memory: &mut Memory) {
         if let Some(expansion) = self.expansions.get(&index) {
             if let Outcome::NotExecuted(Refusal::Denied { target, message }) = outcome {

@@ -8,7 +8,7 @@ use holdfast_crds::names::{annotation, tag};
 use holdfast_crds::status::Time;
 use holdfast_reconciler::clock::Clock;
 use holdfast_reconciler::garage::Http;
-use holdfast_reconciler::observe::{Core, GarageView, Partition, judge};
+use holdfast_reconciler::observe::{Core, GarageView, Partition, evaluate};
 use holdfast_reconciler::proof::{self, Settings};
 use jiff::Timestamp;
 
@@ -34,7 +34,7 @@ pub(super) async fn open(
 ) -> Result<Session, Failure> {
     let observation = survey(http, access, Needs::Repair).await?;
     let core = reached(access, &observation)?;
-    let storage: Vec<NodeId> = judge::storage_nodes(core).collect();
+    let storage: Vec<NodeId> = evaluate::storage_nodes(core).collect();
     if let Some(why) = nothing_to_prove(&storage) {
         return Err(Failure::with(code::NOTHING, why.to_owned()));
     }
@@ -50,7 +50,7 @@ pub(super) async fn open(
     refuse_closed(access, &observation, core, None, None)
         .map_err(|failure| refused(failure.code, &failure.what))?;
     let swapping = session.record.replacing.as_ref().filter(|replacing| replacing.changes_layout());
-    if let Some(replacing) = swapping.filter(|_| judge::settled(core).is_err()) {
+    if let Some(replacing) = swapping.filter(|_| evaluate::settled(core).is_err()) {
         return Err(refused(code::ACT, &replacing.unfinished()));
     }
     let is_new = !continues(args, &session.record);
@@ -94,7 +94,7 @@ pub(crate) fn refuse_closed(
     also: Option<NodeId>,
     spared: Option<NodeId>,
 ) -> Result<(), Failure> {
-    let mut closed = judge::storage_nodes(core)
+    let mut closed = evaluate::storage_nodes(core)
         .chain(also)
         .filter(|id| observation.closed.contains(id) && Some(*id) != spared);
     let Some((id, met)) = closed.find_map(|id| observation.met.get_key_value(&id)) else { return Ok(()) };
@@ -112,8 +112,8 @@ pub(crate) fn unasked(
     except: Option<NodeId>,
 ) -> Option<String> {
     let is_unasked =
-        |id: &NodeId| Some(*id) != except && judge::is_up(core, *id) && !observation.met.contains_key(id);
-    let mut all: Vec<String> = judge::storage_nodes(core)
+        |id: &NodeId| Some(*id) != except && evaluate::is_up(core, *id) && !observation.met.contains_key(id);
+    let mut all: Vec<String> = evaluate::storage_nodes(core)
         .filter(is_unasked)
         .map(|id| {
             format!(
@@ -189,7 +189,7 @@ fn operator_of(tags: &[String]) -> Option<(&str, &str)> {
 
 /// A listed address without a node, or a storage node that is down.
 fn absent(observation: &Observation, core: &Core, access: &Access) -> Option<String> {
-    let down = judge::storage_nodes(core).find(|id| !judge::is_up(core, *id));
+    let down = evaluate::storage_nodes(core).find(|id| !evaluate::is_up(core, *id));
     if let Some((at, why)) = causes::silent(access, observation).first() {
         let is_silent = observation
             .nobody

@@ -17,10 +17,10 @@ use crate::backend::{
     LiveObjects, LiveState, Machine, MemberBackend, Pins, Retirement, SiteState, Succession, Switch, Words,
 };
 use crate::observe::{KubernetesView, Role};
-use crate::site::member::Profile;
-use crate::site::owners;
+use crate::site::members::member::Profile;
+use crate::site::members::record::Record;
 use crate::site::pods;
-use crate::site::record::Record;
+use crate::site::resources::owners;
 
 /// A member on claims.
 pub(crate) struct ClaimsMember<'a> {

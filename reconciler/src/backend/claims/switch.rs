@@ -5,7 +5,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 
 use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::backend::{Pins, Start, Words, Write};
-use crate::site::record::Record;
+use crate::site::members::record::Record;
 
 /// The replicas of a member that is in service.
 pub(crate) const RUNNING: i32 = 1;

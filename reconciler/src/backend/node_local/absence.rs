@@ -9,8 +9,8 @@ use kube::core::Selector;
 
 use super::membership::Members;
 use crate::observe::KubernetesView;
-use crate::site::condition::Problem;
-use crate::site::model::Site;
+use crate::site::desired::model::Site;
+use crate::site::problem::Problem;
 
 /// Why the pools do not have this member, with the next step; `None` if they do.
 pub(crate) fn absent(

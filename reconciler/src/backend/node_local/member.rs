@@ -17,9 +17,9 @@ use crate::backend::{
     LiveObjects, LiveState, Machine, MemberBackend, Pins, Retirement, SiteState, Succession, Switch, Words,
 };
 use crate::observe::{KubernetesView, Role};
-use crate::site::member::Profile;
+use crate::site::members::member::Profile;
+use crate::site::members::record::Record;
 use crate::site::pods;
-use crate::site::record::Record;
 
 /// A member of a pool.
 pub(crate) struct PoolMember<'a> {

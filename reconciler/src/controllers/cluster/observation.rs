@@ -13,9 +13,9 @@ use crate::maintenance::{self, Pairs};
 use crate::observe::{
     Ask, GarageView, KubernetesView, Limits, NotObserved, Observation, observe_garage, worker_variables,
 };
-use crate::{cluster_facts, disruption, load, proof, site};
+use crate::{disruption, load, proof, proof_input, site};
 
-/// Reads everything; new processes are asked who they are.
+/// Reads all inputs, including the identity of each new process.
 pub(super) async fn observe(
     shared: &Shared,
     cluster: Arc<GarageCluster>,
@@ -33,19 +33,20 @@ pub(super) async fn observe(
     let garage = match load::endpoints(&view, &memory.pool) {
         endpoints if endpoints.is_empty() => nothing_to_ask(&view),
         endpoints => {
-            let site = cluster_facts::for_proof(&view, &memory.pool);
+            let site = proof_input::for_proof(&view, &memory.pool);
             let previous = view.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
             let proving = proof::needs_peer_views(&site, previous);
             let serving =
                 maintenance::subject(&view.cluster).is_some() || maintenance::removal::is_active(&view);
-            // One node's view hides a broken link between two others: a hold, a refill and whoever lets a machine go ask everybody.
-            let everybody = serving || disruption::is_judged(&view.cluster);
-            let refilling = shared.settings.pools.manage && site::speed::is_refilling(&view);
-            let metrics = proof::needs_metrics(&site, previous) || everybody || refilling;
-            // Whom clients are sent to is judged by its own view too.
+            // One node's view hides a broken link between two others, so holds, refills and `DisruptionAllowed` query every
+            // node.
+            let query_all = serving || disruption::needs_peer_views(&view.cluster);
+            let refilling = shared.settings.pools.manage && site::runtime::speed::is_refilling(&view);
+            let metrics = proof::needs_metrics(&site, previous) || query_all || refilling;
+            // Client routing also depends on each member's own view.
             let unsure = shared.settings.pools.manage
-                && site::clients::is_unsure(&view, &memory.pool, Timestamp::now());
-            let peer_views = proving || everybody || unsure;
+                && site::resources::clients::is_unsure(&view, &memory.pool, Timestamp::now());
+            let peer_views = proving || query_all || unsure;
             let settings = proof::Settings { timings: shared.timings() };
             // A disk is safe only while no other member lists a block that it lacks.
             let block_errors = serving || proof::needs_block_errors(previous, Time::new(now), &settings);
@@ -54,11 +55,11 @@ pub(super) async fn observe(
             let ask = Ask { peer_views, metrics, rpc_timeouts: proving, block_errors, databases };
             let known = recorded_version(&view.cluster);
             let limits = Limits::default();
-            // Its answers would be most of a pass's memory while it waits for anything else.
+            // Its responses would otherwise dominate a reconcile's memory during every other wait.
             let read = Box::pin(observe_garage(&shared.context.http, &endpoints, known, ask, &limits));
             let mut garage = read.await;
             if shared.settings.pools.manage {
-                let nodes = site::speed::needs_variables(&view, &garage);
+                let nodes = site::runtime::speed::needs_variables(&view, &garage);
                 garage.worker_variables =
                     worker_variables(&shared.context.http, &endpoints, &nodes, &limits).await;
             }
@@ -77,7 +78,7 @@ pub(super) async fn pairs(shared: &Shared, view: &KubernetesView) -> Option<Pair
     crate::backend::of(&pair).fetch(&shared.context.client, view, shared.settings.pools.manage).await
 }
 
-/// Without a process that could be asked.
+/// The view when no process can be queried.
 fn nothing_to_ask(view: &KubernetesView) -> GarageView {
     let what = if view.pods.is_empty() {
         "any Garage Pod (there is none)"
@@ -87,7 +88,7 @@ fn nothing_to_ask(view: &KubernetesView) -> GarageView {
     GarageView::not_observed(NotObserved { what: what.to_owned() })
 }
 
-/// The highest layout version that status records: an endpoint that answers from an older one is not believed.
+/// The highest layout version in the status. An endpoint with an older one is not trusted.
 pub(super) fn recorded_version(cluster: &GarageCluster) -> Option<LayoutVersion> {
     let status = cluster.status.as_ref()?;
     let proven = status.redundancy.as_ref().and_then(|r| r.verification.as_ref()?.layout_version);

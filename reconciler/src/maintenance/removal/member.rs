@@ -14,7 +14,8 @@ use crate::backend::{self, Retirement, SiteState};
 use crate::maintenance::Input;
 use crate::maintenance::member::with_site;
 use crate::observe::KubernetesView;
-use crate::site::{self, clients};
+use crate::site;
+use crate::site::resources::clients;
 
 /// The identity on record.
 pub(super) fn identity(node: &GarageNode) -> Option<NodeId> {
@@ -75,7 +76,9 @@ pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode
 
 /// The identities that the processes of a member report.
 fn reported(input: &Input<'_>, pair: &Pair) -> Vec<NodeId> {
-    let runs = pods(&input.observation.kubernetes, pair).into_iter().filter_map(site::identity::incarnation);
+    let runs = pods(&input.observation.kubernetes, pair)
+        .into_iter()
+        .filter_map(site::members::identity::incarnation);
     runs.filter_map(|run| input.memory.identities.get(&run).copied()).collect()
 }
 

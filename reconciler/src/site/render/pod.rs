@@ -4,10 +4,35 @@ use holdfast_crds::claims::METADATA_MOUNT;
 use holdfast_crds::names::{annotation, h16};
 use serde_json::{Map, Value, json};
 
-use super::config::{KEY, PoolConfig};
+use super::config::{KEY, MemberConfig};
 use super::labels;
-use crate::site::model::{Launch, PodTemplate, Site};
-use crate::site::secrets::Mounted;
+use crate::site::desired::model::{Launch, PodTemplate, Site};
+
+/// One file of a Secret in a Pod.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SecretFile {
+    /// Name of the volume.
+    pub volume: &'static str,
+    /// Directory in the Pod.
+    pub mount: &'static str,
+    /// Name of the Secret.
+    pub secret: String,
+    /// Key in it.
+    pub key: &'static str,
+    /// File name in the directory.
+    pub path: &'static str,
+    /// Mode.
+    pub mode: u32,
+    /// Environment variable that carries it too.
+    pub env: Option<&'static str>,
+}
+
+/// What the Pods mount.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Mounted {
+    /// In the order of the volumes and of the environment.
+    pub files: Vec<SecretFile>,
+}
 
 /// Environment variables that a user cannot set; their `_FILE` forms neither.
 pub const RESERVED_ENV: [&str; 8] = [
@@ -36,7 +61,7 @@ pub(crate) struct Parts<'a> {
     /// The user's Pod fields.
     pub(crate) template: &'a PodTemplate,
     /// Its garage.toml.
-    pub(crate) config: &'a PoolConfig,
+    pub(crate) config: &'a MemberConfig,
     /// Its Secrets.
     pub(crate) secrets: &'a Mounted,
     /// Its volumes, starting with [`Volumes::with_config`].
@@ -69,8 +94,8 @@ pub(crate) fn template(site: &Site, parts: &Parts<'_>) -> Value {
     })
 }
 
-/// Tells Pods of an older configuration. The init container's image and added capabilities are left out: they depend on the operator's
-/// release, and an upgrade of the operator makes no member outdated.
+/// Identifies Pods with an older configuration. The init container's image and added capabilities are excluded: they depend
+/// on the operator's release, and upgrading the operator must not make a member outdated.
 fn hash(spec: &Value) -> String {
     let mut spec = spec.clone();
     for init in spec.get_mut("initContainers").and_then(Value::as_array_mut).into_iter().flatten() {
@@ -115,7 +140,7 @@ fn pod_spec(site: &Site, parts: &Parts<'_>) -> Value {
     put(&mut spec, "securityContext", template.security_context.clone());
     put(&mut spec, "serviceAccountName", launch.service_account_name.clone());
     put(&mut spec, "imagePullSecrets", launch.image_pull_secrets.clone());
-    // Ours runs last: what a user's own do may be to mount the disk that it looks at.
+    // The operator's init container runs last, because a user's may mount the disk that it reads.
     let ours = site.own_image.iter().map(|image| postpone_lifecycle(site, template, image));
     let inits: Vec<Value> = template.init_containers.iter().cloned().chain(ours).collect();
     put(&mut spec, "initContainers", Some(inits).filter(|inits| !inits.is_empty()));
@@ -126,13 +151,13 @@ fn pod_spec(site: &Site, parts: &Parts<'_>) -> Value {
     Value::Object(spec)
 }
 
-/// What runs before each start of the Pod, so that a member that was away undoes nothing (N23).
+/// The init container that keeps a member from undoing changes that were made while it was down (N23).
 fn postpone_lifecycle(site: &Site, template: &PodTemplate, image: &str) -> Value {
     let mut args = vec![POSTPONE_LIFECYCLE, METADATA_MOUNT];
     if site.local_days {
         args.push("--local-days");
     }
-    // The same amounts as Garage's: with others the Pod would need more than before, or a quota could refuse it.
+    // Use Garage's resources. Other values could raise the Pod's requirements or violate a quota.
     let mut resources = template.resources.clone().unwrap_or_default();
     if let Some(resources) = resources.as_object_mut() {
         resources.retain(|key, _| key == "requests" || key == "limits");
@@ -158,7 +183,7 @@ fn as_garage(template: &PodTemplate) -> Value {
     for key in ["runAsUser", "runAsGroup", "runAsNonRoot", "seLinuxOptions"] {
         put(&mut context, key, said(key).cloned());
     }
-    // Garage's own image names no user, ours does. Where root is forbidden, the user is one of an image that is not known.
+    // Garage's image sets no user, but the operator's does. If root is forbidden, the user comes from an unknown image.
     if said("runAsUser").is_none() && said("runAsNonRoot") != Some(&Value::Bool(true)) {
         context.insert("runAsUser".into(), 0.into());
     }
@@ -188,7 +213,7 @@ fn has_capability(context: Option<&Value>, name: &str) -> bool {
     context["privileged"] == true || is_granted && !lists("drop", name)
 }
 
-/// The environment in the full operator's order (N2).
+/// The environment in garage-operator's order (N2).
 fn env(launch: &Launch, template: &PodTemplate, secrets: &Mounted) -> Vec<Value> {
     let mut env = vec![json!({
         "name": "GARAGE_NODE_HOST",
@@ -235,7 +260,7 @@ pub(crate) struct Volumes {
 
 impl Volumes {
     /// Only the volume with garage.toml.
-    pub(crate) fn with_config(config: &PoolConfig) -> Self {
+    pub(crate) fn with_config(config: &MemberConfig) -> Self {
         let items = json!([{ "key": KEY, "path": KEY }]);
         let source = if config.sensitive {
             json!({ "secret": { "secretName": config.name, "items": items } })

@@ -5,8 +5,19 @@ use serde_json::{Map, Value, json};
 
 use super::labels;
 use crate::act::{Kind, Object};
-use crate::site::clients::{SERVES, Selection};
-use crate::site::model::Site;
+use crate::site::desired::model::Site;
+
+/// Value of the label of Pods that clients are sent to.
+pub const SERVES: &str = "true";
+
+/// How the client Service selects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Selection {
+    /// By the label too. While no Pod has it, as in a new site and after an upgrade, every Pod is an endpoint.
+    pub by_label: bool,
+    /// Also Pods that Kubernetes does not call ready: the last endpoint stays.
+    pub not_ready: bool,
+}
 
 fn port(name: &str, port: u16) -> Value {
     json!({ "name": name, "port": port, "targetPort": port, "protocol": "TCP" })
@@ -68,9 +79,9 @@ pub fn headless(site: &Site) -> Object {
     )
 }
 
-/// The disruption budget, where `storage.podDisruptionBudget` is on, for this many members; else why it cannot be made
-/// (N18). Of a DaemonSet's Pods Kubernetes computes no percentage and no `maxUnavailable`, so it always is a whole
-/// `minAvailable`.
+/// The disruption budget for this many members if `storage.podDisruptionBudget` is enabled, or why it is invalid (N18). It
+/// always uses an integer `minAvailable`, because Kubernetes supports neither a percentage nor `maxUnavailable` for a
+/// DaemonSet's Pods.
 pub fn disruption_budget(site: &Site, members: usize) -> Option<Result<Object, String>> {
     let fewest = fewest_available(site.disruption_budget.as_ref()?, members);
     Some(fewest.map(|fewest| budget(&site.id, &site.id.name, fewest)))

@@ -38,7 +38,7 @@ fn layout_writes(world: &World) -> usize {
 fn nothing_of_this_acts_where_pools_are_not_managed() {
     let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
     world.settings.manage = false;
-    assert_eq!(world.plan(), crate::site::PoolStep::default());
+    assert_eq!(world.plan(), crate::site::SitePlan::default());
 }
 
 /// `FullyReplicated` informs, and never gates `Ready`.
@@ -117,7 +117,7 @@ fn a_suspended_cluster_is_left_alone_and_says_so() {
     assert!(world.plan().actions.is_empty());
 }
 
-/// One reading of the annotation: the proof launches nothing on a member that the pools leave alone.
+/// The proof and the member planners interpret the annotation alike: neither acts on a suspended member.
 #[test]
 fn a_suspended_member_is_left_alone_by_the_pools_and_by_all_else() {
     let name = "site-a-node-local-fast-kn-1";
@@ -128,8 +128,8 @@ fn a_suspended_member_is_left_alone_by_the_pools_and_by_all_else() {
         world.edit(Kind::GarageNode, name, |n| {
             n["metadata"]["annotations"]["garage.rajsingh.info/operator-suspended"] = value.into();
         });
-        let hands = crate::cluster_facts::other_hands(&world.observe().kubernetes);
-        assert_eq!(hands.is_some_and(|busy| busy.what.contains("is suspended")), suspended, "{value:?}");
+        let conflict = crate::operations::conflicting(&world.observe().kubernetes);
+        assert_eq!(conflict.is_some_and(|busy| busy.what.contains("is suspended")), suspended, "{value:?}");
         let pools = world.plan().condition.unwrap();
         assert_eq!(pools.reason == PoolsReason::Suspended, suspended, "{value:?}: {}", pools.message);
     }
@@ -470,7 +470,7 @@ fn a_selector_that_somebody_narrowed_is_set_back() {
     }
 }
 
-/// Of a DaemonSet's Pods Kubernetes computes nothing else, and says `SyncFailed` for ever.
+/// Kubernetes supports no other form for a DaemonSet's Pods, and would report `SyncFailed` forever.
 #[test]
 fn a_disruption_budget_is_a_whole_number_of_members_that_must_stay() {
     let mut world = site();
@@ -524,7 +524,7 @@ fn a_retiring_claim_is_never_activated_again() {
 }
 
 #[test]
-fn a_changed_configuration_is_told_and_taken_when_a_pod_is_deleted() {
+fn a_changed_configuration_is_reported_and_taken_when_a_pod_is_deleted() {
     let mut world = site();
     world.edit(Kind::GarageCluster, "site-a", |c| c["spec"]["s3Api"] = json!({"region": "rack"}));
     world.settle();
@@ -556,7 +556,7 @@ fn a_public_endpoint_that_garage_does_not_start_with_is_named() {
 }
 
 #[test]
-fn a_gated_pod_of_an_older_template_is_made_anew() {
+fn a_gated_pod_of_an_older_template_is_recreated() {
     let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
     while world.of(Kind::Pod).is_empty() {
         for action in world.plan().actions {
@@ -569,7 +569,7 @@ fn a_gated_pod_of_an_older_template_is_made_anew() {
     assert_eq!(world.plan().condition.unwrap().status, ConditionStatus::True);
 }
 
-/// Two sites that each made a first layout can never become one.
+/// Two sites that each created a first layout could never be merged.
 #[test]
 fn only_the_writer_of_a_federation_changes_the_layout() {
     for (management, remote, words) in [
@@ -596,7 +596,7 @@ fn only_the_writer_of_a_federation_changes_the_layout() {
     }
 }
 
-/// Nobody ends the Pod of a machine that is off: the others must not wait for it.
+/// A Pod on a powered-off machine never finishes terminating, so the others must not wait for it.
 #[test]
 fn a_new_daemon_set_does_not_wait_for_a_pod_that_is_ending() {
     let mut world = site();
@@ -625,7 +625,7 @@ fn a_new_daemon_set_does_not_wait_for_a_pod_that_is_ending() {
 }
 
 #[test]
-fn what_the_api_server_refuses_is_told_in_the_next_pass() {
+fn what_the_api_server_refuses_is_reported_in_the_next_reconcile() {
     let world = site();
     let observation = world.observe();
     let mut memory = world.memory(&observation);

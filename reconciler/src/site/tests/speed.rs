@@ -13,11 +13,11 @@ use super::world::{World, id, now};
 use crate::act::{Action, Kind};
 use crate::observe::{BlockError, BlockErrors, Observation, Requests, Silence};
 use crate::operate::step;
-use crate::site::{Input, PoolStep};
+use crate::site::{Input, SitePlan};
 
 const MEMBER: u8 = 0x33;
 
-/// A settled site of which one member has so many blocks to look for.
+/// A settled site in which one member has this many pending block checks.
 fn site(blocks: u64) -> World {
     let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
     world.settle();
@@ -49,7 +49,7 @@ fn is_set(action: &Action) -> bool {
 }
 
 #[test]
-fn a_member_that_lacks_many_blocks_is_sped_up_once_that_is_written_down_and_slowed_when_it_has_them() {
+fn a_member_that_lacks_many_blocks_is_sped_up_once_that_is_stored_and_slowed_when_it_has_them() {
     let mut world = site(2000);
     let planned = world.plan();
     assert!(!planned.actions.iter().any(is_set), "{:?}", planned.actions);
@@ -62,7 +62,7 @@ fn a_member_that_lacks_many_blocks_is_sped_up_once_that_is_written_down_and_slow
     world.queues.insert(id(MEMBER), 400);
     world.settle();
     assert_eq!(settings(&world), ["8", "0"]);
-    // As much to look for as its peers, who have what clients write.
+    // It has as many pending checks as its peers, all caused by client writes.
     world.queues.insert(id(MEMBER), 45);
     world.settle();
     assert_eq!((settings(&world), refill(&world)), (["1".to_owned(), "2".to_owned()], None));
@@ -123,7 +123,7 @@ fn what_is_not_observed_changes_no_speed() {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
-    /// Whoever is killed, and whenever: the product forgets all but the status, and Garage keeps its settings on its disk.
+    /// After a crash at any point, the operator has only the status, and Garage has the settings on its disk.
     #[test]
     fn killed_after_any_write_the_settings_are_put_back(picks in prop::collection::vec(0usize..8, 1..20), stop in 0u32..6) {
         let mut world = site(2000);
@@ -183,7 +183,7 @@ fn a_site_may_ask_for_a_slow_refill_or_for_none_at_any_time() {
     assert_eq!((settings(&world), refill(&world)), (["1".to_owned(), "2".to_owned()], None));
 }
 
-/// A site whose passes remember what clients had asked before.
+/// A site whose reconciles remember what clients had asked before.
 struct Watched {
     world: World,
     before: BTreeMap<NodeId, Requests>,
@@ -192,14 +192,14 @@ struct Watched {
 
 impl Watched {
     /// So much later, after so many requests at each node that took so long and of which so many failed.
-    fn pass(&mut self, seconds: i64, [answered, each, failed]: [u64; 3]) -> [String; 2] {
+    fn reconcile(&mut self, seconds: i64, [answered, each, failed]: [u64; 3]) -> [String; 2] {
         self.at += SignedDuration::from_secs(seconds);
         for requests in self.world.requests.values_mut() {
             requests.answered += answered;
             requests.millis += answered * each;
             requests.failed += failed;
         }
-        // What is decided on the first look is done on the next ones.
+        // The first reconcile decides, and the following ones act.
         for _ in 0..3 {
             let observation = self.world.observe();
             let planned = self.plan(&observation);
@@ -209,7 +209,7 @@ impl Watched {
         settings(&self.world)
     }
 
-    fn plan(&self, observation: &Observation) -> PoolStep {
+    fn plan(&self, observation: &Observation) -> SitePlan {
         let mut memory = self.world.memory(observation);
         memory.requests.clone_from(&self.before);
         let settings = &self.world.settings;
@@ -220,19 +220,19 @@ impl Watched {
 #[test]
 fn a_refill_goes_down_at_once_when_clients_suffer_and_up_after_ten_minutes() {
     let mut site = Watched { world: site(2000), before: BTreeMap::new(), at: now() };
-    assert_eq!(site.pass(5, [1000, 20, 0]), ["8", "0"]);
+    assert_eq!(site.reconcile(5, [1000, 20, 0]), ["8", "0"]);
     assert_eq!(refill(&site.world).unwrap().request_millis, Some(20));
-    assert_eq!(site.pass(5, [100, 39, 0]), ["8", "0"], "less than twice as long");
-    assert_eq!(site.pass(5, [5, 900, 0]), ["8", "0"], "few requests say nothing");
-    assert_eq!(site.pass(5, [1000, 60, 0]), ["2", "1"], "three times as long");
-    assert_eq!(site.pass(5, [100, 20, 0]), ["2", "1"]);
-    assert_eq!(site.pass(600, [100, 20, 0]), ["8", "0"]);
-    assert_eq!(site.pass(5, [100, 20, 5]), ["2", "1"], "errors");
-    assert_eq!(site.pass(5, [100, 20, 5]), ["1", "2"]);
+    assert_eq!(site.reconcile(5, [100, 39, 0]), ["8", "0"], "less than twice as long");
+    assert_eq!(site.reconcile(5, [5, 900, 0]), ["8", "0"], "few requests say nothing");
+    assert_eq!(site.reconcile(5, [1000, 60, 0]), ["2", "1"], "three times as long");
+    assert_eq!(site.reconcile(5, [100, 20, 0]), ["2", "1"]);
+    assert_eq!(site.reconcile(600, [100, 20, 0]), ["8", "0"]);
+    assert_eq!(site.reconcile(5, [100, 20, 5]), ["2", "1"], "errors");
+    assert_eq!(site.reconcile(5, [100, 20, 5]), ["1", "2"]);
     // What they take without us is the new measure: clients may ask for more today.
-    assert_eq!(site.pass(595, [100, 70, 0]), ["1", "2"]);
-    assert_eq!(site.pass(5, [100, 70, 0]), ["2", "1"]);
-    assert_eq!(site.pass(5, [100, 90, 0]), ["2", "1"]);
+    assert_eq!(site.reconcile(595, [100, 70, 0]), ["1", "2"]);
+    assert_eq!(site.reconcile(5, [100, 70, 0]), ["2", "1"]);
+    assert_eq!(site.reconcile(5, [100, 90, 0]), ["2", "1"]);
 }
 
 #[test]
@@ -252,7 +252,7 @@ fn blocks_that_failed_while_a_garage_started_keep_its_refill_going_and_lost_ones
         (Err(Silence::TimedOut), false),
     ] {
         let mut site = Watched { world: site(2000), before: BTreeMap::new(), at: now() };
-        assert_eq!(site.pass(5, [0; 3]), ["8", "0"]);
+        assert_eq!(site.reconcile(5, [0; 3]), ["8", "0"]);
         let mut observation = site.world.observe();
         let garage = &mut observation.garage;
         garage.workers.get_mut(&id(MEMBER)).unwrap().as_mut().unwrap()[0].persistent_errors = Some(2000);
@@ -262,7 +262,7 @@ fn blocks_that_failed_while_a_garage_started_keep_its_refill_going_and_lost_ones
 }
 
 #[test]
-fn where_nobody_tells_how_clients_fare_a_refill_is_slow() {
+fn without_client_metrics_a_refill_is_slow() {
     let mut world = site(2000);
     world.requests.clear();
     world.settle();

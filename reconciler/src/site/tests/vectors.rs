@@ -1,4 +1,4 @@
-//! Names and hashes that the full operator computes for the same site, and everything rendered as snapshots.
+//! Names and hashes that garage-operator computes for the same site, and everything rendered as snapshots.
 
 use holdfast_crds::names;
 use serde_json::Value;
@@ -16,7 +16,7 @@ fn shown(value: &Value) -> Value {
     value
 }
 
-/// The full operator has no default for snapshots.
+/// garage-operator has no default for snapshots.
 fn without_snapshots() -> World {
     let mut cluster = super::world::cluster();
     cluster["spec"]["storage"]["metadataAutoSnapshotInterval"] = "".into();
@@ -169,7 +169,7 @@ fn several_data_paths_are_sorted_and_each_has_its_volume_and_marker() {
 }
 
 #[test]
-fn every_option_stands_at_its_place_in_garage_toml() {
+fn every_option_is_at_its_place_in_garage_toml() {
     let mut world = World::new(&["kn-1", "kn-2", "kn-3"]);
     world.edit(Kind::GarageCluster, "site-a", |cluster| {
         let spec = &mut cluster["spec"];

@@ -12,7 +12,7 @@ use stateright::{Model, Property};
 
 use super::{Bounds, catches, check, is_sample};
 use crate::lease::{
-    Decision, Seen, Timing, claimed, decide, ends_in_time, holds_until, is_anothers, is_lost, observe,
+    Decision, Seen, Timing, claimed, decide, ends_in_time, holds_until, is_held_by_another, is_lost, observe,
     released,
 };
 
@@ -38,11 +38,11 @@ enum Bug {
     CountsFromTheAnswer,
     /// A write may begin as long as the lease holds, however long it takes.
     IgnoresTheDeadline,
-    /// Another's lease is taken over without having watched it stand still for its duration.
+    /// Another replica's lease is taken over before it was observed unchanged for its duration.
     DoesNotWatch,
     /// The lease is given back while a write is under way.
     GivesBackTooEarly,
-    /// A leader believes its clock more than the lease.
+    /// A leader trusts its clock more than the lease.
     BelievesItsClock,
 }
 
@@ -86,32 +86,32 @@ impl Write {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Step {
+enum Activity {
     Sleeping(Duration),
     Reading { before: Duration },
     Writing { before: Duration, write: Write, answer: Option<Option<Stored>> },
-    GivingBack,
+    Releasing,
     Ended,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Process {
     me: String,
-    /// Its own clock, and whether that stands still with all else on its machine.
+    /// Its own clock, and whether that is paused with its machine.
     clock: Duration,
     paused: bool,
     seen: Option<Seen>,
     /// As `Leadership::until`.
     until: u64,
     leads: bool,
-    step: Step,
+    step: Activity,
     /// When a write of the reconciler began that is still under way.
     work: Option<Duration>,
 }
 
 impl Process {
     fn new(me: &str, clock: Duration) -> Self {
-        let step = Step::Sleeping(Duration::ZERO);
+        let step = Activity::Sleeping(Duration::ZERO);
         let me = me.to_owned();
         Self { me, clock, paused: false, seen: None, until: 0, leads: false, step, work: None }
     }
@@ -134,7 +134,7 @@ struct State {
 enum Action {
     /// A second passes.
     Tick,
-    Look(usize),
+    Poll(usize),
     ReadFails(usize),
     ReadAnswers(usize),
     /// The API server takes the write, or finds a conflict.
@@ -151,7 +151,7 @@ enum Action {
     EndsWork(usize),
     /// The process is killed and another one takes its place.
     Killed(usize),
-    /// It is told to end.
+    /// It is asked to shut down.
     Stopped(usize),
     Paused(usize),
     Resumed(usize),
@@ -189,7 +189,7 @@ impl Election {
         ends_in_time(state.processes[at].clock, deadline, state.processes[at].until)
     }
 
-    /// Whether no clock ever stood still: a paused leader cannot know that it is none until it reads the lease.
+    /// Whether no clock was ever paused. A paused leader cannot know that it lost the lease until it reads it.
     fn in_time(state: &State) -> bool {
         state.processes.iter().all(|process| process.clock == state.now)
     }
@@ -208,25 +208,25 @@ impl Election {
         process.step = if process.leads && is_lost(seen, &process.me, now, process.until, &TIMING) {
             process.until = 0;
             process.work = None;
-            Step::Ended
+            Activity::Ended
         } else {
-            Step::Sleeping(now + TIMING.retry)
+            Activity::Sleeping(now + TIMING.retry)
         };
     }
 
-    /// Nothing fails any more: somebody leads soon.
+    /// Once the faults stop, a replica soon becomes the leader.
     fn settles(&self, state: &State) -> bool {
         let mut state = state.clone();
         for _ in 0..12 {
             for at in 0..2 {
                 state.processes[at].paused = false;
-                for action in [Action::EndsWork(at), Action::Look(at), Action::ReadAnswers(at)] {
+                for action in [Action::EndsWork(at), Action::Poll(at), Action::ReadAnswers(at)] {
                     state = self.next_state(&state, action).unwrap_or(state);
                 }
                 for action in [Action::Stores(at), Action::Answers(at), Action::GivesBack(at)] {
                     state = self.next_state(&state, action).unwrap_or(state);
                 }
-                if state.processes[at].step == Step::Ended {
+                if state.processes[at].step == Activity::Ended {
                     // Kubernetes starts another.
                     state.processes[at] = Process::new(&format!("later-{at}"), state.now);
                 }
@@ -265,16 +265,16 @@ impl Model for Election {
                 continue;
             }
             match &state.processes[at].step {
-                Step::Sleeping(until) if *until <= state.processes[at].clock => {
-                    actions.push(Action::Look(at));
+                Activity::Sleeping(until) if *until <= state.processes[at].clock => {
+                    actions.push(Action::Poll(at));
                 }
-                Step::Reading { .. } => {
+                Activity::Reading { .. } => {
                     actions.push(Action::ReadAnswers(at));
                     if may_fail {
                         actions.push(Action::ReadFails(at));
                     }
                 }
-                Step::Writing { answer: None, .. } => {
+                Activity::Writing { answer: None, .. } => {
                     actions.push(Action::Stores(at));
                     if may_fail {
                         actions.push(Action::LostBefore(at));
@@ -283,13 +283,13 @@ impl Model for Election {
                         }
                     }
                 }
-                Step::Writing { .. } => {
+                Activity::Writing { .. } => {
                     actions.push(Action::Answers(at));
                     if may_fail {
                         actions.push(Action::LostAfter(at));
                     }
                 }
-                Step::GivingBack => actions.push(Action::GivesBack(at)),
+                Activity::Releasing => actions.push(Action::GivesBack(at)),
                 _ => {}
             }
             if state.processes[at].work.is_some() {
@@ -297,7 +297,7 @@ impl Model for Election {
             } else {
                 actions.push(Action::BeginsWork(at));
             }
-            if may_fail && state.processes[at].step != Step::Ended {
+            if may_fail && state.processes[at].step != Activity::Ended {
                 actions.extend([Action::Killed(at), Action::Stopped(at), Action::Paused(at)]);
             }
         }
@@ -317,12 +317,12 @@ impl Model for Election {
                 }
                 Self::tick(&mut state);
             }
-            Action::Look(at) => {
+            Action::Poll(at) => {
                 let process = &mut state.processes[at];
-                if !matches!(process.step, Step::Sleeping(until) if until <= process.clock) {
+                if !matches!(process.step, Activity::Sleeping(until) if until <= process.clock) {
                     return None;
                 }
-                process.step = Step::Reading { before: process.clock };
+                process.step = Activity::Reading { before: process.clock };
             }
             Action::ReadFails(at) => {
                 state.faults -= 1;
@@ -331,7 +331,7 @@ impl Model for Election {
             Action::ReadAnswers(at) => {
                 let current = state.lease.as_ref().map(Stored::lease);
                 let process = &mut state.processes[at];
-                let Step::Reading { before } = process.step else { return None };
+                let Activity::Reading { before } = process.step else { return None };
                 let now = process.clock;
                 process.seen =
                     current.as_ref().map(|lease| observe(lease, process.seen.as_ref(), now, &TIMING));
@@ -344,20 +344,20 @@ impl Model for Election {
                 } else {
                     let lease =
                         claimed("lease", &process.me, current.as_ref(), &TIMING, Timestamp::UNIX_EPOCH);
-                    process.step = Step::Writing { before, write: Write::of(&lease), answer: None };
+                    process.step = Activity::Writing { before, write: Write::of(&lease), answer: None };
                 }
             }
             Action::Stores(at) => {
-                let Step::Writing { write, answer: None, .. } = state.processes[at].step.clone() else {
+                let Activity::Writing { write, answer: None, .. } = state.processes[at].step.clone() else {
                     return None;
                 };
                 let stored = self.store(&mut state, &write);
-                let Step::Writing { answer, .. } = &mut state.processes[at].step else { return None };
+                let Activity::Writing { answer, .. } = &mut state.processes[at].step else { return None };
                 *answer = Some(stored);
             }
             Action::Answers(at) => {
                 let process = &mut state.processes[at];
-                let Step::Writing { before, answer: Some(answer), .. } = process.step.clone() else {
+                let Activity::Writing { before, answer: Some(answer), .. } = process.step.clone() else {
                     return None;
                 };
                 let now = process.clock;
@@ -367,7 +367,7 @@ impl Model for Election {
                         process.seen = Some(observe(&stored.lease(), process.seen.as_ref(), now, &TIMING));
                         let before = if self.bug == Bug::CountsFromTheAnswer { now } else { before };
                         process.until = holds_until(before, &TIMING).unwrap();
-                        process.step = Step::Sleeping(now + TIMING.retry);
+                        process.step = Activity::Sleeping(now + TIMING.retry);
                         if !std::mem::replace(&mut process.leads, true) {
                             state.takeovers += 1;
                         }
@@ -379,7 +379,7 @@ impl Model for Election {
                 self.missed(&mut state.processes[at]);
             }
             Action::Late(at) => {
-                let Step::Writing { write, .. } = state.processes[at].step.clone() else { return None };
+                let Activity::Writing { write, .. } = state.processes[at].step.clone() else { return None };
                 state.faults -= 1;
                 state.late = Some(write);
                 self.missed(&mut state.processes[at]);
@@ -416,17 +416,17 @@ impl Model for Election {
                 }
                 let held = process.seen.as_ref().and_then(|seen| seen.holder.as_deref())
                     == Some(process.me.as_str());
-                process.step = if held { Step::GivingBack } else { Step::Ended };
+                process.step = if held { Activity::Releasing } else { Activity::Ended };
             }
             Action::GivesBack(at) => {
-                if state.processes[at].step != Step::GivingBack {
+                if state.processes[at].step != Activity::Releasing {
                     return None;
                 }
                 let lease = state.lease.as_ref().map(Stored::lease);
                 if let Some(lease) = lease.and_then(|lease| released(lease, &state.processes[at].me)) {
                     self.store(&mut state, &Write::of(&lease));
                 }
-                state.processes[at].step = Step::Ended;
+                state.processes[at].step = Activity::Ended;
             }
         }
         Some(state)
@@ -441,7 +441,7 @@ impl Model for Election {
                 !Self::in_time(state) || state.processes.iter().filter(|p| p.work.is_some()).count() < 2
             }),
             Property::always(READS, |_, state: &State| {
-                let read = |p: &Process| is_anothers(p.seen.as_ref(), &p.me);
+                let read = |p: &Process| is_held_by_another(p.seen.as_ref(), &p.me);
                 (0..2).all(|at| !Self::is_leader(state, at) || !read(&state.processes[at]))
             }),
             Property::always("somebody leads soon after the last fault", |model: &Self, state: &State| {
@@ -452,7 +452,7 @@ impl Model for Election {
                 state.takeovers == 2 && state.faults > 0 && state.now == s(3)
             }),
             Property::sometimes("a lease that was given back is taken at once", |_, state: &State| {
-                state.processes[0].step == Step::Ended && state.takeovers == 2 && state.now <= s(1)
+                state.processes[0].step == Activity::Ended && state.takeovers == 2 && state.now <= s(1)
             }),
         ]
     }

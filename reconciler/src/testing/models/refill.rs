@@ -20,7 +20,7 @@ use crate::observe::{
     Core, GarageView, Health, History, HistoryStatus, HistoryVersion, Layout, LayoutParameters, NodeState,
     NotObserved, Partition, PeerView, Role, Silence, StagedChange, Tracker, ZoneRedundancy,
 };
-use crate::site::record::Record;
+use crate::site::members::record::Record;
 
 /// Seconds of a tick: a skip may be asked for again.
 const TICK: i64 = 10;

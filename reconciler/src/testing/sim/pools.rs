@@ -19,7 +19,9 @@ use crate::observe::{
     Worker, WorkerState, ZoneRedundancy,
 };
 use crate::operate::step;
-use crate::site::{Input, Memory, PoolStep, Settings, identity, recovery, speed};
+use crate::site::members::identity;
+use crate::site::runtime::speed;
+use crate::site::{Input, Memory, Settings, SitePlan, recovery};
 use crate::status::{Parts, plan as plan_status};
 
 pub const NAMESPACE: &str = "objects";
@@ -89,7 +91,7 @@ pub struct World {
     /// Every layout version that was made, with its roles.
     pub versions: Vec<BTreeMap<NodeId, Role>>,
     pub variables: BTreeMap<(NodeId, String), String>,
-    /// Blocks that each node still has to look for; none shows its workers while this is empty.
+    /// Each node's pending block checks. While this is empty, no node lists its workers.
     pub queues: BTreeMap<NodeId, u64>,
     /// What clients asked of each node.
     pub requests: BTreeMap<NodeId, Requests>,
@@ -217,7 +219,7 @@ impl World {
             .collect()
     }
 
-    /// Kubernetes as a pass sees it.
+    /// Kubernetes as a reconcile sees it.
     pub fn kubernetes(&self) -> KubernetesView {
         KubernetesView {
             unread: None,
@@ -268,7 +270,7 @@ impl World {
         }
     }
 
-    /// What a pass sees that asks everybody for his own view.
+    /// An observation that includes every node's own view.
     pub fn observe_views(&self) -> Observation {
         let mut observation = self.observe();
         let core = observation.garage.core.as_ref().unwrap();
@@ -381,13 +383,13 @@ impl World {
         memory
     }
 
-    /// One pass, with everything forgotten before it.
-    pub fn plan(&self) -> PoolStep {
+    /// One reconcile, with everything forgotten before it.
+    pub fn plan(&self) -> SitePlan {
         self.plan_on(&self.observe())
     }
 
     /// The same on an observation that a test changed.
-    pub fn plan_on(&self, observation: &Observation) -> PoolStep {
+    pub fn plan_on(&self, observation: &Observation) -> SitePlan {
         let memory = self.memory(observation);
         let mut entropy = [0u8; 32];
         for (index, byte) in entropy.iter_mut().enumerate() {
@@ -405,8 +407,8 @@ impl World {
         )
     }
 
-    /// Writes the status as the shell would; whether it wrote.
-    pub fn write_status(&mut self, step: &PoolStep) -> bool {
+    /// Writes the status as the controller would. Returns whether it wrote.
+    pub fn write_status(&mut self, step: &SitePlan) -> bool {
         let mut parts = Parts::default();
         parts.pools(step);
         let typed: Arc<holdfast_crds::v1beta2::GarageCluster> =
@@ -598,7 +600,7 @@ impl World {
         did
     }
 
-    /// Performs everything until nothing is left to do. Answers the passes it took.
+    /// Reconciles until no action is left. Returns the number of reconciles.
     pub fn settle(&mut self) -> u32 {
         for pass in 1..200 {
             let planned = self.plan();
@@ -621,7 +623,7 @@ impl World {
             let wrote = if planned.actions.is_empty() {
                 self.write_status(&planned)
             } else {
-                // Now and then the first one, as every pass does: no schedule starves an action for ever.
+                // Now and then the first one, as every reconcile does: no schedule starves an action forever.
                 let first = turn % 3 == 2;
                 let index = if first { 0 } else { pick(planned.actions.len()) % planned.actions.len() };
                 self.perform(&planned.actions[index].clone());

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::*;
 use crate::act::Kind;
-use crate::site::spec;
+use crate::site::desired::spec;
 use crate::testing::sim::pools::World;
 
 /// The pool is named `fast`, so the message about any member contains the name of the Node `fast`.
@@ -31,7 +31,7 @@ fn a_member_is_blocked_by_the_problem_of_its_own_node_whatever_the_messages_say(
         settings: &settings,
         entropy: &[0; 32],
     };
-    let records = crate::site::record::read_all(&observation.kubernetes).unwrap();
+    let records = crate::site::members::record::read_all(&observation.kubernetes).unwrap();
     let mut problems = Vec::new();
     let members = Members::read(&site, &input, &records, &mut problems);
     for node in &nodes[..2] {

@@ -1,0 +1,413 @@
+//! One reconciliation of one cluster.
+
+use std::time::{Duration, Instant};
+
+use holdfast_crds::conditions::{Condition, ConditionType, DisruptionReason};
+use holdfast_crds::status::{NodeLocalService, Phase, Redundancy, Time};
+use holdfast_crds::v1beta2::GarageCluster;
+use jiff::Timestamp;
+use kube::ResourceExt as _;
+use kube::runtime::reflector::ObjectRef;
+
+use super::memory::Memory;
+use super::observation::{observe, pairs};
+use super::read::{self, Live, Stored};
+use super::status_write::{unwatched, write};
+use super::{Error, Shared, disruption_io, ledger_io, maintenance_io, monitoring_io, removal_io, rollout_io};
+use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
+use crate::backend::objects::remove_finalizer;
+use crate::finalizers::waits_for;
+use crate::last_check::may_launch;
+use crate::node_names::Places;
+use crate::observe::{KubernetesView, Observation};
+use crate::requeue::{ACTIVE, AFTER_ACTION};
+use crate::site::resources::eviction;
+use crate::status::Parts;
+use crate::{disruption, load, maintenance, operate, proof, proof_input, rollout, site};
+
+/// When the next reconcile is due.
+pub(super) enum Next {
+    /// The cluster is gone.
+    Gone,
+    /// No operation is in progress.
+    Idle,
+    /// An operation is in progress.
+    Active(Duration),
+}
+
+/// Reads, decides, stores the decision, and then acts on it.
+pub(super) async fn run(
+    cluster: &ObjectRef<GarageCluster>,
+    shared: &Shared,
+    memory: &mut Memory,
+) -> Result<Next, Error> {
+    let (namespace, name) = (cluster.namespace.clone().unwrap_or_default(), cluster.name.clone());
+    let (live, unreadable) = match read::stored(&shared.context.client, &namespace, &name).await? {
+        Stored::Gone => return Ok(Next::Gone),
+        Stored::Whole(live) => (live, None),
+        Stored::Unreadable(live, field) => (live, Some(read::unreadable(&field))),
+    };
+    if memory.uid != live.cluster.metadata.uid {
+        *memory = Memory { uid: live.cluster.metadata.uid.clone(), ..Memory::default() };
+    }
+    let now = Timestamp::now();
+    let clock = memory.clock.look(Instant::now(), now, live.answered_at).err();
+    memory.notice_another_hand(&live.raw, now);
+    let is_deleted = live.cluster.metadata.deletion_timestamp.is_some();
+    if let Some(why) = unreadable {
+        close_budgets(shared, &live).await?;
+        write(shared, &live, &unwatched(&live.raw["status"], &why), memory, now).await?;
+        if let Some(action) = remove_finalizer(&live.cluster).filter(|_| is_deleted) {
+            shared.context.write(&action).await?;
+        }
+        return Err(Error::Load(why));
+    }
+    if is_deleted {
+        // Garbage collection deletes the owned objects. Nothing is launched or changed during the deletion, which another
+        // controller's finalizer can prolong.
+        let finalizers = live.cluster.metadata.finalizers.as_deref().unwrap_or_default();
+        let waits = waits_for("garagecluster", &namespace, &name, finalizers);
+        let why = waits.map_or_else(String::new, |waits| format!(": {waits}"));
+        let parts = unwatched(&live.raw["status"], &format!("the GarageCluster is being deleted{why}"));
+        write(shared, &live, &parts, memory, now).await?;
+        return release_finalizers(shared, &live).await;
+    }
+
+    let live = maintenance_io::protect_from_flux(shared, live).await?;
+    let observation = observe(shared, live.cluster.clone(), clock, now, memory).await;
+    shared.metrics.observed(&namespace, &name, &observation.garage);
+    shared.metrics.members(&namespace, &name, &observation.kubernetes);
+    ledger_io::read(shared, &observation, memory, now).await;
+    let mut decided = decide(shared, &live, &observation, memory, now).await?;
+    report_unsupported(shared, &live, &observation.kubernetes, &mut decided.parts);
+    let monitor = monitoring_io::plan(shared, &live, &mut memory.monitoring, &mut decided.parts).await;
+    let is_stored = write(shared, &live, &decided.parts, memory, now).await?;
+    if let Some(why) = &observation.kubernetes.unread {
+        // Only the budgets and the retention of claims were decided.
+        if !memory.may_not_act(now) {
+            act(shared, &observation, &live, &decided.pools, &[], None, memory).await?;
+        }
+        return Err(Error::Load(why.clone()));
+    }
+    if !is_stored && live.raw["status"].is_null() {
+        // The requests that a new cluster was created with must be recorded as spent before a member is activated.
+        return Ok(Next::Active(AFTER_ACTION));
+    }
+    if memory.may_not_act(now) {
+        close_budgets(shared, &live).await?;
+        return Ok(Next::Active(ACTIVE));
+    }
+    let acted = perform_actions(shared, &live, &observation, &decided, is_stored, memory).await?;
+    if let Some(action) = monitor.as_ref().filter(|_| is_stored) {
+        monitoring_io::act(shared, action, &mut memory.monitoring).await?;
+    }
+    Ok(decided.next(acted || monitor.is_some()))
+}
+
+/// Beside another operator, which runs the spec, nothing is reported. Without the GarageNodes the condition stays as it is.
+fn report_unsupported(shared: &Shared, live: &Live, view: &KubernetesView, parts: &mut Parts) {
+    let Some(nodes) = &view.garage_nodes else { return };
+    let nodes = nodes.values().map(AsRef::as_ref);
+    let condition =
+        shared.settings.pools.manage.then(|| site::report::unsupported::condition(&live.raw, nodes));
+    parts.set_or_remove(ConditionType::UnsupportedFields, condition.flatten());
+}
+
+/// Keeps a drain waiting while the operator may not follow the site.
+async fn close_budgets(shared: &Shared, live: &Live) -> Result<(), Error> {
+    let pods = shared.stores.pods.of(&live.cluster.namespace().unwrap_or_default(), &live.cluster.name_any());
+    for action in
+        pods.values().filter(|_| shared.settings.pools.manage).filter_map(|pod| eviction::unlabel(pod))
+    {
+        shared.context.write(&action).await?;
+    }
+    Ok(())
+}
+
+/// Applies the retention policy of a deleted cluster, and removes the finalizers of garage-operator.
+async fn release_finalizers(shared: &Shared, live: &Live) -> Result<Next, Error> {
+    let (client, settings) = (&shared.context.client, &shared.settings.pools);
+    let view =
+        load::deleted(live.cluster.clone(), &shared.stores, client, settings).await.map_err(Error::Load)?;
+    let actions = operate::on_deletion(&view, settings);
+    let mut next = Next::Idle;
+    for action in &actions {
+        let is_done = shared.context.write(action).await?.executed();
+        next = Next::Active(if is_done { AFTER_ACTION } else { ACTIVE });
+    }
+    Ok(next)
+}
+
+/// What a reconcile decided about one cluster.
+struct Decided {
+    pools: site::SitePlan,
+    proof: proof::ProofDecision,
+    /// When a wait of the proof ends.
+    proof_due: Option<Duration>,
+    service: maintenance::ServiceStep,
+    /// Whether the API server has evaluated the dry run of the maintenance writes. Until then, the record and the condition
+    /// stay unchanged.
+    is_evaluated: bool,
+    disruption: Option<disruption::DisruptionDecision>,
+    rollout: Option<rollout::RolloutDecision>,
+    removal: maintenance::removal::Outcome,
+    /// The contents of this reconcile's status write.
+    parts: Parts,
+    places: Places,
+}
+
+/// Runs the planners in order. Each may use the decisions of the earlier ones.
+async fn decide(
+    shared: &Shared,
+    live: &Live,
+    observation: &Observation,
+    memory: &mut Memory,
+    now: Timestamp,
+) -> Result<Decided, Error> {
+    let pairs = pairs(shared, &observation.kubernetes).await;
+    let named = rollout_io::read_named_pod(shared, &observation.kubernetes, now).await;
+    let entropy: [u8; 32] = rand::random();
+    let held = maintenance::held(&observation.kubernetes);
+    let input = site::Input {
+        observation,
+        memory: &memory.pool,
+        held: held.as_ref(),
+        settings: &shared.settings.pools,
+        entropy: &entropy,
+    };
+    let mut pools = operate::step(&input, now);
+
+    let previous = live.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
+    let mut site = proof_input::for_proof(&observation.kubernetes, &memory.pool);
+    site.busy = memory.barred(now).or(site.busy);
+    let settings = proof::Settings { timings: shared.timings() };
+    let proof = proof::step(&site, &observation.garage, previous, Time::new(now), &settings);
+    let proof_due = proof::next_look(previous, proof.redundancy.as_ref(), Time::new(now), &settings.timings);
+
+    let maintained = maintenance::Input {
+        observation,
+        stored: &live.raw,
+        live: pairs.as_ref(),
+        memory: &memory.pool,
+        settings: &shared.settings.pools,
+        proof: &proof,
+        dry_run: None,
+    };
+    let mut service = maintenance::step(&maintained, Time::new(now));
+    let mut is_evaluated = true;
+    if !service.checks.is_empty() {
+        // A dry run that is inconclusive, because an object changed after it was read, is repeated.
+        let verdict = maintenance_io::check(shared, &service.checks).await?;
+        is_evaluated = verdict.is_some();
+        service = maintenance::step(&maintenance::Input { dry_run: verdict, ..maintained }, Time::new(now));
+    }
+
+    let next_service = if is_evaluated { service.service.as_ref() } else { live.cluster.service() };
+    let restarted = live.cluster.renewed_member();
+    let context =
+        maintenance::removal::Context { service: next_service, restarted, timings: &settings.timings };
+    let removal = maintenance::removal::plan(&maintained, &context, Time::new(now));
+    // From the reconciliation in which a removal begins, no node may go down and no rollout takes a member.
+    site.busy = site.busy.or_else(|| removal.busy());
+    let mut disruption =
+        disruption_io::decide(observation, &site, &memory.pool, next_service, &proof, &settings, now);
+    if let Some(step) = &mut disruption {
+        step.condition = disruption::with_obstacle(step.condition.clone(), pools.obstacle.as_ref());
+    }
+    let input = rollout_io::Input {
+        pools: pools.rolling.as_ref(),
+        disruption: disruption.as_ref(),
+        service: next_service,
+        proof: &proof,
+        named,
+        copies: &memory.copies,
+        timings: &settings.timings,
+    };
+    let rollout = rollout_io::decide(observation, &input, now);
+
+    // A budget evicts single members, so it does not ask which of them share a Node.
+    if let Some(guard) = &pools.eviction {
+        let is_busy = next_service.is_some_and(NodeLocalService::is_under_way)
+            || removal.busy().is_some()
+            || rollout.as_ref().is_some_and(|step| step.record.member.is_some());
+        let is_allowed = disruption.as_ref().is_some_and(disruption::DisruptionDecision::is_allowed);
+        let state = eviction::State::of(observation, is_allowed);
+        pools.actions.extend(guard.plan(&observation.kubernetes, state, is_busy));
+        let never = |step: &&mut disruption::DisruptionDecision| {
+            step.condition.reason == DisruptionReason::NoSpareNode
+        };
+        if let Some(step) = disruption.as_mut().filter(never) {
+            guard.note_blocked_drains(&mut step.condition.message);
+        }
+    }
+    // While a member is behind, that is the more urgent answer.
+    if let Some(step) = disruption.as_mut().filter(|step| step.is_allowed())
+        && let Some(condition) = disruption_io::shared_machine(observation, &site, &memory.pool)
+    {
+        step.condition = condition;
+    }
+
+    let mut parts = Parts::default();
+    parts.pools(&pools);
+    parts.set_or_remove(ConditionType::FullyReplicated, proof.condition.clone());
+    parts.remember("redundancy", proof.redundancy.as_ref()).map_err(Error::Status)?;
+    if is_evaluated {
+        maintenance_io::add_to_status(&service, &mut parts)?;
+    }
+    disruption_io::add_to_status(disruption.as_ref(), &mut parts)?;
+    rollout_io::add_to_status(live, rollout.as_ref(), &mut parts)?;
+    removal_io::add_to_status(&removal, &mut parts)?;
+    parts.recover(&pools.recovered, &live.raw["status"]);
+    memory.add_to_status(&mut parts, now);
+    let places = Places::read(observation, &memory.pool);
+    parts.name_places(&places);
+    memory.pool.seen.clone_from(&pools.seen);
+    memory.pool.requests.clone_from(&pools.requests);
+    Ok(Decided {
+        pools,
+        proof,
+        proof_due,
+        service,
+        is_evaluated,
+        disruption,
+        rollout,
+        removal,
+        parts,
+        places,
+    })
+}
+
+/// Performs the actions after the status write, and returns whether any ran. If a newer status prevented the write, only the
+/// site's actions run, because they do not depend on it.
+async fn perform_actions(
+    shared: &Shared,
+    live: &Live,
+    observation: &Observation,
+    decided: &Decided,
+    is_stored: bool,
+    memory: &mut Memory,
+) -> Result<bool, Error> {
+    let Decided { pools, proof, service, places, .. } = decided;
+    if decided.is_evaluated {
+        maintenance_io::publish(shared, live, service, places).await?;
+    }
+    // Maintenance goes first, while the observation is fresh: `SkipDeadNodes` acknowledges for every node that is down when
+    // it runs.
+    let mut acted = false;
+    if is_stored && !service.actions.is_empty() {
+        let clients = clients(shared, &observation.kubernetes, memory);
+        acted = maintenance_io::act(shared, live, service, &clients).await?;
+    }
+    if is_stored && (decided.removal.condition.is_some() || !decided.removal.actions.is_empty()) {
+        let clients = clients(shared, &observation.kubernetes, memory);
+        acted |= removal_io::act(shared, live, &decided.removal, &clients, places).await?;
+    }
+    if let Some(rollout) = decided.rollout.as_ref().filter(|_| is_stored) {
+        let copies = memory.copies.clone();
+        acted |= rollout_io::act(shared, live, rollout, observation, &memory.pool, &copies, places).await?;
+    }
+    let launches = if is_stored { proof.actions.as_slice() } else { &[] };
+    acted |= act(shared, observation, live, pools, launches, proof.redundancy.as_ref(), memory).await?;
+    ledger_io::write(shared, observation, &pools.ledger, memory).await?;
+    Ok(acted || !pools.recovered.is_empty())
+}
+
+impl Decided {
+    /// When the next reconcile is due.
+    fn next(&self, acted: bool) -> Next {
+        let pools_ready = self.parts.conditions.get(ConditionType::NodeLocalPoolsReady.as_str());
+        let verification = self.proof.redundancy.as_ref().and_then(|r| r.verification.as_ref());
+        let proving = verification.is_some_and(|v| v.phase.is_active() || v.phase == Phase::Partial);
+        let within = |time: Duration| Next::Active(self.proof_due.map_or(time, |due| due.min(time)));
+        if acted || !self.is_evaluated {
+            within(AFTER_ACTION)
+        } else if let Some(after) = self.service.wake_after {
+            within(after)
+        } else if proving || self.removal.is_open() || !pools_ready.is_none_or(Condition::is_true) {
+            within(ACTIVE)
+        } else {
+            let delays = [
+                self.pools.wake_after.map(jiff::SignedDuration::unsigned_abs),
+                self.disruption.as_ref().and_then(|step| step.wake_after),
+                self.rollout.as_ref().and_then(|step| step.wake_after),
+            ];
+            delays.into_iter().flatten().min().map_or(Next::Idle, Next::Active)
+        }
+    }
+}
+
+/// Performs the site's actions and then at most one launch. Returns whether their effects must be observed soon.
+async fn act(
+    shared: &Shared,
+    observation: &Observation,
+    live: &Live,
+    pools: &site::SitePlan,
+    launches: &[Action],
+    redundancy: Option<&Redundancy>,
+    memory: &mut Memory,
+) -> Result<bool, Error> {
+    memory.pool.refused.clear();
+    if pools.actions.is_empty() && launches.is_empty() {
+        return Ok(false);
+    }
+    let clients = clients(shared, &observation.kubernetes, memory);
+    for (index, action) in pools.actions.iter().enumerate() {
+        let outcome = shared.context.perform(action, &clients).await?;
+        if let Outcome::NotExecuted(Refusal::Denied { target, message }) = &outcome {
+            // An error about a Secret may quote its contents.
+            let why = if target.starts_with(Kind::Secret.as_str()) { "see its audit log" } else { message };
+            memory.pool.refused.insert(target.clone(), why.to_owned());
+        }
+        pools.note(index, &outcome, &mut memory.pool);
+    }
+    for launch in launches {
+        let endpoints = load::endpoints(&observation.kubernetes, &memory.pool);
+        let outcome = if may_launch(&shared.context.http, &endpoints, &observation.garage, launch).await {
+            match shared.context.perform(launch, &clients).await? {
+                Outcome::Executed(_) => proof::LaunchOutcome::Accepted,
+                Outcome::NotExecuted(_) => proof::LaunchOutcome::NotExecuted,
+                Outcome::Unknown(_) => proof::LaunchOutcome::Unknown,
+            }
+        } else {
+            proof::LaunchOutcome::NotExecuted
+        };
+        tracing::info!(cluster = %live.cluster.name_any(), ?launch, ?outcome, "repair requested");
+        record_launch(shared, live, redundancy, launch, outcome, memory).await?;
+    }
+    Ok(pools.changes_anything() || !launches.is_empty())
+}
+
+/// Records a launch on the fresh object, unless another writer has changed the evidence.
+async fn record_launch(
+    shared: &Shared,
+    live: &Live,
+    written: Option<&Redundancy>,
+    launch: &Action,
+    outcome: proof::LaunchOutcome,
+    memory: &mut Memory,
+) -> Result<(), Error> {
+    let Some(written) = written else { return Ok(()) };
+    let now = Timestamp::now();
+    let next = proof::after_launch(written, launch, outcome, Time::new(now));
+    if next == *written {
+        return Ok(());
+    }
+    let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
+    let Some(fresh) = read::live(&shared.context.client, &namespace, &name).await? else { return Ok(()) };
+    let stored = fresh.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref());
+    if proof::merge(Some(written), stored) == proof::Merged::Fresh {
+        return Ok(());
+    }
+    let mut parts = Parts::default();
+    parts.remember("redundancy", Some(&next)).map_err(Error::Status)?;
+    write(shared, &fresh, &parts, memory, now).await.map(|_| ())
+}
+
+/// The clients for actions: Kubernetes, and the Garage processes that this reconcile could query.
+fn clients(shared: &Shared, view: &KubernetesView, memory: &Memory) -> Clients<Endpoints> {
+    let running = load::endpoints(view, &memory.pool);
+    shared.context.clients(running)
+}
+
+#[cfg(test)]
+mod tests;
