@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::claims::BoundVolumes;
 #[allow(deprecated)]
 pub use crate::compat::says_suspended;
-use crate::ids::{NodeId, Pair};
+use crate::ids::{MemberName, NodeId};
 use crate::names::annotation;
 use crate::requests::RemovalRequestKind;
 use crate::schema;
@@ -335,21 +335,24 @@ pub struct PartitionStatus {
 
 impl GarageNode {
     /// The pair of a pool's member; `None` for another kind of node or for names that are none.
-    pub fn pair(&self) -> Option<Pair> {
+    pub fn pair(&self) -> Option<MemberName> {
         if self.spec.backing != Some(Backing::NodeLocalPool) {
             return None;
         }
-        Pair::in_pool(self.spec.node_local_pool_name.as_ref()?, self.spec.kubernetes_node_name.as_ref()?)
+        MemberName::in_pool(
+            self.spec.node_local_pool_name.as_ref()?,
+            self.spec.kubernetes_node_name.as_ref()?,
+        )
     }
 
     /// The name of the storage member that it describes, in a pool or on claims; `None` for a gateway or an external node.
-    pub fn member(&self) -> Option<Pair> {
+    pub fn member(&self) -> Option<MemberName> {
         let spec = &self.spec;
         if spec.backing == Some(Backing::NodeLocalPool) {
             return self.pair();
         }
         let is_storage = spec.gateway != Some(true) && spec.external.is_none();
-        Pair::on_claims(self.metadata.name.as_deref().filter(|_| is_storage)?)
+        MemberName::on_claims(self.metadata.name.as_deref().filter(|_| is_storage)?)
     }
 
     /// The Kubernetes Node on which its storage member runs or last ran.

@@ -8,7 +8,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 pub use self::table::{Disruptive, RemovalRequestKind, RequestKind, RequestSpec, SyntaxCheck};
-use crate::ids::{InvalidId, KubernetesNodeName, NodeId, Pair, PoolName, Quoted, Whole};
+use crate::ids::{InvalidId, KubernetesNodeName, MemberName, NodeId, PoolName, Quoted, Whole};
 
 /// Longest `verify-redundancy` token, in characters.
 pub const REQUEST_TOKEN_MAX: usize = 253;
@@ -100,9 +100,9 @@ fn segments<'a, const N: usize>(value: &'a str, form: &'static str) -> Result<[&
     })
 }
 
-fn pair(value: &str, pool: &str, node: &str) -> Result<Pair, InvalidRequest> {
+fn pool_member(value: &str, pool: &str, node: &str) -> Result<MemberName, InvalidRequest> {
     let segment = |reason| InvalidRequest::Segment { value: value.to_owned(), reason };
-    Ok(Pair {
+    Ok(MemberName {
         pool: pool.parse::<PoolName>().map_err(segment)?,
         node: node.parse::<KubernetesNodeName>().map_err(segment)?,
     })
@@ -110,16 +110,16 @@ fn pair(value: &str, pool: &str, node: &str) -> Result<Pair, InvalidRequest> {
 
 /// Value of `node-local-out-of-service`: the pair to hold.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct HoldRequest(pub Pair);
+pub struct HoldRequest(pub MemberName);
 
 impl FromStr for HoldRequest {
     type Err = InvalidRequest;
     fn from_str(value: &str) -> Result<Self, Self::Err> {
-        if let Some(member) = Pair::on_claims(value) {
+        if let Some(member) = MemberName::on_claims(value) {
             return Ok(Self(member));
         }
         let [pool, node] = segments::<2>(value, HOLD_FORM)?;
-        pair(value, pool, node).map(Self)
+        pool_member(value, pool, node).map(Self)
     }
 }
 
@@ -133,7 +133,7 @@ impl fmt::Display for HoldRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct ReplaceRequest {
     /// Which member.
-    pub pair: Pair,
+    pub pair: MemberName,
     /// Which identity of it.
     pub old_node_id: NodeId,
 }
@@ -144,15 +144,15 @@ impl FromStr for ReplaceRequest {
         // `fast/kn-1` is a member of a pool without its identity, not a member on claims with a malformed one.
         let is_hex = |id: &str| !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_hexdigit());
         let on_claims = value.split_once('/').filter(|(_, id)| is_hex(id));
-        let (pair, id) =
-            if let Some(found) = on_claims.and_then(|(name, id)| Some((Pair::on_claims(name)?, id))) {
+        let (member, id) =
+            if let Some(found) = on_claims.and_then(|(name, id)| Some((MemberName::on_claims(name)?, id))) {
                 found
             } else {
                 let [pool, node, id] = segments::<3>(value, REPLACE_FORM)?;
-                (pair(value, pool, node)?, id)
+                (pool_member(value, pool, node)?, id)
             };
         Ok(Self {
-            pair,
+            pair: member,
             old_node_id: id
                 .parse()
                 .map_err(|reason| InvalidRequest::Segment { value: value.to_owned(), reason })?,

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{NodeId, Pair};
+use crate::ids::{MemberName, NodeId};
 use crate::status::Time;
 
 /// The state that a rollout keeps between reconciliations.
@@ -69,8 +69,8 @@ pub struct RenewedMember {
 
 impl RenewedMember {
     /// Whose Pod it is; `None` where the record names nobody.
-    pub fn pair(&self) -> Option<Pair> {
-        Pair::of_record(self.garage_node.as_deref(), &self.pool, &self.kubernetes_node)
+    pub fn pair(&self) -> Option<MemberName> {
+        MemberName::of_record(self.garage_node.as_deref(), &self.pool, &self.kubernetes_node)
     }
 
     /// The name of the member, as the record has it.

@@ -11,7 +11,7 @@ pub use self::redundancy::{
     Redundancy, Scope, StorageNodes, Trigger, Verification,
 };
 pub use crate::cluster_status::GarageClusterStatus;
-use crate::ids::{LayoutVersion, NodeId, Pair};
+use crate::ids::{LayoutVersion, MemberName, NodeId};
 
 // Times are whole seconds, RFC 3339: `TimeSeconds` in this module guarantees it.
 /// A point in time in whole seconds.
@@ -155,13 +155,13 @@ impl NodeLocalService {
     }
 
     /// The member that is serviced; `None` where the record names none.
-    pub fn pair(&self) -> Option<Pair> {
-        Pair::of_record(self.garage_node.as_deref(), &self.pool, &self.kubernetes_node)
+    pub fn pair(&self) -> Option<MemberName> {
+        MemberName::of_record(self.garage_node.as_deref(), &self.pool, &self.kubernetes_node)
     }
 
     /// The member that takes the role over, where it is another than the one that is serviced.
-    pub fn successor(&self) -> Option<Pair> {
-        Pair::in_pool(&self.pool, self.successor_node.as_ref()?)
+    pub fn successor(&self) -> Option<MemberName> {
+        MemberName::in_pool(&self.pool, self.successor_node.as_ref()?)
     }
 
     /// A hold, and no replacement.

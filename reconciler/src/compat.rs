@@ -17,7 +17,7 @@ pub use crate::{load as reading, requeue as pace};
 /// Moved to [`crate::maintenance`].
 pub mod service {
     use holdfast_crds::conditions::ConditionStatus;
-    use holdfast_crds::ids::Pair;
+    use holdfast_crds::ids::MemberName;
     use holdfast_crds::status::NodeLocalService;
 
     pub use crate::maintenance::*;
@@ -28,7 +28,7 @@ pub mod service {
 
     /// The member that a record is about.
     #[deprecated(note = "use `NodeLocalService::pair`")]
-    pub fn pair_of(service: &NodeLocalService) -> Option<Pair> {
+    pub fn pair_of(service: &NodeLocalService) -> Option<MemberName> {
         service.pair()
     }
 }
@@ -63,6 +63,7 @@ pub(crate) mod items {
     pub use crate::disruption::needs_peer_views as is_judged;
     use crate::garage::{Client, Error, FailedCalls, Layout, Secret, Silence, wire};
     pub use crate::load::{admin_address, admin_token, endpoints, load, read_identities};
+    pub use crate::maintenance::live_member as looked_at;
     use crate::observe::GarageView;
     pub use crate::observe::evaluate as judge;
     pub use crate::site::render::config::MemberConfig as PoolConfig;
@@ -73,6 +74,10 @@ pub(crate) mod items {
 
     pub(crate) mod proof {
         pub use crate::proof::ProofDecision as Step;
+    }
+
+    pub(crate) mod swap {
+        pub use crate::maintenance::refill::swap::SwapStep as Step;
     }
 
     pub(crate) mod rollout {

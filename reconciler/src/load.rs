@@ -34,7 +34,7 @@ fn cached(cluster: Arc<GarageCluster>, stores: &Stores) -> KubernetesView {
     let namespace = cluster.metadata.namespace.clone().unwrap_or_default();
     let name = cluster.metadata.name.clone().unwrap_or_default();
     KubernetesView {
-        // Where one of the namespace cannot be read, nobody knows whose it is.
+        // An unreadable GarageNode could belong to any cluster of the namespace.
         garage_nodes: stores
             .garage_nodes
             .is_readable(&namespace)
@@ -56,8 +56,7 @@ fn cached(cluster: Arc<GarageCluster>, stores: &Stores) -> KubernetesView {
     }
 }
 
-/// Reads what one pass needs of Kubernetes: the caches, and live and by name the Secrets that the pools and
-/// the running Pods name.
+/// Reads what one reconcile needs from Kubernetes: the caches, and the Secrets that the spec and the running Pods name, live.
 pub async fn load(
     cluster: Arc<GarageCluster>,
     stores: &Stores,
@@ -88,7 +87,7 @@ pub async fn load(
         return view;
     }
     let api: Api<Secret> = Api::namespaced(client.clone(), &namespace);
-    // Twice: the name of the copied credentials follows from what the sources hold.
+    // Two rounds, because the name of the copied credentials depends on the contents of their sources.
     for _ in 0..2 {
         let mut wanted = secrets_to_read(&view.cluster, settings, &view.secrets);
         let of_pods = |which| view.pods.iter().filter_map(move |pod| token_key(pod, which));
@@ -222,7 +221,7 @@ async fn refused_pods(
                 let last = events.items.iter().max_by_key(|event| last_seen(event));
                 refused.extend(last.and_then(|event| Some((key, refusal(event.note.as_deref()?)))));
             }
-            // It only explains: a member without a Pod is named without it too.
+            // Events only add an explanation. A member without a Pod is reported anyway.
             Ok(Err(error)) => tracing::debug!(%error, kind, "Events of a workload"),
             Err(_) => tracing::debug!(kind, "Events of a workload: no answer in time"),
         }
@@ -236,7 +235,7 @@ fn last_seen(event: &Event) -> Option<Timestamp> {
     series.or(event.deprecated_last_timestamp.as_ref().map(|at| at.0)).or(first)
 }
 
-/// The words of the API server in `Error creating: pods "NAME" is forbidden: WHY`. Each try has another name.
+/// The API server's reason in `Error creating: pods "NAME" is forbidden: WHY`. The name differs with each attempt.
 fn refusal(note: &str) -> String {
     let why = note.strip_prefix("Error creating: ").unwrap_or(note);
     // A StatefulSet's has the form `create Pod NAME in StatefulSet NAME failed error: pods "NAME" ...`.
@@ -274,12 +273,12 @@ pub fn admin_address(pod: &Pod) -> Option<SocketAddr> {
     Some(SocketAddr::new(run.address, port))
 }
 
-/// Where this pass asks Garage: every running Pod whose token is known, each with its own. After a token was changed the
-/// Pods go on with the old one until they restart.
+/// The Admin API of every running Pod whose token is known, each with its own token. After a token changes, Pods keep the old one
+/// until they restart.
 ///
-/// The process that has run for longest comes first: one that has just started calls its peers down for up to half a
-/// minute. Where all have, nothing that was proven before stands anyway. Those on Nodes that are not
-/// Ready come last: on a machine that is off each costs the time of a connection that nobody takes.
+/// The oldest process comes first, because one that has just started reports its peers as down for up to half a minute. If all
+/// have just started, no earlier proof is valid anyway. Those on Nodes that are not Ready come last, because each may cost a
+/// connection timeout.
 pub fn endpoints(view: &KubernetesView, memory: &Memory) -> Vec<Endpoint> {
     let mut pods: Vec<&Pod> = view.pods.iter().map(|pod| &**pod).collect();
     pods.sort_by_key(|pod| (!is_on_ready_node(view, pod), started_at(pod)));
@@ -302,9 +301,8 @@ fn is_on_ready_node(view: &KubernetesView, pod: &Pod) -> bool {
 /// How many Pods are asked for their identity at once.
 const AT_ONCE: usize = 16;
 
-/// Asks every running process that was not asked since its start who it is, and files the answers: each at
-/// the exact Pod's own address with that Pod's token, and only if a live read of the Pod afterwards shows the
-/// same UID, address and run. In steady state there is nobody to ask.
+/// Asks each newly started process for its identity, at its Pod's own address and with that Pod's token. An answer is stored only
+/// if a live read of the Pod afterwards shows the same UID, address and run. In steady state, no call is made.
 pub async fn read_identities(view: &KubernetesView, memory: &mut Memory, http: &Http, client: &kube::Client) {
     identity::forget(view, memory);
     let asked: Vec<_> = identity::unread(view, memory)

@@ -97,21 +97,21 @@ fn add(found: &mut BTreeMap<NodeId, BTreeSet<String>>, id: NodeId, place: String
 fn of_members(kubernetes: &KubernetesView) -> impl Iterator<Item = (NodeId, String)> {
     let nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
     nodes.filter(|node| node.spec.external.is_none()).filter_map(|node| {
-        let pair = node.member()?;
-        Some((node.node_id()?, pair.to_string()))
+        let member = node.member()?;
+        Some((node.node_id()?, member.to_string()))
     })
 }
 
 /// Both identities of the member under maintenance.
 fn of_service(kubernetes: &KubernetesView) -> impl Iterator<Item = (NodeId, String)> {
     let named = kubernetes.cluster.service().and_then(|record| Some((record, record.pair()?)));
-    named.into_iter().flat_map(|(record, pair)| {
+    named.into_iter().flat_map(|(record, member)| {
         let replaced = record.replacement.as_ref();
         let old = replaced.map(|replacement| replacement.old_node_id);
         let new = replaced.and_then(|replacement| replacement.new_node_id);
         let own = record.garage_node_id.filter(|id| Some(*id) != new);
-        let other = record.successor().unwrap_or_else(|| pair.clone());
-        [(own, pair.clone()), (old, pair), (new, other)]
+        let other = record.successor().unwrap_or_else(|| member.clone());
+        [(own, member.clone()), (old, member), (new, other)]
             .into_iter()
             .filter_map(|(id, place)| Some((id?, place.to_string())))
     })

@@ -56,17 +56,17 @@ pub(crate) fn is_out(service: &NodeLocalService) -> bool {
 /// A hold or replacement in progress, or a requested replacement.
 fn under_maintenance(cluster: &GarageCluster) -> Option<Busy> {
     let service = cluster.service().filter(|service| !(service.is_hold() && is_out(service)))?;
-    let pair = service.member();
+    let member = service.member();
     let (what, moves_data) = if service.is_hold() {
-        (format!("{pair} is held out of service"), false)
+        (format!("{member} is held out of service"), false)
     } else if service.phase == ServicePhase::Waiting {
         // The request declares this member's disk lost, so no proof may be True until it is completed or withdrawn.
         return Some(Busy {
-            what: format!("a replacement of the identity of {pair} is pending"),
+            what: format!("a replacement of the identity of {member} is pending"),
             moves_data: false,
         });
     } else {
-        (format!("the identity of {pair} is being replaced"), true)
+        (format!("the identity of {member} is being replaced"), true)
     };
     service.is_under_way().then_some(Busy { what, moves_data })
 }

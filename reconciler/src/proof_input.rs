@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use holdfast_crds::conditions::ConditionType;
-use holdfast_crds::ids::{NodeId, Pair, RequestToken};
+use holdfast_crds::ids::{MemberName, NodeId, RequestToken};
 use holdfast_crds::names::annotation;
 use holdfast_crds::removal::{Removal, RemovalPhase};
 use holdfast_crds::spec;
@@ -90,11 +90,11 @@ fn pods(view: &KubernetesView, memory: &site::Memory) -> BTreeMap<NodeId, PodFac
     for node in
         view.garage_nodes.iter().flat_map(|nodes| nodes.values()).filter(|node| node.spec.external.is_none())
     {
-        let (Some(id), Some(pair)) = (node.node_id(), node.member()) else { continue };
+        let (Some(id), Some(member)) = (node.node_id(), node.member()) else { continue };
         if pods.contains_key(&id) {
             continue;
         }
-        let in_place = view.pods.iter().filter(|pod| is_in_place(pod, &pair)).find_map(|pod| running(pod));
+        let in_place = view.pods.iter().filter(|pod| is_in_place(pod, &member)).find_map(|pod| running(pod));
         pods.extend(in_place.map(|facts| (id, facts)));
     }
     pods
@@ -107,8 +107,8 @@ fn running(pod: &Pod) -> Option<PodFacts> {
     Some(PodFacts { uid: run.pod_uid, restarts: run.restarts, started_at })
 }
 
-fn is_in_place(pod: &Pod, pair: &Pair) -> bool {
-    pods::node_name(pod).is_some() && pods::member_of(pod).as_ref() == Some(pair)
+fn is_in_place(pod: &Pod, member: &MemberName) -> bool {
+    pods::node_name(pod).is_some() && pods::member_of(pod).as_ref() == Some(member)
 }
 
 /// The condition that the proof wrote last. Under `StatusPruned`, `NotVerified` comes from the controller instead.

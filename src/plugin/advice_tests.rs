@@ -201,6 +201,7 @@ fn each_next_step_says_how_to_continue() {
         ("DisruptionAllowed", "PreconditionsNotMet", "A disk is full", true),
         ("MemberRemoved", "Removed", "same storage", true),
         ("AnotherController", "StatusContested", "set members.manage to false", false),
+        ("AnotherController", "StatusContested", "set pools.manage to false", false),
     ] {
         let next = next(ON_CLAIMS, kind, reason);
         if next.contains(words) != is_wanted {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::conditions::{ConditionType, PoolsReason};
 use holdfast_crds::disruption::run_hash;
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::label;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::status::NodeLocalService;
@@ -32,10 +32,10 @@ impl Machines {
     /// The machines that are down, and whether the status is outdated.
     pub fn notices(&self, site: &Site) -> Vec<Notice> {
         let held = site.cluster.service().filter(|service| service.is_off()).and_then(NodeLocalService::pair);
-        let down = stored(site).filter(|(pair, _)| Some(pair) != held.as_ref()).filter_map(|(pair, member)| {
-            let node = self.node(&pair, member)?;
+        let down = stored(site).filter(|(member_name, _)| Some(member_name) != held.as_ref()).filter_map(|(member_name, member)| {
+            let node = self.node(&member_name, member)?;
             let message = format!(
-                "Node {node} of member {pair} is down: it {}. Do not stop another member. Start the machine; if it or its disk is lost, \
+                "Node {node} of member {member_name} is down: it {}. Do not stop another member. Start the machine; if it or its disk is lost, \
                  follow the runbook for replacing a disk",
                 self.fault(node)?
             );
@@ -67,22 +67,24 @@ impl Machines {
             return Some(format!("the held member {held} has Pod {}", pod.name_any()));
         }
         let runs = status.disruption.as_ref().map(|disruption| &disruption.runs);
-        for (pair, member) in stored(site).filter(|(pair, _)| Some(pair) != serviced.as_ref()) {
+        for (member_name, member) in
+            stored(site).filter(|(member_name, _)| Some(member_name) != serviced.as_ref())
+        {
             if let Some((node, fault)) =
-                self.node(&pair, member).and_then(|node| Some((node, self.fault(node)?)))
+                self.node(&member_name, member).and_then(|node| Some((node, self.fault(node)?)))
             {
                 return Some(format!("Node {node} {fault}"));
             }
-            let now: Vec<String> = self.pods_of(&pair).filter_map(|pod| self.run(pod)).collect();
+            let now: Vec<String> = self.pods_of(&member_name).filter_map(|pod| self.run(pod)).collect();
             if now.is_empty() {
-                return Some(format!("Garage is not running on {pair}"));
+                return Some(format!("Garage is not running on {member_name}"));
             }
             if runs
                 .zip(member.node_id())
                 .and_then(|(runs, id)| runs.get(&id))
                 .is_some_and(|then| !now.contains(then))
             {
-                return Some(format!("Garage was restarted on {pair}"));
+                return Some(format!("Garage was restarted on {member_name}"));
             }
         }
         // Storage nodes without a GarageNode are known only by their runs.
@@ -102,12 +104,16 @@ impl Machines {
     }
 
     /// The Node of a member. One on claims is wherever its Pod is.
-    fn node<'a>(&'a self, pair: &Pair, member: &'a GarageNode) -> Option<&'a str> {
-        self.pods.iter().filter(|pod| is_pod_of(pod, pair)).find_map(node_of).or_else(|| member.last_node())
+    fn node<'a>(&'a self, member_name: &MemberName, member: &'a GarageNode) -> Option<&'a str> {
+        self.pods
+            .iter()
+            .filter(|pod| is_pod_of(pod, member_name))
+            .find_map(node_of)
+            .or_else(|| member.last_node())
     }
 
-    fn pods_of(&self, pair: &Pair) -> impl Iterator<Item = &Pod> {
-        self.pods.iter().filter(move |pod| is_pod_of(pod, pair))
+    fn pods_of(&self, member: &MemberName) -> impl Iterator<Item = &Pod> {
+        self.pods.iter().filter(move |pod| is_pod_of(pod, member))
     }
 
     /// The run of a Pod's Garage, in the form of `status.disruption.runs`.
@@ -125,7 +131,7 @@ pub fn node_of(pod: &Pod) -> Option<&str> {
 }
 
 /// The members that have a role.
-fn stored(site: &Site) -> impl Iterator<Item = (Pair, &GarageNode)> {
+fn stored(site: &Site) -> impl Iterator<Item = (MemberName, &GarageNode)> {
     let in_layout = site.members().filter(|node| node.status.as_ref().is_some_and(|status| status.in_layout));
     in_layout.filter_map(|node| Some((node.member()?, node)))
 }

@@ -3,7 +3,7 @@
 
 use holdfast_crds::conditions::{ConditionType, RemovalReason};
 use holdfast_crds::explain::Explanation;
-use holdfast_crds::ids::{Pair, is_named_in};
+use holdfast_crds::ids::{MemberName, is_named_in};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::removal::Removal;
 use holdfast_crds::status::NodeLocalService;
@@ -32,14 +32,14 @@ pub fn step(
 ) -> String {
     let name = cluster.name_any();
     let own = nodes.iter().filter(|node| node.namespace() == cluster.namespace() && node.belongs_to(&name));
-    let members: Vec<Pair> = own.filter_map(GarageNode::member).collect();
+    let members: Vec<MemberName> = own.filter_map(GarageNode::member).collect();
     let subject = on_record(condition, cluster).or_else(|| named(&condition.message, &members));
     let meant = subject.as_ref().map_or(&members[..], std::slice::from_ref);
     addressed(&crate::backend::next_step(entry, meant), cluster, subject.as_ref())
 }
 
 /// The member of the hold, the replacement or the removal that a condition reports on.
-fn on_record(condition: &Condition, cluster: &GarageCluster) -> Option<Pair> {
+fn on_record(condition: &Condition, cluster: &GarageCluster) -> Option<MemberName> {
     let is = |kind: ConditionType| condition.type_ == kind.as_str();
     if is(ConditionType::MemberRemoved) && condition.reason != RemovalReason::RequestIgnored.as_str() {
         return cluster.removal().and_then(Removal::pair);
@@ -55,16 +55,16 @@ fn on_record(condition: &Condition, cluster: &GarageCluster) -> Option<Pair> {
 }
 
 /// The member that a message begins with, if it names no other.
-fn named(message: &str, members: &[Pair]) -> Option<Pair> {
+fn named(message: &str, members: &[MemberName]) -> Option<MemberName> {
     let mut named = members.iter().filter(|member| is_named_in(message, &member.to_string()));
     let first = named.next().filter(|member| message.starts_with(&member.to_string()))?;
     named.next().is_none().then(|| first.clone())
 }
 
 /// Completes each of our commands that a text has between backticks.
-fn addressed(text: &str, cluster: &GarageCluster, member: Option<&Pair>) -> String {
+fn addressed(text: &str, cluster: &GarageCluster, member: Option<&MemberName>) -> String {
     let site = format!("-n {} {}", cluster.namespace().unwrap_or_default(), cluster.name_any());
-    let member = member.map_or_else(|| MEMBER.to_owned(), Pair::to_string);
+    let member = member.map_or_else(|| MEMBER.to_owned(), MemberName::to_string);
     let mut out = String::with_capacity(text.len() + 64);
     let mut rest = text;
     while let Some((before, (command, after))) =
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn a_command_gets_its_site_and_its_member_once() {
-        let (site, member) = (cluster(&json!({}), &json!({})), Pair::on_claims("attic"));
+        let (site, member) = (cluster(&json!({}), &json!({})), MemberName::on_claims("attic"));
         for (command, expected) in [
             ("wait", "wait -n objects site-a"),
             ("replace CLUSTER MEMBER --withdraw", "replace -n objects site-a attic --withdraw"),
@@ -119,8 +119,9 @@ mod tests {
 
     #[test]
     fn a_message_about_several_members_names_none() {
-        let members: Vec<Pair> = ["attic", "cellar"].into_iter().filter_map(Pair::on_claims).collect();
-        assert_eq!(named("cellar is down", &members), Pair::on_claims("cellar"));
+        let members: Vec<MemberName> =
+            ["attic", "cellar"].into_iter().filter_map(MemberName::on_claims).collect();
+        assert_eq!(named("cellar is down", &members), MemberName::on_claims("cellar"));
         assert_eq!(named("cellar and attic are down", &members), None);
         assert_eq!(named("a node cannot reach attic", &members), None);
     }

@@ -61,7 +61,7 @@ fn patch(node: &GarageNode, plan: &Plan) -> Value {
 }
 
 fn name(node: &GarageNode) -> String {
-    node.member().map(|pair| pair.to_string()).unwrap_or_default()
+    node.member().map(|member| member.to_string()).unwrap_or_default()
 }
 
 fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Failure> {

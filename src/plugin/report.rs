@@ -266,7 +266,7 @@ fn member(node: &GarageNode) -> Member {
         id: node.node_id(),
         name: node
             .pair()
-            .map_or_else(|| node.metadata.name.clone().unwrap_or_default(), |pair| pair.to_string()),
+            .map_or_else(|| node.metadata.name.clone().unwrap_or_default(), |member| member.to_string()),
         connected: status.map(|s| s.connected),
         in_layout: status.is_some_and(|s| s.in_layout),
     }

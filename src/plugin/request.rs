@@ -4,7 +4,7 @@
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 
 use holdfast_crds::conditions::{OutOfServiceReason, PoolsReason};
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::requests::ReplaceRequest;
@@ -41,30 +41,30 @@ type Also = (&'static str, Option<String>);
 
 /// Takes a member out of service. The same write removes a replacement request that is in the way.
 pub fn hold(site: &Site, member: &str) -> Result<Plan, Failure> {
-    let pair = pair_of(find(site, member)?);
-    let also = superseded(site, &pair).into_iter().chain(left_acknowledgement(site)).collect();
+    let member_name = name_of(find(site, member)?);
+    let also = superseded(site, &member_name).into_iter().chain(left_acknowledgement(site)).collect();
     let mut plan = plan(
         site,
-        Change { key: key::OUT_OF_SERVICE, value: Some(pair.clone()), also },
-        format!("{pair} will be taken out of service"),
+        Change { key: key::OUT_OF_SERVICE, value: Some(member_name.clone()), also },
+        format!("{member_name} will be taken out of service"),
         format!(
             "do not touch the disk until `kubectl holdfast wait{} --for hold` reports that it is safe",
             site.arguments()
         ),
     )?;
-    plan.warnings.extend(of_superseded(site, &pair));
+    plan.warnings.extend(of_superseded(site, &member_name));
     Ok(plan)
 }
 
 /// Takes a broken member out of service, for which no proof is possible. The request names its exact identity.
 pub fn hold_unverified(site: &Site, member: &str) -> Result<Plan, Failure> {
     let node = find(site, member)?;
-    let pair = pair_of(node);
+    let member_name = name_of(node);
     let Some(identity) = node.status.as_ref().and_then(|s| s.node_id) else {
         return Err(Failure::with(
             code::ACT,
             format!(
-                "the GarageNode of {pair} records no identity (status.nodeId), so it cannot be held without a proof"
+                "the GarageNode of {member_name} records no identity (status.nodeId), so it cannot be held without a proof"
             ),
         ));
     };
@@ -73,11 +73,11 @@ pub fn hold_unverified(site: &Site, member: &str) -> Result<Plan, Failure> {
         site,
         Change {
             key: key::OUT_OF_SERVICE,
-            value: Some(pair.clone()),
-            also: superseded(site, &pair).into_iter().chain([acknowledged]).collect(),
+            value: Some(member_name.clone()),
+            also: superseded(site, &member_name).into_iter().chain([acknowledged]).collect(),
         },
         format!(
-            "{pair} ({}) will be stopped without a proof, as soon as the other members can serve the site",
+            "{member_name} ({}) will be stopped without a proof, as soon as the other members can serve the site",
             identity.short()
         ),
         format!(
@@ -86,12 +86,12 @@ pub fn hold_unverified(site: &Site, member: &str) -> Result<Plan, Failure> {
         ),
     )?;
     plan.cost = "Data that exists only on its disk is unavailable while it is stopped, and is lost if you wipe the disk.";
-    plan.warnings.extend(of_superseded(site, &pair));
-    for other in site.members().filter(|other| other.member().is_some() && pair_of(other) != pair) {
+    plan.warnings.extend(of_superseded(site, &member_name));
+    for other in site.members().filter(|other| other.member().is_some() && name_of(other) != member_name) {
         if !other.status.as_ref().is_some_and(|status| status.connected) {
             plan.warnings.push(format!(
                 "Garage last saw {} down: the hold waits until that member is back, because the site would otherwise be down",
-                pair_of(other)
+                name_of(other)
             ));
         }
     }
@@ -166,19 +166,19 @@ pub fn release(site: &Site) -> Result<Plan, Failure> {
 /// Replaces a member's identity by the one that its new disk has.
 pub fn replace(site: &Site, member: &str) -> Result<Plan, Failure> {
     let node = find(site, member)?;
-    let pair = pair_of(node);
+    let member_name = name_of(node);
     let Some(old) = node.status.as_ref().and_then(|s| s.node_id) else {
         return Err(Failure::with(
             code::ACT,
             format!(
-                "the GarageNode of {pair} records no identity (status.nodeId), so there is nothing to replace"
+                "the GarageNode of {member_name} records no identity (status.nodeId), so there is nothing to replace"
             ),
         ));
     };
     let mut plan = plan(
         site,
-        Change::one(key::REPLACE_IDENTITY, Some(format!("{pair}/{old}"))),
-        format!("the identity of {pair} will be replaced; the old one is {old}"),
+        Change::one(key::REPLACE_IDENTITY, Some(format!("{member_name}/{old}"))),
+        format!("the identity of {member_name} will be replaced; the old one is {old}"),
         format!("run `kubectl holdfast wait{} --for replacement`, then request a proof", site.arguments()),
     )?;
     plan.cost = "The member is refilled from the other nodes. If you still have the old disk, keep it until the next proof completes.";
@@ -190,7 +190,7 @@ pub fn replace(site: &Site, member: &str) -> Result<Plan, Failure> {
     } else if !shows_new_identity(site) {
         plan.warnings.push(format!(
             "the operator has not reported a new identity, so the replacement will wait for one. If you replaced only a data disk or \
-             a data claim, {pair} keeps its identity: run `kubectl holdfast hold{} {pair} --unverified` instead",
+             a data claim, {member_name} keeps its identity: run `kubectl holdfast hold{} {member_name} --unverified` instead",
             site.arguments()
         ));
     }
@@ -293,18 +293,18 @@ impl Change {
 fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Failure> {
     let members: Vec<&GarageNode> = site.members().filter(|m| m.member().is_some()).collect();
     if let Some(named) =
-        members.iter().find(|m| pair_of(m) == word || m.metadata.name.as_deref() == Some(word))
+        members.iter().find(|m| name_of(m) == word || m.metadata.name.as_deref() == Some(word))
     {
         return Ok(named);
     }
     let is_its_pod =
-        |m: &GarageNode| word.strip_suffix("-0").is_some_and(|name| m.pair().is_none() && pair_of(m) == name);
+        |m: &GarageNode| word.strip_suffix("-0").is_some_and(|name| m.pair().is_none() && name_of(m) == name);
     let found: Vec<&&GarageNode> =
         members.iter().filter(|m| m.last_node() == Some(word) || is_its_pod(m)).collect();
     match found.as_slice() {
         [one] => Ok(one),
         [] => {
-            let known: Vec<String> = members.iter().map(|m| pair_of(m)).collect();
+            let known: Vec<String> = members.iter().map(|m| name_of(m)).collect();
             let known = if known.is_empty() {
                 "it has no members".to_owned()
             } else {
@@ -314,7 +314,7 @@ fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Failure> {
             Err(Failure::error(format!("{} has no member {word:?}; {known}", site.name())))
         }
         many => {
-            let which: Vec<String> = many.iter().map(|m| pair_of(m)).collect();
+            let which: Vec<String> = many.iter().map(|m| name_of(m)).collect();
             Err(Failure::error(format!(
                 "{word:?} matches more than one member; name one of {}",
                 which.join(", ")
@@ -324,12 +324,12 @@ fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Failure> {
 }
 
 /// The member that a word means.
-pub fn pair(site: &Site, word: &str) -> Result<Pair, Failure> {
+pub fn member_named(site: &Site, word: &str) -> Result<MemberName, Failure> {
     let node = find(site, word)?;
     node.member().ok_or_else(|| Failure::error(format!("{} has no member {word:?}", site.name())))
 }
 
-fn pair_of(node: &GarageNode) -> String {
+fn name_of(node: &GarageNode) -> String {
     node.member().map(|p| p.to_string()).unwrap_or_default()
 }
 

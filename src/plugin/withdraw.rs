@@ -52,7 +52,7 @@ pub fn any(site: &Site, kind: RequestKind) -> Result<Plan, Failure> {
 pub fn replacement(site: &Site, member: &str) -> Result<Plan, Failure> {
     if let Some(asked) = request::requested_replacement(site).map(|request| request.pair)
         && asked.to_string() != member
-        && request::pair(site, member)? != asked
+        && request::member_named(site, member)? != asked
     {
         let what =
             format!("the replacement that is requested is that of {asked}; name that member to withdraw it");

@@ -596,12 +596,12 @@ fn both_names_work_with_the_reused_values_of_a_release_without_members() {
     assert_members_override_pools(&copy);
 }
 
+/// A values file that has lost its line `manage: false` must not make the operator take over a site.
 #[test]
-fn an_empty_members_or_pools_section_keeps_the_defaults() {
+fn an_empty_pools_section_needs_an_explicit_members_manage() {
     let Some(defaults) = template(&[]).unwrap() else { return };
-    for empty in ["members=null", "pools=null"] {
-        assert!(template(&[empty]).unwrap().unwrap() == defaults, "{empty}");
-    }
+    assert!(helm(&["pools=null"]).unwrap().unwrap_err().contains("set members.manage"));
+    assert!(template(&["pools=null", "members.manage=true"]).unwrap().unwrap() == defaults);
 }
 
 #[test]

@@ -43,6 +43,9 @@ matchExpressions:
 {{- /* The effective `members` values, as JSON. Each one that is null or absent falls back to its older name in `pools`.
 `helm upgrade --reuse-values` may pass no `members` at all. `merge` would not do, because it treats false and "" as unset. */}}
 {{- define "holdfast.members" -}}
+{{- if and (not .Values.pools) (not (kindIs "bool" (default dict .Values.members).manage)) -}}
+{{- fail "pools is empty, so it is unclear whether the operator should manage members: set members.manage, or remove pools from your values" -}}
+{{- end -}}
 {{- $effective := .Values.pools | default (include "holdfast.memberDefaults" . | fromJson) | deepCopy -}}
 {{- range $key, $value := .Values.members -}}
 {{- if not (kindIs "invalid" $value) -}}{{- $_ := set $effective $key $value -}}{{- end -}}

@@ -242,9 +242,9 @@ fn as_if_known(view: &ClusterView<'_>) -> Findings {
     let hold = view.annotations.hold.as_deref().and_then(|v| v.parse::<HoldRequest>().ok());
     let acknowledged =
         view.annotations.acknowledge.as_deref().and_then(|v| v.parse::<Acknowledgement>().ok());
-    let member = |pair: &crate::ids::Pair, id: Option<String>| Member {
-        pool: pair.key().0.to_owned(),
-        kubernetes_node: pair.key().1.to_owned(),
+    let member = |member_name: &crate::ids::MemberName, id: Option<String>| Member {
+        pool: member_name.key().0.to_owned(),
+        kubernetes_node: member_name.key().1.to_owned(),
         node_id: id,
         ..Member::default()
     };

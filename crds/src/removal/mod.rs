@@ -13,7 +13,7 @@ pub use request::{
     Request, acknowledged, federation, is_ours, is_requested, needs_two_copies, ordinal, requests, written,
 };
 
-use crate::ids::{LayoutVersion, NodeId, Pair};
+use crate::ids::{LayoutVersion, MemberName, NodeId};
 use crate::status::Time;
 use crate::v1beta2::GarageCluster;
 
@@ -134,10 +134,10 @@ impl RemovalPhase {
     }
 }
 
-fn pair_of(member: &str) -> Option<Pair> {
+fn name_of(member: &str) -> Option<MemberName> {
     match member.split_once('/') {
-        Some((pool, node)) => Pair::of_record(None, pool, node),
-        None => Pair::on_claims(member),
+        Some((pool, node)) => MemberName::of_record(None, pool, node),
+        None => MemberName::on_claims(member),
     }
 }
 
@@ -148,15 +148,15 @@ impl Removal {
     }
 
     /// The member; `None` if the record names none.
-    pub fn pair(&self) -> Option<Pair> {
-        pair_of(&self.member)
+    pub fn pair(&self) -> Option<MemberName> {
+        name_of(&self.member)
     }
 }
 
 impl RemovedMember {
     /// The member; `None` if the record names none.
-    pub fn pair(&self) -> Option<Pair> {
-        pair_of(&self.member)
+    pub fn pair(&self) -> Option<MemberName> {
+        name_of(&self.member)
     }
 }
 
@@ -183,7 +183,7 @@ impl GarageCluster {
     }
 
     /// The members that the operator must not run although the spec may describe them.
-    pub fn excluded_members(&self) -> Vec<Pair> {
+    pub fn excluded_members(&self) -> Vec<MemberName> {
         let is_stopped = |it: &&Removal| matches!(it.phase, RemovalPhase::Stopping | RemovalPhase::Cleaning);
         let stopped = self.removal().filter(is_stopped).and_then(Removal::pair);
         let removed = self.member_removal().into_iter().flat_map(|record| &record.removed);

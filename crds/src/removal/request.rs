@@ -58,7 +58,7 @@ pub fn requests<'n>(
     let is_open = |node: &&GarageNode| {
         is_requested(cluster, node)
             && node.metadata.deletion_timestamp.is_none()
-            && node.member().is_some_and(|pair| !cluster.excluded_members().contains(&pair))
+            && node.member().is_some_and(|member| !cluster.excluded_members().contains(&member))
     };
     nodes.into_iter().filter(is_open).collect()
 }

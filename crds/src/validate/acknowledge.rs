@@ -1,7 +1,7 @@
 //! V17: the acknowledgement that lets a hold begin without a proof.
 
 use super::about::{Refused, Warning};
-use super::cluster::{Edit, known_pair};
+use super::cluster::{Edit, known_member};
 use super::view::ClusterView;
 use super::{Lookup, Rule};
 use crate::ids::Quoted;
@@ -39,7 +39,7 @@ pub(super) fn validate(
             asked.short()
         )));
     };
-    let member = known_pair(cluster, hold, &pair.0, lookup)?;
+    let member = known_member(cluster, hold, &pair.0, lookup)?;
     let shown = Quoted(hold.new.unwrap_or_default());
     match member.node_id.as_deref() {
         Some(id) if id.eq_ignore_ascii_case(&asked.to_string()) => Ok(Some(edit.about().warn(format!(

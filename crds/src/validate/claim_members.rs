@@ -4,7 +4,7 @@ use super::about::Refused;
 use super::cluster::{Edit, declared};
 use super::view::ClusterView;
 use super::{Fact, Lookup, Member, Rule};
-use crate::ids::{Pair, Quoted};
+use crate::ids::{MemberName, Quoted};
 
 /// The members on claims among these.
 pub(super) fn on_claims(members: &[Member]) -> impl Iterator<Item = &Member> {
@@ -19,10 +19,10 @@ fn find<'m>(members: &'m [Member], name: &str) -> Option<&'m Member> {
 pub(super) fn form_fits(
     cluster: &ClusterView<'_>,
     edit: Edit<'_>,
-    pair: &Pair,
+    member: &MemberName,
     lookup: &Lookup,
 ) -> Result<(), Refused> {
-    let Some(name) = pair.garage_node() else { return Ok(()) };
+    let Some(name) = member.garage_node() else { return Ok(()) };
     let exists = matches!(&lookup.members, Fact::Known(members) if find(members, name).is_some());
     if cluster.declares_claims() || exists {
         return Ok(());

@@ -9,7 +9,7 @@ use super::{
     transport, volumes,
 };
 use crate::convert::Version;
-use crate::ids::{MemberRef, Pair, Quoted, Whole};
+use crate::ids::{MemberName, MemberRef, Quoted, Whole};
 use crate::names::HAND_FIELD_MANAGER;
 use crate::requests::{
     Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestKind, RequestSpec,
@@ -121,8 +121,10 @@ fn requests(
     let acknowledged =
         edits.acknowledge.set().map(|v| parse::<Acknowledgement>(edits.acknowledge, v)).transpose()?;
     let replace = edits.replace.set().map(|v| parse::<ReplaceRequest>(edits.replace, v)).transpose()?;
-    for (edit, pair) in [(edits.hold, hold.as_ref()), (edits.replace, replace.as_ref().map(|r| &r.pair))] {
-        pair.map_or(Ok(()), |pair| claim_members::form_fits(new, edit, pair, lookup))?;
+    for (edit, member_name) in
+        [(edits.hold, hold.as_ref()), (edits.replace, replace.as_ref().map(|r| &r.pair))]
+    {
+        member_name.map_or(Ok(()), |member_name| claim_members::form_fits(new, edit, member_name, lookup))?;
     }
     let mut warnings: Vec<Warning> =
         proof_warnings(old, new, edits.of(RequestKind::Verify)).into_iter().collect();
@@ -139,13 +141,13 @@ fn requests(
     let completed = |value: &str| is_completed(service, &old.spent, value);
     not_mid_way(service, edits)?;
     never_both(&old.spent, completed, edits)?;
-    if let Some(pair) = &hold {
+    if let Some(member_name) = &hold {
         removal_was_seen(Rule::V6, edits.hold, old.spent.out_of_service.as_deref())?;
-        one_hold(service, &old.spent, edits.hold, pair)?;
+        one_hold(service, &old.spent, edits.hold, member_name)?;
         removal::none_under_way(old, edits.hold)?;
         who_may(new, edits.hold)?;
         quorum(new, edits.hold, edits.acknowledge)?;
-        known_pair(new, edits.hold, pair, lookup)?;
+        known_member(new, edits.hold, member_name, lookup)?;
     }
     warnings.extend(acknowledge::validate(new, edits.hold, edits.acknowledge, acknowledged, lookup)?);
     let Some(request) = replace else { return Ok(warnings) };
@@ -171,7 +173,7 @@ fn requests(
         )));
         return Ok(warnings);
     }
-    let member = known_pair(new, edits.replace, &request.pair, lookup)?;
+    let member = known_member(new, edits.replace, &request.pair, lookup)?;
     exact_identity(&request, member, edits.replace)?;
     Ok(warnings)
 }
@@ -296,11 +298,11 @@ fn one_hold(
     service: Option<&Service>,
     spent: &SpentRequests,
     edit: Edit<'_>,
-    pair: &Pair,
+    member: &MemberName,
 ) -> Result<(), Refused> {
     let held =
         edit.old.filter(|old| !spent.is_spent_hold(old)).and_then(|old| old.parse::<HoldRequest>().ok());
-    if let Some(held) = held.filter(|held| held.0 != *pair) {
+    if let Some(held) = held.filter(|held| held.0 != *member) {
         return Err(edit.about().refuse(
             Rule::V6,
             format_args!(
@@ -308,11 +310,11 @@ fn one_hold(
                  then set the new value",
                 edit.key,
                 Quoted(&held.0.to_string()),
-                Quoted(&pair.to_string()),
+                Quoted(&member.to_string()),
             ),
         ));
     }
-    let other = |s: &&Service| pair.key() != (&*s.pool, &*s.kubernetes_node);
+    let other = |s: &&Service| member.key() != (&*s.pool, &*s.kubernetes_node);
     let Some(busy) = service.filter(|s| !s.is_finished()).filter(other) else { return Ok(()) };
     let (what, end) = if busy.operation == "ReplaceIdentity" {
         ("the replacement", "Completed")
@@ -325,7 +327,7 @@ fn one_hold(
             "{} cannot be set to {} while {what} of {} is in phase {}; wait until status.nodeLocalService.phase is {end}, or \
              follow the message of its condition",
             edit.key,
-            Quoted(&pair.to_string()),
+            Quoted(&member.to_string()),
             Quoted(&busy.pair()),
             Quoted(&busy.phase),
         ),
@@ -378,13 +380,13 @@ fn quorum(cluster: &ClusterView<'_>, edit: Edit<'_>, acknowledge: Edit<'_>) -> R
 }
 
 /// V4.
-pub(super) fn known_pair<'l>(
+pub(super) fn known_member<'l>(
     new: &ClusterView<'_>,
     edit: Edit<'_>,
-    pair: &Pair,
+    member: &MemberName,
     lookup: &'l Lookup,
 ) -> Result<&'l Member, Refused> {
-    let (pool, node) = match pair.typed() {
+    let (pool, node) = match member.typed() {
         MemberRef::Pool { pool, node } => (pool.as_str(), node.as_str()),
         MemberRef::Claims { garage_node } => return claim_members::known(edit, garage_node, lookup),
     };
@@ -519,7 +521,7 @@ fn proof_warnings(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>, verify: 
 /// The warnings for a newly requested hold or replacement.
 fn maintenance_warnings(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<Warning> {
     let mut warnings = Vec::new();
-    if let Some(pair) = edits.hold.set() {
+    if let Some(member) = edits.hold.set() {
         let drains = if new.pools.is_empty() {
             "a PodDisruptionBudget stops only evictions"
         } else {
@@ -529,7 +531,7 @@ fn maintenance_warnings(new: &ClusterView<'_>, edits: &Edits<'_>) -> Vec<Warning
             "{}: do not drain, reboot or work on another Node of the site while {} is held. Writes stop if a second member is \
              down, and {drains}. The hold waits while another member's Node is cordoned",
             edits.hold.key,
-            Quoted(pair)
+            Quoted(member)
         )));
     }
     for (spec, edit, _) in edits.set() {

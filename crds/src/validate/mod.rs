@@ -40,7 +40,7 @@ pub use view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadab
 #[allow(deprecated)]
 pub use crate::compat::standing;
 pub use crate::convert::Version;
-use crate::ids::Pair;
+use crate::ids::MemberName;
 use crate::names::annotation::node::RECOVERY_PIN;
 use crate::node::GarageNode;
 
@@ -409,7 +409,7 @@ impl<T> Default for Fact<T> {
     }
 }
 
-/// The GarageNode of a storage member. Its first two fields are the member's name, as in [`Pair`].
+/// The GarageNode of a storage member. Its first two fields are the member's name, as in [`MemberName`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Member {
     /// `spec.nodeLocalPoolName`; empty for a member on claims.
@@ -429,7 +429,7 @@ pub struct Member {
 impl Member {
     /// The member that a GarageNode describes; `None` for a gateway or an external node.
     pub fn of(node: &GarageNode) -> Option<Self> {
-        let member: Pair = node.member()?;
+        let member: MemberName = node.member()?;
         let (pool, name) = member.key();
         Some(Self {
             pool: pool.to_string(),

@@ -159,7 +159,7 @@ fn of_replicas(replicas: usize, lookup: &Lookup) -> Result<(), Refusal> {
 }
 
 fn name(node: &GarageNode) -> String {
-    node.member().map(|pair| pair.to_string()).unwrap_or_default()
+    node.member().map(|member| member.to_string()).unwrap_or_default()
 }
 
 /// V32.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use serde_json::{Map, Value, json};
 
 use super::{claims, images, node_local};
@@ -25,7 +25,7 @@ pub(crate) fn has_members(view: &KubernetesView) -> bool {
 /// A site as it is to be run, and the GarageNodes of its members.
 pub(crate) struct Declared {
     pub(crate) site: Site,
-    pub(crate) records: BTreeMap<Pair, Record>,
+    pub(crate) records: BTreeMap<MemberName, Record>,
     /// Whether the members on claims are part of it.
     pub(super) runs_claims: bool,
 }
@@ -47,7 +47,7 @@ impl Declared {
         claims::guards::keep(&mut site, view, &records, input.held, problems);
         let excluded = removed::excluded(view);
         records.retain(|member, record| !excluded.contains(member) || record.is_deleted());
-        site.claims.retain(|spec| !excluded.contains(&spec.pair));
+        site.claims.retain(|spec| !excluded.contains(&spec.member_name));
         keep(&mut site, view, &records, problems);
         Ok(Self { site, records, runs_claims })
     }
@@ -76,7 +76,7 @@ impl Declared {
 pub fn keep(
     site: &mut Site,
     kubernetes: &KubernetesView,
-    records: &BTreeMap<Pair, Record>,
+    records: &BTreeMap<MemberName, Record>,
     problems: &mut Vec<Problem>,
 ) {
     adoption::keep_config(site, kubernetes);

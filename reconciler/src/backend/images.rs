@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use k8s_openapi::api::core::v1::Pod;
 
 use super::scope::{self, Choice};
@@ -22,7 +22,7 @@ use crate::site::updates::upgrade::is_waived;
 pub fn keep(
     site: &mut Site,
     kubernetes: &KubernetesView,
-    records: &BTreeMap<Pair, Record>,
+    records: &BTreeMap<MemberName, Record>,
     problems: &mut Vec<Problem>,
 ) {
     let wrote = newest(kubernetes, records);
@@ -31,9 +31,9 @@ pub fn keep(
         let current = choice.scope.template_to_follow(kubernetes).and_then(garage_image);
         let asked = choice.asked.given(current);
         let newest =
-            wrote.iter().filter(|(pair, _)| choice.scope.has(pair)).max_by_key(|(_, version)| *version);
+            wrote.iter().filter(|(member, _)| choice.scope.has(member)).max_by_key(|(_, version)| *version);
         *choice.newest = newest.map(|(_, version)| version.clone());
-        let Some((pair, version)) = newest else {
+        let Some((member, version)) = newest else {
             *choice.image = asked;
             continue;
         };
@@ -56,7 +56,7 @@ pub fn keep(
         }
         let why = if is_older {
             format!(
-                "but Garage {version} has written the disk of {pair}, and an older version may be unable \
+                "but Garage {version} has written the disk of {member}, and an older version may be unable \
                  to read it. {} keeps {}; set spec.image to Garage {version} or newer",
                 choice.scope, choice.image
             )
@@ -90,7 +90,7 @@ impl AskedImage {
 pub(super) fn withhold_unprepared(
     site: &mut Site,
     kubernetes: &KubernetesView,
-    records: &BTreeMap<Pair, Record>,
+    records: &BTreeMap<MemberName, Record>,
 ) {
     let rollout = kubernetes.cluster.status.as_ref().and_then(|status| status.member_rollout.as_ref());
     let prepared = rollout.and_then(|rollout| rollout.prepared_image.as_deref());
@@ -105,9 +105,9 @@ pub(super) fn withhold_unprepared(
             continue;
         }
         let version = Version::of_image(choice.image);
-        let is_new_to = |(pair, record): (&Pair, &Record)| {
-            let has_data = choice.scope.has(pair) && record.has_data();
-            has_data && (version.is_none() || wrote.get(pair) != version.as_ref())
+        let is_new_to = |(member, record): (&MemberName, &Record)| {
+            let has_data = choice.scope.has(member) && record.has_data();
+            has_data && (version.is_none() || wrote.get(member) != version.as_ref())
         };
         if prepared == Some(choice.image.as_str())
             || is_waived(kubernetes, choice.image)
@@ -151,7 +151,7 @@ fn current_image(
 }
 
 /// The image of each workload, and the one that is withheld from it.
-pub(super) fn of_workloads(site: &Site) -> Vec<(&String, Option<&String>)> {
+pub(crate) fn of_workloads(site: &Site) -> Vec<(&String, Option<&String>)> {
     let pools = site.pools.iter().map(|pool| (&pool.image, pool.withheld_image.as_ref()));
     pools.chain(site.claims.iter().map(|member| (&member.image, member.withheld_image.as_ref()))).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
 use holdfast_crds::status::Time;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -19,7 +19,7 @@ const DEADLINE: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone)]
 pub struct LiveObjects {
     /// The member.
-    pub pair: Pair,
+    pub pair: MemberName,
     /// Its Node; `None`: there is none. `Err`: it could not be read.
     pub node: Result<Option<Box<Node>>, String>,
     /// Its Pods that have not completed, including terminating ones.
@@ -88,8 +88,8 @@ pub(super) async fn within<T>(
     answer.ok_or_else(|| format!("{what} could not be read from the API server"))
 }
 
-pub(super) fn is_of(pod: &Pod, pair: &Pair) -> bool {
+pub(super) fn is_of(pod: &Pod, member: &MemberName) -> bool {
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
     let over = matches!(phase, Some("Succeeded" | "Failed")) && pod.metadata.deletion_timestamp.is_none();
-    !over && pods::member_of(pod).as_ref() == Some(pair)
+    !over && pods::member_of(pod).as_ref() == Some(member)
 }

@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 use holdfast_crds::conditions::IdentityReplacedReason;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::ClusterId;
 use holdfast_crds::node::GarageNode;
 use k8s_openapi::api::core::v1::Pod;
@@ -110,14 +110,14 @@ pub(crate) trait Succession {
         site: &SiteState<'_>,
         core: &Core,
         old: NodeId,
-        noted: Option<&Pair>,
-    ) -> Result<Pair, (IdentityReplacedReason, String)>;
+        noted: Option<&MemberName>,
+    ) -> Result<MemberName, (IdentityReplacedReason, String)>;
 
     /// The role that the successor asks for. The role of its predecessor would have to be changed in a second layout version.
     fn role_of(
         &self,
         site: &SiteState<'_>,
-        successor: &Pair,
+        successor: &MemberName,
     ) -> Result<Role, (IdentityReplacedReason, String)>;
 
     /// The writes that remove the records of the predecessor, in order.

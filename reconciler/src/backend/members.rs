@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use jiff::Timestamp;
 
 use super::node_local::membership::Members as PoolMembers;
@@ -114,7 +114,7 @@ impl<'a> Members<'a> {
 pub(crate) struct SiteState<'a> {
     pub(crate) site: &'a Site,
     pub(crate) members: &'a Roster<'a>,
-    pub(crate) records: &'a BTreeMap<Pair, Record>,
+    pub(crate) records: &'a BTreeMap<MemberName, Record>,
     pub(crate) problems: &'a [Problem],
     /// This operator runs the members.
     pub(crate) manages: bool,

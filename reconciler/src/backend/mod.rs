@@ -25,7 +25,7 @@ pub(crate) mod restart;
 mod scope;
 mod switch;
 
-use holdfast_crds::ids::{MemberRef, Pair};
+use holdfast_crds::ids::{MemberName, MemberRef};
 
 pub use declared::keep;
 pub(crate) use declared::{Declared, has_members};
@@ -36,7 +36,7 @@ pub use pins::{Pins, Write};
 pub(crate) use switch::{Start, Switch};
 
 /// The member with this name, as its backend describes it.
-pub(crate) fn of(name: &Pair) -> Box<dyn MemberBackend + '_> {
+pub(crate) fn of(name: &MemberName) -> Box<dyn MemberBackend + '_> {
     match name.typed() {
         MemberRef::Pool { pool, node } => Box::new(node_local::PoolMember { name, pool, node }),
         MemberRef::Claims { garage_node } => Box::new(claims::ClaimsMember { name, garage_node }),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{self, annotation::cluster::RPC_IDENTITY_SHA256};
 use holdfast_crds::spec::UpdateStrategyType;
 use k8s_openapi::api::core::v1::{KeyToPath, Pod, PodSpec};
@@ -66,7 +66,7 @@ pub(crate) fn obstacle(view: &KubernetesView, pod: &Pod, opens_gate: bool) -> Op
 
 /// Records for each member why it would not start again, and reports a deleted claim.
 pub(super) fn find_obstacles(roster: &mut Roster<'_>, view: &KubernetesView, problems: &mut Vec<Problem>) {
-    let find = |member: &Member<'_>| obstacle(view, member.pod?, roster.starts(&member.pair));
+    let find = |member: &Member<'_>| obstacle(view, member.pod?, roster.starts(&member.name));
     let found: Vec<_> = roster.all.values().map(find).collect();
     for (member, obstacle) in roster.all.values_mut().zip(found) {
         member.obstacle = obstacle;
@@ -76,7 +76,7 @@ pub(super) fn find_obstacles(roster: &mut Roster<'_>, view: &KubernetesView, pro
 }
 
 /// The worst obstacle that forbids a drain or a reboot anywhere on the site.
-pub(crate) fn of_site(view: &KubernetesView, opens_gate: impl Fn(&Pair) -> bool) -> Option<Obstacle> {
+pub(crate) fn of_site(view: &KubernetesView, opens_gate: impl Fn(&MemberName) -> bool) -> Option<Obstacle> {
     let all = view.pods.iter().filter_map(|pod| obstacle(view, pod, opens_gate(&pods::member_of(pod)?)));
     all.filter(|it| it.cause != Cause::NodeClosed).min_by_key(|it| it.cause)
 }
@@ -120,7 +120,7 @@ fn claims_of(pod: &PodSpec) -> impl Iterator<Item = &str> {
 }
 
 /// Only the claims that the GarageNode names are read, so nothing is known about those of `extraVolumes`.
-fn missing_claim(view: &KubernetesView, member: &Pair, template: &PodSpec) -> Option<String> {
+fn missing_claim(view: &KubernetesView, member: &MemberName, template: &PodSpec) -> Option<String> {
     let name = member.garage_node()?;
     let missing = claims_of(template).find(|claim| !view.claims.contains_key(*claim)).and_then(|claim| {
         let volumes = Volumes::of_node(view.garage_nodes.as_ref()?.get(name)?.spec.storage.as_ref()).ok()?;
@@ -226,7 +226,7 @@ fn required<'a>(pod: &'a PodSpec) -> Vec<Reference<'a>> {
 /// The operator cannot tell which volumes are local, so a member counts as tied to its Node.
 fn placement(
     view: &KubernetesView,
-    member: &Pair,
+    member: &MemberName,
     pod: &Pod,
     template: &PodSpec,
     name: &str,

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use holdfast_crds::ids::{MemberRef, Pair, PoolName};
+use holdfast_crds::ids::{MemberName, MemberRef, PoolName};
 use holdfast_crds::names::{self, label};
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use kube::ResourceExt as _;
@@ -15,21 +15,21 @@ use crate::site::pods;
 /// The members that share one Pod template.
 pub(super) enum Scope {
     Pool(PoolName),
-    Member(Pair),
+    Member(MemberName),
 }
 
 impl Scope {
-    pub(super) fn of(member: &Pair) -> Self {
+    pub(super) fn of(member: &MemberName) -> Self {
         match member.typed() {
             MemberRef::Pool { pool, .. } => Self::Pool(pool.clone()),
             MemberRef::Claims { .. } => Self::Member(member.clone()),
         }
     }
 
-    pub(super) fn has(&self, member: &Pair) -> bool {
+    pub(super) fn has(&self, member: &MemberName) -> bool {
         match self {
             Self::Pool(pool) => member.pool == *pool,
-            Self::Member(pair) => member == pair,
+            Self::Member(member_name) => member == member_name,
         }
     }
 
@@ -38,7 +38,7 @@ impl Scope {
             Self::Pool(pool) => {
                 pod.labels().get(label::NODE_LOCAL_POOL).is_some_and(|name| name == pool.as_str())
             }
-            Self::Member(pair) => pods::garage_node(pod) == pair.garage_node(),
+            Self::Member(member) => pods::garage_node(pod) == member.garage_node(),
         }
     }
 
@@ -49,8 +49,8 @@ impl Scope {
                 let name = names::daemon_set_name(view.cluster.metadata.name.as_ref()?, pool);
                 view.daemon_sets.get(&name)?.spec.as_ref()?.template.spec.as_ref()
             }
-            Self::Member(pair) => {
-                view.stateful_sets.get(pair.garage_node()?)?.spec.as_ref()?.template.spec.as_ref()
+            Self::Member(member) => {
+                view.stateful_sets.get(member.garage_node()?)?.spec.as_ref()?.template.spec.as_ref()
             }
         }
     }
@@ -67,7 +67,7 @@ impl fmt::Display for Scope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Pool(pool) => write!(f, "Pool {pool}"),
-            Self::Member(pair) => write!(f, "Member {pair}"),
+            Self::Member(member) => write!(f, "Member {member}"),
         }
     }
 }
@@ -95,7 +95,7 @@ pub(super) fn choices(site: &mut Site) -> impl Iterator<Item = Choice<'_>> {
         stays: pool.stays,
     });
     pools.chain(site.claims.iter_mut().map(|member| Choice {
-        scope: Scope::Member(member.pair.clone()),
+        scope: Scope::Member(member.member_name.clone()),
         asked: &member.asked_image,
         image: &mut member.image,
         withheld_image: &mut member.withheld_image,

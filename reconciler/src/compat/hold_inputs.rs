@@ -1,7 +1,7 @@
 //! The inputs of a hold in the form of earlier releases, in which the switch of every member is described as a Node's label.
 #![allow(missing_docs, reason = "`HoldFacts`, `Machine` and `ActivationLabel` document the fields")]
 
-use holdfast_crds::ids::{KubernetesNodeName, MemberRef, NodeId, Pair};
+use holdfast_crds::ids::{KubernetesNodeName, MemberName, MemberRef, NodeId};
 use holdfast_crds::status::{NodeLocalService, Time};
 
 use crate::backend::claims::switch::{RUNNING, Replicas};
@@ -22,7 +22,7 @@ pub type PairPod = MemberPod;
 pub struct NodeFacts {
     pub name: Option<String>,
     pub is_deleted: bool,
-    pub shared_with: Option<Pair>,
+    pub shared_with: Option<MemberName>,
     pub uid: String,
     pub resource_version: String,
     pub label: Option<String>,
@@ -40,7 +40,7 @@ pub struct NodeFacts {
 pub struct Facts {
     pub now: Time,
     pub clock: Option<&'static str>,
-    pub pair: Pair,
+    pub pair: MemberName,
     pub namespace: String,
     pub request: Request,
     pub kept: Judged,
@@ -85,8 +85,8 @@ pub enum Request {
 }
 
 /// The message for a pool member whose Node object is gone.
-pub fn no_node(pair: &Pair) -> String {
-    absence::no_node(&pair.node)
+pub fn no_node(member: &MemberName) -> String {
+    absence::no_node(&member.node)
 }
 
 /// Plans one reconcile of a hold.

@@ -1,6 +1,6 @@
 //! Functions of earlier releases whose work the backends do now.
 
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use jiff::Timestamp;
 
 use crate::backend;
@@ -37,12 +37,12 @@ pub fn absent(
     site: &Site,
     members: &Members<'_>,
     problems: &[Problem],
-    pair: &Pair,
+    member: &MemberName,
 ) -> Option<String> {
-    absence::absent(&input.observation.kubernetes, site, members, problems, pair)
+    absence::absent(&input.observation.kubernetes, site, members, problems, member)
 }
 
 /// Why a member whose identity was replaced gets no role.
-pub fn has_a_past(pair: &Pair, id: NodeId) -> String {
-    (backend::of(pair).profile().replaced_identity)(pair, id)
+pub fn has_a_past(member: &MemberName, id: NodeId) -> String {
+    (backend::of(member).profile().replaced_identity)(member, id)
 }

@@ -14,7 +14,11 @@ use membership::Members;
 
 /// For planners that neither explain why a member is missing nor assign roles.
 fn as_they_run<'a>(members: &Members<'a>) -> Roster<'a> {
-    let all = members.all.iter().map(|(pair, member)| (pair.clone(), roster::as_it_runs(member))).collect();
+    let all = members
+        .all
+        .iter()
+        .map(|(member_name, member)| (member_name.clone(), roster::as_it_runs(member)))
+        .collect();
     Roster {
         all,
         stopped: members.stopped,
@@ -71,7 +75,7 @@ pub mod condition {
     use std::collections::BTreeMap;
 
     use holdfast_crds::conditions::{ConditionStatus, PoolsReason};
-    use holdfast_crds::ids::Pair;
+    use holdfast_crds::ids::MemberName;
     use jiff::SignedDuration;
 
     use super::membership::Member;
@@ -157,7 +161,7 @@ pub mod condition {
     /// The ways in which another operator has a member or the layout.
     pub fn other_hands(
         cluster: &ClusterView,
-        records: &BTreeMap<Pair, Record>,
+        records: &BTreeMap<MemberName, Record>,
         members: &Members<'_>,
     ) -> Vec<Problem> {
         [current::external_operations(cluster, records), roster::retiring(members)].concat()
@@ -215,8 +219,8 @@ pub mod connect {
         let all = as_they_run(members);
         let convert = |(viewer, unseen): current::Apart<'_>| {
             Some((
-                members.all.get(&viewer.pair)?,
-                unseen.iter().filter_map(|it| members.all.get(&it.pair)).collect(),
+                members.all.get(&viewer.name)?,
+                unseen.iter().filter_map(|it| members.all.get(&it.name)).collect(),
             ))
         };
         current::apart(&all, input).into_iter().filter_map(convert).collect()
@@ -259,7 +263,7 @@ pub mod layout {
 pub mod node_status {
     use std::collections::BTreeMap;
 
-    use holdfast_crds::ids::Pair;
+    use holdfast_crds::ids::MemberName;
     use holdfast_crds::node::Refill;
 
     use super::site::Site;
@@ -271,7 +275,7 @@ pub mod node_status {
         site: &Site,
         members: &Members<'_>,
         input: &Input<'_>,
-        refills: &BTreeMap<Pair, Option<Refill>>,
+        refills: &BTreeMap<MemberName, Option<Refill>>,
         now: Timestamp,
         actions: &mut Vec<Action>,
     ) {
@@ -307,7 +311,9 @@ pub mod rolling {
         planned: &[Action],
         problems: &[Problem],
     ) -> Pools {
-        crate::site::updates::rollout_facts::read(site, &as_they_run(members), observation, planned, problems)
+        let roster =
+            super::Roster { images: crate::backend::images::of_workloads(site), ..as_they_run(members) };
+        crate::site::updates::rollout_facts::read(site, &roster, observation, planned, problems)
     }
 }
 
@@ -315,7 +321,7 @@ pub mod rolling {
 pub mod speed {
     use std::collections::BTreeMap;
 
-    use holdfast_crds::ids::Pair;
+    use holdfast_crds::ids::MemberName;
     use holdfast_crds::node::Refill;
 
     use super::site::Site;
@@ -329,7 +335,7 @@ pub mod speed {
         input: &Input<'_>,
         now: Timestamp,
         step: &mut PoolStep,
-    ) -> BTreeMap<Pair, Option<Refill>> {
+    ) -> BTreeMap<MemberName, Option<Refill>> {
         crate::site::speed::plan(site, &as_they_run(members), input, now, step)
     }
 }

@@ -31,7 +31,7 @@ fn node(place: u8, ready: &str) -> (String, Arc<Node>) {
     (name.clone(), read(json!({"metadata": {"name": name}, "status": status})))
 }
 
-/// Four machines that are off cost a living site two seconds each, and the pass its time.
+/// Four machines that are off cost two seconds each, which would use up the time of the reconcile.
 #[test]
 fn endpoints_on_nodes_that_are_not_ready_come_last_and_of_the_others_the_oldest_first() {
     let view = KubernetesView {
@@ -42,7 +42,7 @@ fn endpoints_on_nodes_that_are_not_ready_come_last_and_of_the_others_the_oldest_
         })),
         garage_nodes: None,
         pods: vec![pod(1, 2020), pod(2, 2021), pod(3, 2024), pod(4, 2023), pod(5, 2022)],
-        // The fifth one was taken away.
+        // The fifth one was removed.
         nodes: Arc::new([node(1, "Unknown"), node(2, "False"), node(3, "True"), node(4, "True")].into()),
         daemon_sets: Arc::default(),
         stateful_sets: Arc::default(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_crds::conditions::{ConditionStatus, FullyReplicatedReason};
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation;
 use holdfast_crds::requests::Acknowledgement;
 use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
@@ -25,14 +25,14 @@ use crate::site::updates::running_config;
 use crate::{disruption, operations};
 
 /// Said where it could not be kept.
-const TAKEN_AWAY: &str = "Flux applies this GarageCluster and removes what plain kubectl sets, and the operator could not \
+const UNPROTECTED: &str = "Flux applies this GarageCluster and removes what plain kubectl sets, and the operator could not \
      protect the hold from that (see its log): add the annotation in Git";
-/// So many seconds after the end of its grace a Pod that is still there hangs.
+/// A Pod that still exists this many seconds after its grace period counts as hanging.
 const OVERDUE: i64 = 60;
 
 pub(super) fn of_hold(
     input: &Input<'_>,
-    pair: &Pair,
+    member_name: &MemberName,
     service: &NodeLocalService,
     request: Annotation,
     now: Time,
@@ -40,14 +40,14 @@ pub(super) fn of_hold(
     let kubernetes = &input.observation.kubernetes;
     let garage = &input.observation.garage;
     let cluster = &kubernetes.cluster;
-    let live = input.live.filter(|live| live.pair == *pair);
+    let live = input.live.filter(|live| live.pair == *member_name);
     let mut facts = HoldFacts {
         now,
         clock: kubernetes.clock,
-        member: pair.clone(),
+        member: member_name.clone(),
         namespace: kubernetes.cluster.namespace().unwrap_or_default(),
         request,
-        kept: keep(cluster, input.stored).map_or(Ok(()), |_| Err(TAKEN_AWAY.to_owned())),
+        kept: keep(cluster, input.stored).map_or(Ok(()), |_| Err(UNPROTECTED.to_owned())),
         acknowledged: acknowledged(cluster),
         allowed: allowed(input),
         free: operations::conflicting(kubernetes).map_or(Ok(()), |busy| Err(busy.what)),
@@ -67,7 +67,7 @@ pub(super) fn of_hold(
         rest_proof: rest_proof(input, service.garage_node_id),
         fault: None,
         others: others(garage, &BTreeSet::new(), input.proof),
-        state: state(input, pair, None),
+        state: state(input, member_name, None),
         shared_with: None,
         startable: Err("the members of the pools are not known".to_owned()),
         manages: input.settings.manage,
@@ -81,7 +81,7 @@ pub(super) fn of_hold(
         is_back: unasked(),
         other_identity: None,
         other_serves: false,
-        has_clients: input.settings.manage && clients::can_leave(kubernetes, pair),
+        has_clients: input.settings.manage && clients::can_leave(kubernetes, member_name),
     };
     let Known { hindered, elsewhere } = with_members(input, &mut facts);
     if let Ok(core) = &garage.core {
@@ -107,17 +107,17 @@ pub(super) fn of_hold(
             let rest: BTreeSet<NodeId> = storage.iter().copied().filter(|other| *other != id).collect();
             facts.rest = match disruption::needs_every_node(kubernetes) {
                 None => facts.rest.and_then(|()| keeps_quorum(garage, core, &rest)),
-                // Its quorum is lost already, and comes back with this member alone.
+                // The quorum is already lost, and only this member can restore it.
                 Some(_) if !is_up => facts.rest.and_then(|()| see_each_other(garage, &rest)),
                 Some(why) => {
-                    facts.allowed = facts.allowed.and_then(|()| Err(runs_and_is_needed(pair, &why)));
+                    facts.allowed = facts.allowed.and_then(|()| Err(runs_and_is_needed(member_name, &why)));
                     facts.rest
                 }
             };
             facts.others = others(garage, &rest, input.proof);
         }
     }
-    // That its peers miss it is what follows; a person can mend what its own process lacks.
+    // Report the cause, which an administrator can fix, instead of the effect that its peers do not see it.
     facts.is_back = facts.is_back.map_err(|why| hindered.unwrap_or(why));
     facts
 }
@@ -128,7 +128,7 @@ fn acknowledged(cluster: &GarageCluster) -> Option<NodeId> {
     value.parse::<Acknowledgement>().ok().map(|acknowledged| acknowledged.0)
 }
 
-/// Whether the kubelet of this Pod has said that all of it ended.
+/// Whether the kubelet has reported that all containers of this Pod have exited.
 fn has_ended(kubernetes: &KubernetesView, live: Option<&LiveObjects>, pod: Option<&str>) -> bool {
     let Some(uid) = pod else { return false };
     let pods = live.and_then(|live| live.pods.as_ref().ok()).into_iter().flatten();
@@ -150,8 +150,7 @@ fn had_ended_before(
     })
 }
 
-/// For how many seconds nobody may have heard of the member. One whose exact process was seen to end has answered nobody since:
-/// what it answered until then does not count against it.
+/// For how many seconds no node may have heard from the member. If its process was seen to exit, only the time since then counts.
 fn silent_after(service: &NodeLocalService, now: Time) -> u64 {
     // Garage counts whole seconds, and was asked a moment ago.
     const ROUNDED: i64 = 3;
@@ -172,14 +171,14 @@ fn fault(garage: &GarageView, core: &Core, id: NodeId) -> Option<&'static str> {
 }
 
 /// Whether the member is switched on again. Until then, the hold is responsible for that.
-pub(super) fn is_active_again(input: &Input<'_>, pair: &Pair) -> bool {
+pub(super) fn is_active_again(input: &Input<'_>, member: &MemberName) -> bool {
     input.observation.kubernetes.cluster.id().is_some()
-        && state(input, pair, None).is_ok_and(|state| state.switch.is_on())
+        && state(input, member, None).is_ok_and(|state| state.switch.is_on())
 }
 
-/// Whether no Node is left that its activation could return to, and another member may take its role over.
-pub(super) fn is_gone(input: &Input<'_>, pair: &Pair) -> bool {
-    let live = input.live.filter(|live| live.pair == *pair && backend::of(pair).succession().is_some());
+/// Whether the member has no Node to return to, so that a successor may take over its role.
+pub(super) fn is_gone(input: &Input<'_>, member: &MemberName) -> bool {
+    let live = input.live.filter(|live| live.pair == *member && backend::of(member).succession().is_some());
     input.settings.manage && live.is_some_and(|live| matches!(live.node, Ok(None)))
 }
 
@@ -187,7 +186,7 @@ fn unasked() -> Check {
     Err("Garage was not observed".to_owned())
 }
 
-/// Whether admission would accept what stands, by its own rules.
+/// Whether admission would accept the current requests.
 pub(super) fn allowed(input: &Input<'_>) -> Check {
     let stored = input.stored.to_string();
     let view = ClusterView::from_json("the GarageCluster", &stored).map_err(|error| error.to_string())?;
@@ -206,9 +205,9 @@ fn has_one_copy(kubernetes: &KubernetesView) -> bool {
     running_config::acknowledges_one_copy(kubernetes)
 }
 
-/// `FullyReplicated` is True/Verified for the layout that this pass saw.
+/// `FullyReplicated` is True/Verified for the layout that this reconcile observed.
 fn proof(input: &Input<'_>) -> Check {
-    let stands = input.proof.condition.as_ref().is_some_and(|condition| {
+    let is_verified = input.proof.condition.as_ref().is_some_and(|condition| {
         condition.status == ConditionStatus::True && condition.reason == FullyReplicatedReason::Verified
     });
     let proven = input
@@ -218,7 +217,7 @@ fn proof(input: &Input<'_>) -> Check {
         .and_then(|redundancy| redundancy.verification.as_ref())
         .and_then(|verification| verification.layout_version);
     let current = input.observation.garage.core.as_ref().ok().map(|core| core.layout.version);
-    if stands && proven.is_some() && proven == current {
+    if is_verified && proven.is_some() && proven == current {
         return Ok(());
     }
     if input
@@ -240,7 +239,7 @@ fn proof(input: &Input<'_>) -> Check {
     ))
 }
 
-/// The proof that leaves this member out: whether the others can miss nothing that only its disk knows of.
+/// The result of a proof without this member: whether its disk cannot have data that the others do not know of.
 fn rest_proof(input: &Input<'_>, out: Option<NodeId>) -> Result<bool, String> {
     let verification =
         input.proof.redundancy.as_ref().and_then(|redundancy| redundancy.verification.as_ref());
@@ -260,10 +259,10 @@ fn rest_proof(input: &Input<'_>, out: Option<NodeId>) -> Result<bool, String> {
     })
 }
 
-fn state(input: &Input<'_>, pair: &Pair, site: Option<&SiteState<'_>>) -> Result<LiveState, String> {
+fn state(input: &Input<'_>, member: &MemberName, site: Option<&SiteState<'_>>) -> Result<LiveState, String> {
     let live =
-        input.live.filter(|live| live.pair == *pair).ok_or_else(|| "the Node was not read".to_owned())?;
-    backend::of(pair).state(&input.observation.kubernetes, live, site)
+        input.live.filter(|live| live.pair == *member).ok_or_else(|| "the Node was not read".to_owned())?;
+    backend::of(member).state(&input.observation.kubernetes, live, site)
 }
 
 fn pods(live: Option<&LiveObjects>, now: Time) -> Result<Vec<MemberPod>, String> {
@@ -286,13 +285,13 @@ fn pods(live: Option<&LiveObjects>, now: Time) -> Result<Vec<MemberPod>, String>
 
 #[derive(Default)]
 struct Known {
-    /// What keeps the pair's own process from running.
+    /// What keeps the member's own process from running.
     hindered: Option<String>,
-    /// The identities that run as other members: of a copied disk, seen up says nothing about this one.
+    /// The identities that run as other members. If this member's disk is a copy, seeing them up says nothing about it.
     elsewhere: BTreeSet<NodeId>,
 }
 
-/// What the backends know of the pair and of the others.
+/// Adds what the backends know about this member and the others.
 fn with_members(input: &Input<'_>, facts: &mut HoldFacts) -> Known {
     let now = facts.now.timestamp();
     let mut known = Known::default();
@@ -310,12 +309,12 @@ fn with_members(input: &Input<'_>, facts: &mut HoldFacts) -> Known {
             known.hindered = member.hindrance().map(|problem| problem.message);
         }
         let core = input.observation.garage.core.as_ref().ok();
-        let others = || members.all.values().filter(|member| member.pair != facts.member);
+        let others = || members.all.values().filter(|member| member.name != facts.member);
         facts.cordoned =
             others().filter(|it| it.is_cordoned()).filter_map(|it| it.node_name()?.parse().ok()).collect();
         facts.cordoned.dedup();
         if let Some(own) = members.all.get(&facts.member).and_then(Member::node_name) {
-            facts.shared_with = others().find(|it| it.node_name() == Some(own)).map(|it| it.pair.clone());
+            facts.shared_with = others().find(|it| it.node_name() == Some(own)).map(|it| it.name.clone());
         }
         known.elsewhere = others().filter_map(|member| member.process.as_ref()?.id).collect();
         let wrong = others().find_map(|member| wrong_with(member, core));
@@ -330,7 +329,7 @@ fn with_members(input: &Input<'_>, facts: &mut HoldFacts) -> Known {
             let own = own.filter(|it| forbids_hold(it.cause, facts.acknowledged.is_some()));
             own.map(|it| it.message.clone()).or(wrong).map_or(Ok(()), Err)
         };
-        // Where the pools put the label back, what keeps them from it is what a person has to mend.
+        // If this operator starts the member, report what keeps it from doing so.
         if let Some(why) = absent.or_else(|| backend.blocked(site).filter(|_| facts.manages)) {
             facts.startable = Err(why);
         }
@@ -351,22 +350,25 @@ const fn forbids_hold(cause: Cause, is_unverified: bool) -> bool {
 }
 
 fn wrong_with(member: &Member<'_>, core: Option<&Core>) -> Option<String> {
-    let pair = &member.pair;
+    let member_name = &member.name;
     if let Some(why) = member.inactive.as_ref().or(member.deleted_claim()) {
         return Some(why.clone());
     }
     let Some(id) = member.identity() else {
         let why = member.hindrance().map(|problem| problem.message);
-        return Some(why.unwrap_or_else(|| format!("{pair} is not running with its recorded identity")));
+        return Some(
+            why.unwrap_or_else(|| format!("{member_name} is not running with its recorded identity")),
+        );
     };
     let core = core?;
     if !evaluate::is_up(core, id) {
-        return Some(format!("{pair} ({}) is down", id.short()));
+        return Some(format!("{member_name} ({}) is down", id.short()));
     }
-    (!core.layout.roles.contains_key(&id)).then(|| format!("{pair} ({}) is not in the layout", id.short()))
+    (!core.layout.roles.contains_key(&id))
+        .then(|| format!("{member_name} ({}) is not in the layout", id.short()))
 }
 
-/// Nobody sees it up: a node that answers may itself be the one that is cut off.
+/// Whether no node sees it up. One view is not enough, because the node that answers may itself be cut off.
 fn is_down(garage: &GarageView, core: &Core, own: Option<NodeId>) -> bool {
     own.is_some_and(|id| !evaluate::is_seen_up(garage, core, id))
 }
@@ -412,14 +414,14 @@ fn free_space(core: &Core, storage: &BTreeSet<NodeId>, own: Option<NodeId>) -> C
     Ok(())
 }
 
-/// Whether it was up after a moment, also where no pass saw it: its peers remember.
+/// Whether it was up after `since`. Its peers remember that even if no reconcile observed it.
 fn seen_since(core: &Core, id: NodeId, now: Time, since: Option<Time>) -> bool {
     let ago = core.nodes.get(&id).and_then(|node| i64::try_from(node.last_seen_secs_ago?).ok());
     ago.is_some_and(|seconds| since.is_none_or(|since| now.plus_seconds(-seconds) > since))
 }
 
-/// Up in the view of every storage node that lives. One that died during the hold sees nobody, and its own
-/// replacement waits for this return.
+/// Whether every running storage node sees it up. A node that died during the hold does not count, because its own replacement
+/// waits for this return.
 fn is_back(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, id: NodeId) -> Check {
     if !core.layout.roles.contains_key(&id) {
         return Err(format!("its identity ({}) has no role in the layout", id.short()));
@@ -431,8 +433,8 @@ fn is_back(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, id: Nod
     missed.first().map_or(Ok(()), |missed| Err(missed.to_string()))
 }
 
-/// What the others tell of writes that one of them missed. A block in error that is not referenced any more only waits to be
-/// deleted, for which Garage asks the member that is off too.
+/// What the other members report about missed writes. An unreferenced block with an error does not count: it only waits to be
+/// deleted, for which Garage also asks the stopped member.
 fn others(garage: &GarageView, others: &BTreeSet<NodeId>, proof: &crate::proof::ProofDecision) -> Others {
     let listed = |id: &NodeId| garage.block_errors.get(id).and_then(|answer| answer.as_ref().ok());
     let silent = |id: &&NodeId| !garage.missed_writes.contains_key(id) || listed(id).is_none();
@@ -459,9 +461,9 @@ fn others(garage: &GarageView, others: &BTreeSet<NodeId>, proof: &crate::proof::
 }
 
 /// V9, where an acknowledgement let the hold through.
-fn runs_and_is_needed(pair: &Pair, why: &str) -> String {
+fn runs_and_is_needed(member: &MemberName, why: &str) -> String {
     format!(
-        "{why}, and {pair} is still seen as up. The operator holds it as soon as it is down: stop the \
+        "{why}, and {member} is still seen as up. The operator holds it as soon as it is down: stop the \
          clients, then power off its machine"
     )
 }
@@ -474,7 +476,7 @@ fn see_each_other(garage: &GarageView, rest: &BTreeSet<NodeId>) -> Check {
 /// Without the member: the others see each other, and every partition has its quorum.
 fn keeps_quorum(garage: &GarageView, core: &Core, rest: &BTreeSet<NodeId>) -> Check {
     see_each_other(garage, rest)?;
-    // What a broken member thinks of the site says nothing of the others.
+    // The view of a faulty member says nothing about the others.
     let of_rest = |id: &NodeId| rest.contains(id);
     let views = garage.peer_views.iter().flatten().filter(|(id, _)| of_rest(id));
     let views = views.filter_map(|(_, view)| Some(&view.as_ref().ok()?.health));

@@ -11,8 +11,8 @@ use serde_json::Value;
 
 use crate::act::{Action, FIELD_MANAGER, Kind, Target};
 
-/// H18: makes this product a second owner of the requests that Flux would take away; `None`: it would take none. What Git
-/// has is left alone: there its removal ends it.
+/// H18: makes the operator a second owner of the requests that Flux would remove; `None` if there are none. A request from Git is
+/// not changed, so that removing it there ends it.
 pub fn keep(cluster: &GarageCluster, stored: &Value) -> Option<Action> {
     let spent = cluster.status.as_ref().and_then(|status| status.spent_requests.clone()).unwrap_or_default();
     let protected = RequestKind::all().filter(|kind| kind.spec().protect_from_flux);
@@ -26,7 +26,7 @@ pub fn keep(cluster: &GarageCluster, stored: &Value) -> Option<Action> {
     if !in_effect.any(|kind| is_lost(kind.key())) {
         return None;
     }
-    // What an apply leaves out that it had before is given up by it, and removed where nobody else has it.
+    // An apply gives up each field that it omits, and the API server removes a field without another owner.
     let kept = protected.map(RequestKind::key).filter(|key| is_lost(key) || is_ours(cluster, key));
     Some(Action::KeepAnnotations {
         target: Target::namespaced(Kind::GarageCluster, &cluster.namespace()?, &cluster.name_any()),
@@ -102,7 +102,7 @@ mod tests {
     #[case::git_has_it_too(GIT, &["kubectl-annotate", GIT], false)]
     #[case::kept_already(GIT, &["kubectl-annotate", FIELD_MANAGER], false)]
     #[case::not_applied_by_flux("argocd-controller", &["kubectl-annotate"], false)]
-    fn a_request_that_flux_would_take_away_gets_a_second_owner(
+    fn a_request_that_flux_would_remove_gets_a_second_owner(
         #[case] applied_by: &str,
         #[case] owners: &[&str],
         #[case] lost: bool,

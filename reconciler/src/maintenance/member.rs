@@ -9,19 +9,19 @@ pub use crate::compat::member::{Pairs, absent, is_gone, left_alone, live, with_m
 use crate::observe::Observation;
 use crate::{proof, site};
 
-/// What one pass knows.
+/// The inputs of one reconcile.
 pub struct Input<'a> {
-    /// What this pass saw.
+    /// What this reconcile observed.
     pub observation: &'a Observation,
-    /// The cluster's JSON as it was read: the rules of admission judge it again.
+    /// The cluster's JSON as it was read, which the rules of admission validate again.
     pub stored: &'a Value,
-    /// The pair that the pass is about, read live; `None` where there is no subject.
+    /// The member under maintenance, read live; `None` if there is none.
     pub live: Option<&'a LiveObjects>,
     /// What the processes answered.
     pub memory: &'a site::Memory,
     /// The pools' settings.
     pub settings: &'a site::Settings,
-    /// What this pass decided about the proof.
+    /// What this reconcile decided about the proof.
     pub proof: &'a proof::Step,
     /// What came of the step's [`ServiceStep::checks`](crate::maintenance::ServiceStep::checks), when it is asked again.
     pub dry_run: Option<Result<(), String>>,

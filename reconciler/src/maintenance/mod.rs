@@ -14,13 +14,15 @@ mod tests;
 use std::time::Duration;
 
 use holdfast_crds::conditions::{Condition, ConditionType, IdentityReplacedReason, OutOfServiceReason};
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_IDENTITY};
 use holdfast_crds::status::{NodeLocalService, ServiceOperation, ServicePhase as Phase, SpentRequests, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 
 use crate::act::Action;
 use crate::backend;
+pub(crate) use crate::backend::LiveObjects;
+pub use crate::compat::items::looked_at;
 use crate::observe::KubernetesView;
 
 pub use crate::maintenance::member::{Input, Pairs, absent, left_alone, live, with_members};
@@ -42,12 +44,11 @@ pub struct ServiceStep {
     pub out_of_service: Option<Condition>,
     /// `NodeLocalIdentityReplaced`; `None` removes it.
     pub identity_replaced: Option<Condition>,
-    /// Dry runs to be performed before anything is written; then the step is asked again. Empty: it stands.
+    /// Dry runs to perform before anything is written, after which the step is planned again. If empty, this step is final.
     pub checks: Vec<Action>,
-    /// To be done in this order after the status was written, if it stood; the first that was not executed
-    /// ends the row.
+    /// To be performed in this order after the status write has succeeded, until one is not executed.
     pub actions: Vec<Action>,
-    /// Another pass is due then at the latest.
+    /// The latest time for the next reconcile.
     pub wake_after: Option<Duration>,
 }
 
@@ -61,8 +62,8 @@ impl ServiceStep {
     }
 }
 
-/// The pair that a pass must look at closely: of the service under way, else of the request that stands.
-pub fn subject(cluster: &GarageCluster) -> Option<Pair> {
+/// The member of the operation in progress, or else of the current request.
+pub fn subject(cluster: &GarageCluster) -> Option<MemberName> {
     let service = cluster.service();
     if let Some(service) = service.filter(|service| service.is_under_way()) {
         return service.pair();
@@ -80,35 +81,35 @@ pub fn subject(cluster: &GarageCluster) -> Option<Pair> {
     requests.pair().cloned()
 }
 
-/// The pair whose Node and Pods a pass reads live: the subject, or the member that takes the role over from it.
-pub fn looked_at(cluster: &GarageCluster) -> Option<Pair> {
-    let pair = subject(cluster)?;
+/// The member whose Node and Pods a reconcile reads live: the [`subject`], or its successor.
+pub fn live_member(cluster: &GarageCluster) -> Option<MemberName> {
+    let member = subject(cluster)?;
     let service =
-        cluster.service().filter(|service| !service.is_hold() && service.pair().as_ref() == Some(&pair));
-    Some(service.and_then(NodeLocalService::successor).unwrap_or(pair))
+        cluster.service().filter(|service| !service.is_hold() && service.pair().as_ref() == Some(&member));
+    Some(service.and_then(NodeLocalService::successor).unwrap_or(member))
 }
 
-/// H10: the pair that ordinary activation leaves alone: from the intent to deactivate it until it is released; and
-/// where the record was lost, the pair that the annotation names as long as it is stopped. A hold that only waits keeps
-/// nobody down: a member that ran since it was requested is started again.
-pub fn held(kubernetes: &KubernetesView) -> Option<Pair> {
+/// H10: the member that must not be started, from the intent to stop it until its release. If the record was lost, it is the
+/// member that the annotation names, as long as that is stopped. A hold that only waits keeps no member down: one that has run
+/// since the request is started again.
+pub fn held(kubernetes: &KubernetesView) -> Option<MemberName> {
     let cluster = &kubernetes.cluster;
     let service = cluster.service();
     if let Some(service) = service.filter(|service| service.phase != Phase::Waiting) {
         return if service.is_off() { service.pair() } else { None };
     }
-    let pair = Requests::read(cluster, &spent(kubernetes)).hold?.ok()?;
+    let member = Requests::read(cluster, &spent(kubernetes)).hold?.ok()?;
     let was_active = |service: &NodeLocalService| {
-        service.activation_seen == Some(true) && service.pair().as_ref() == Some(&pair)
+        service.activation_seen == Some(true) && service.pair().as_ref() == Some(&member)
     };
     if service.is_some_and(was_active) {
         return None;
     }
-    let is_stopped = backend::of(&pair).is_stopped(kubernetes);
-    is_stopped.then_some(pair)
+    let is_stopped = backend::of(&member).is_stopped(kubernetes);
+    is_stopped.then_some(member)
 }
 
-/// A replacement that only waited and was withdrawn leaves its member where the hold before it left it.
+/// If a waiting replacement is withdrawn, the release of the preceding hold continues.
 fn released_before(service: &NodeLocalService) -> Option<NodeLocalService> {
     let only_waited = !service.is_hold() && service.phase == Phase::Waiting;
     (only_waited && service.proven.is_some()).then(|| NodeLocalService {
@@ -119,7 +120,7 @@ fn released_before(service: &NodeLocalService) -> Option<NodeLocalService> {
     })
 }
 
-/// Plans one pass of the hold or of the refill.
+/// Plans one reconcile of the hold or of the replacement.
 pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
     let cluster = &input.observation.kubernetes.cluster;
     // The removal of a dead member ends its released hold, which would otherwise start it again.
@@ -134,52 +135,52 @@ pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
         Some(service) if !service.is_hold() => refill_step(input, previous, &requests, now),
         Some(service) => match (service.pair(), &requests.hold, &requests.replace) {
             // The disk was swapped, and its replacement is authorized now.
-            (Some(pair), None, Some(Ok(request)))
+            (Some(member), None, Some(Ok(request)))
                 if service.phase == Phase::Restoring
-                    && request.pair == pair
-                    && (facts::is_active_again(input, &pair) || facts::is_gone(input, &pair)) =>
+                    && request.pair == member
+                    && (facts::is_active_again(input, &member) || facts::is_gone(input, &member)) =>
             {
                 refill_step(input, previous, &requests, now)
             }
-            (Some(pair), hold, _) => {
+            (Some(member), hold, _) => {
                 let request = match hold {
                     None => Annotation::Absent,
-                    Some(Ok(asked)) if *asked == pair => Annotation::Matches,
+                    Some(Ok(asked)) if *asked == member => Annotation::Matches,
                     Some(_) => Annotation::Differs,
                 };
-                hold_step(input, &pair, service, request, now)
+                hold_step(input, &member, service, request, now)
             }
             // A record that names nobody holds nobody.
             (None, ..) => ServiceStep::default(),
         },
         None => match (&requests.hold, &requests.replace) {
-            (Some(Ok(pair)), _) => {
+            (Some(Ok(member)), _) => {
                 let waiting = previous.filter(|service| {
                     service.is_hold()
                         && service.phase == Phase::Waiting
-                        && service.pair().as_ref() == Some(pair)
+                        && service.pair().as_ref() == Some(member)
                 });
                 let begun;
                 let service = if let Some(service) = waiting {
                     service
                 } else {
-                    begun = hold::begin(pair, now);
+                    begun = hold::begin(member, now);
                     &begun
                 };
-                hold_step(input, pair, service, Annotation::Matches, now)
+                hold_step(input, member, service, Annotation::Matches, now)
             }
             (None, Some(Ok(_))) => refill_step(input, previous, &requests, now),
-            // What is finished stays on record; what only waited is forgotten with its request.
+            // A finished operation stays on record. One that only waited is dropped with its request.
             _ => {
                 let mut step = finished(input, previous);
-                // Of a request that is not understood the condition is due, not what the one before it came to.
+                // A malformed request must get its own condition, not the result of the previous one.
                 step.out_of_service.take_if(|_| requests.hold.is_some());
                 step.identity_replaced.take_if(|_| requests.replace.is_some());
                 step
             }
         },
     };
-    // A request that cannot be understood, or that stands beside another, is never silently ignored.
+    // A request that is malformed, or set together with another, is never silently ignored.
     if let Some(Err(error)) = &requests.hold
         && step.out_of_service.is_none()
     {
@@ -210,7 +211,7 @@ pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
         };
         step.identity_replaced = Some(Condition::no(reason.as_str(), message));
     }
-    let [hold, replace] = requests::said(cluster, &spent);
+    let [hold, replace] = requests::reported(cluster, &spent);
     step.out_of_service = step.out_of_service.or(hold);
     step.identity_replaced = step.identity_replaced.or(replace);
     step.spent = spent;
@@ -221,29 +222,29 @@ fn finished(input: &Input<'_>, previous: Option<&NodeLocalService>) -> ServiceSt
     let Some(service) = previous.filter(|service| service.phase != Phase::Waiting) else {
         return ServiceStep::default();
     };
-    let Some(pair) = service.pair() else { return ServiceStep::default() };
+    let Some(member) = service.pair() else { return ServiceStep::default() };
     let mut step = ServiceStep { service: Some(service.clone()), ..ServiceStep::default() };
     if service.is_hold() {
-        step.out_of_service = Some(hold::in_service(&pair).written());
+        step.out_of_service = Some(hold::in_service(&member).written());
     } else {
-        // Its request is gone, so a True goes too: it would seem to answer the next one. What went wrong stays visible.
-        let said = service
+        // Without its request, a True is removed, because it would seem to answer the next request. A failure stays visible.
+        let reported = service
             .replacement
             .as_ref()
-            .map(|done| refill::completed(&pair, done, &input.observation.garage));
-        step.identity_replaced = said.filter(|said| !said.is_true()).map(Condition::written);
+            .map(|done| refill::completed(&member, done, &input.observation.garage));
+        step.identity_replaced = reported.filter(|reported| !reported.is_true()).map(Condition::written);
     }
     step
 }
 
 fn hold_step(
     input: &Input<'_>,
-    pair: &Pair,
+    member: &MemberName,
     service: &NodeLocalService,
     request: Annotation,
     now: Time,
 ) -> ServiceStep {
-    let facts = facts::of_hold(input, pair, service, request, now);
+    let facts = facts::of_hold(input, member, service, request, now);
     let step = hold::plan(&facts, service);
     ServiceStep {
         service: step.service,
@@ -263,11 +264,11 @@ fn refill_step(
     now: Time,
 ) -> ServiceStep {
     let request = requests.replace.as_ref().and_then(|request| request.as_ref().ok());
-    let pair = previous.filter(|service| service.is_under_way()).and_then(NodeLocalService::pair);
-    let Some(pair) = pair.or_else(|| request.map(|request| request.pair.clone())) else {
+    let member = previous.filter(|service| service.is_under_way()).and_then(NodeLocalService::pair);
+    let Some(member) = member.or_else(|| request.map(|request| request.pair.clone())) else {
         return finished(input, previous);
     };
-    let facts = refill::read(input, &pair, request, previous, facts::allowed(input), now);
+    let facts = refill::read(input, &member, request, previous, facts::allowed(input), now);
     let step = refill::step(&facts, previous);
     ServiceStep {
         service: step.service,

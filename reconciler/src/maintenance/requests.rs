@@ -1,7 +1,7 @@
 //! Reads the requests in the two annotations. A spent request is ignored.
 
 use holdfast_crds::conditions::{Condition, ConditionType, IdentityReplacedReason, OutOfServiceReason};
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_IDENTITY};
 use holdfast_crds::requests::{HoldRequest, ReplaceRequest};
 use holdfast_crds::status::{NodeLocalService, ServicePhase, SpentRequests};
@@ -11,9 +11,9 @@ use crate::backend;
 use crate::maintenance::refill;
 use crate::observe::KubernetesView;
 
-/// The two requests that stand on a cluster.
+/// The hold and the replacement that a cluster requests.
 pub(super) struct Requests {
-    pub(super) hold: Option<Result<Pair, String>>,
+    pub(super) hold: Option<Result<MemberName, String>>,
     pub(super) replace: Option<Result<ReplaceRequest, String>>,
 }
 
@@ -40,24 +40,24 @@ impl Requests {
         }
     }
 
-    pub(super) fn pair(&self) -> Option<&Pair> {
+    pub(super) fn pair(&self) -> Option<&MemberName> {
         match (&self.hold, &self.replace) {
-            (Some(Ok(pair)), _) => Some(pair),
+            (Some(Ok(member)), _) => Some(member),
             (None, Some(Ok(request))) => Some(&request.pair),
             _ => None,
         }
     }
 }
 
-/// H16: the requests that do nothing any more, as status has to remember them.
+/// H16: the requests that no longer have an effect, as the status records them.
 pub fn spent(kubernetes: &KubernetesView) -> SpentRequests {
     let cluster = &kubernetes.cluster;
     let recorded = cluster.status.as_ref().and_then(|status| status.spent_requests.clone());
     let mut spent = recorded.unwrap_or_default();
     if is_new(cluster) {
-        let came_with_it = |key, pair: fn(&str) -> Option<Pair>| {
+        let came_with_it = |key, member: fn(&str) -> Option<MemberName>| {
             let value = cluster.annotation(key)?;
-            (!is_known(kubernetes, &pair(value)?)).then(|| value.to_owned())
+            (!is_known(kubernetes, &member(value)?)).then(|| value.to_owned())
         };
         spent.out_of_service =
             came_with_it(OUT_OF_SERVICE, |value| Some(value.parse::<HoldRequest>().ok()?.0));
@@ -90,7 +90,7 @@ fn is_identity_of(kubernetes: &KubernetesView, done: &ReplaceRequest) -> bool {
     nodes.any(|node| node.node_id() == Some(done.old_node_id) && node.member().as_ref() == Some(&done.pair))
 }
 
-/// Whether a member has this identity and a role: another hand gave it one.
+/// Whether a member has this identity and a role, which another client must have assigned.
 fn has_role(kubernetes: &KubernetesView, id: NodeId) -> bool {
     let mut nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
     nodes.any(|node| {
@@ -101,15 +101,15 @@ fn has_role(kubernetes: &KubernetesView, id: NodeId) -> bool {
 }
 
 /// What is said of requests that are there and do nothing.
-pub(super) fn said(cluster: &GarageCluster, spent: &SpentRequests) -> [Option<Condition>; 2] {
+pub(super) fn reported(cluster: &GarageCluster, spent: &SpentRequests) -> [Option<Condition>; 2] {
     let no = |reason, message| Some(Condition::no(reason, message));
     let hold = cluster.annotation(OUT_OF_SERVICE).filter(|value| spent.is_spent_hold(value));
     let replace = cluster.annotation(REPLACE_IDENTITY).filter(|value| spent.is_spent_replacement(value));
-    let hold = hold.and_then(|pair| {
+    let hold = hold.and_then(|member| {
         no(
             OutOfServiceReason::Spent.as_str(),
             format!(
-                "the hold of {pair} has no effect, because it was in the manifest that created this \
+                "the hold of {member} has no effect, because it was in the manifest that created this \
                  GarageCluster: remove it from that manifest. To hold the member now, remove the \
                  annotation and set it again"
             ),
@@ -132,7 +132,7 @@ pub(super) fn said(cluster: &GarageCluster, spent: &SpentRequests) -> [Option<Co
     [hold, replace]
 }
 
-/// Nobody has looked at it yet.
+/// No reconcile has seen it yet.
 fn is_new(cluster: &GarageCluster) -> bool {
     cluster.status.as_ref().is_none_or(|status| {
         status.redundancy.is_none()
@@ -142,9 +142,10 @@ fn is_new(cluster: &GarageCluster) -> bool {
     })
 }
 
-/// Somebody lived there under this cluster's name: who makes anew a GarageCluster that was deleted during a hold has the
-/// disk in hand still.
-fn is_known(kubernetes: &KubernetesView, pair: &Pair) -> bool {
+/// The member existed under this cluster's name. If a GarageCluster is deleted and recreated during a hold, someone may still be
+/// working on the disk.
+fn is_known(kubernetes: &KubernetesView, member: &MemberName) -> bool {
     let Some(nodes) = &kubernetes.garage_nodes else { return true };
-    nodes.values().any(|node| node.member().as_ref() == Some(pair)) || backend::of(pair).has_disks(kubernetes)
+    nodes.values().any(|node| node.member().as_ref() == Some(member))
+        || backend::of(member).has_disks(kubernetes)
 }

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast_crds::conditions::{self, OldTokenReason, RolloutReason as Reason};
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::rollout::{MemberRollout, RenewalPhase as Phase, RenewedMember};
 use holdfast_crds::status::Time;
 
@@ -22,21 +22,21 @@ pub use crate::compat::items::rollout::Step;
 pub use snapshots::{Copied, Pending, Space, Upgrade};
 pub use tokens::{OldToken, Tokens};
 
-/// So many seconds after a Pod was to be deleted no request of that time is under way any more.
+/// This many seconds after a Pod was to be deleted, no request from that time is still in flight.
 const DELETED_WITHIN: i64 = 30;
-/// Where several sites share a layout, each storage node has a turn of so many seconds...
+/// If several sites share a layout, each storage node has a turn of this many seconds.
 const TURN: i64 = 300;
-/// ...and its Pod is deleted in the first of them. In the others every site sees that it is away: Garage keeps the connection of a
-/// Pod that ended for up to two minutes.
+/// Its Pod is deleted within this many seconds of its turn. In the remainder, every site notices that it is down: Garage keeps
+/// the connection of a terminated Pod for up to two minutes.
 const TURN_BEGINS: i64 = 60;
 const SOON: Duration = Duration::from_secs(5);
 
-/// A selected member, as far as a roll looks at it.
+/// What a rollout knows about a selected member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Member {
     /// Pool and Node.
-    pub pair: Pair,
+    pub pair: MemberName,
     /// Its Pod that is not on its way out.
     pub pod: Option<PodName>,
     /// That Pod is of the current template.
@@ -45,13 +45,13 @@ pub struct Member {
     pub runs: bool,
     /// It runs, and its peers see it up.
     pub is_up: bool,
-    /// Its Garage never started, or ends again and again, and nobody sees it up.
+    /// Its Garage never started or keeps exiting, and no node sees it up.
     pub is_stuck: bool,
     /// Who it is, where it runs.
     pub node: Option<NodeId>,
     /// The current template has another Garage than its Pod.
     pub changes_version: bool,
-    /// Its Node takes no new Pods: whoever reboots machines says so first.
+    /// Its Node is cordoned, which is how reboot tools announce a reboot.
     pub is_cordoned: bool,
 }
 
@@ -64,16 +64,16 @@ pub struct PodName {
     pub uid: String,
 }
 
-/// What the pools tell of a roll.
+/// What the site's plan reports for a rollout.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Pools {
-    /// The members; `None` while the workloads are not yet what the spec asks for, or nobody knows.
+    /// The members; `None` while the workloads do not match the spec yet, or their state is unknown.
     pub members: Option<Vec<Member>>,
     /// What of the spec is not taken, and what to do.
     pub refused: Option<String>,
     /// Why an outdated member would not start again.
     pub obstacle: Option<String>,
-    /// `spec.updateStrategy` leaves the Pods to a person.
+    /// `spec.updateStrategy` leaves the deletion of Pods to the administrator.
     pub by_hand: bool,
     /// The change of Garage's version, if there is one.
     pub upgrade: Upgrade,
@@ -90,12 +90,12 @@ pub enum NamedPod {
     Gone,
     /// The cache shows it, which may be behind.
     Cached {
-        /// Whether the API server has it too, where that was asked (see [`is_overdue`]).
+        /// Whether the API server has it too, if that was checked (see [`is_overdue`]).
         is_there: Option<bool>,
     },
 }
 
-/// What a person asked for.
+/// An operation that an administrator requested.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct First {
     /// What it is.
@@ -103,7 +103,7 @@ pub struct First {
     /// A member is out for it, or its identity moves.
     pub is_under_way: bool,
     /// The member that has to run for it to go on.
-    pub waits_for: Option<Pair>,
+    pub waits_for: Option<MemberName>,
 }
 
 /// What [`step`] decides from.
@@ -121,14 +121,14 @@ pub struct Facts<'a> {
     pub allowed: Result<(), String>,
     /// Why it never can, by arithmetic.
     pub no_spare: Option<String>,
-    /// Between the word that a member is next and the deletion of its Pod so many seconds pass. Its clients are sent elsewhere
-    /// by then, and whoever let a machine go on an earlier `DisruptionAllowed` is seen.
+    /// The seconds between announcing the next member and deleting its Pod. By then, its clients are sent elsewhere, and a
+    /// disruption that began on an earlier `DisruptionAllowed` is visible.
     pub leaves: i64,
     /// The Pod that is on record.
     pub named: NamedPod,
-    /// What a person asked for, and goes first.
+    /// An operation that an administrator requested, which takes precedence.
     pub first: Option<First>,
-    /// All storage nodes of a layout that other sites share; empty where this site is alone.
+    /// All storage nodes of a layout that other sites share; empty if there is no other site.
     pub shared_with: &'a BTreeSet<NodeId>,
     /// Snapshot requests, by [`Pending::run`].
     pub copies: &'a BTreeMap<String, Copied>,
@@ -146,11 +146,11 @@ pub struct RolloutDecision {
     pub condition: Condition,
     /// `OldTokenAccepted`; `None` if no Pod has an old token.
     pub old_token: Option<conditions::Condition<OldTokenReason>>,
-    /// The Pod that is to be deleted, after the record was written and if it stood.
+    /// The Pod to delete after the status write has succeeded.
     pub delete: Option<PodName>,
     /// The node whose metadata is to be copied, with its [`Pending::run`].
     pub copy: Option<(String, NodeId)>,
-    /// Another pass is due then at the latest.
+    /// The latest time for the next reconcile.
     pub wake_after: Option<Duration>,
 }
 
@@ -163,18 +163,19 @@ impl RolloutDecision {
     }
 }
 
-/// Whether it is time to ask the API server for the Pod that was to be deleted: either nobody came to it, or the cache is behind.
+/// Whether it is time to ask the API server about the Pod that was to be deleted. Either the deletion was lost, or the cache is
+/// stale.
 pub fn is_overdue(record: &MemberRollout, now: Time) -> bool {
     let deleting = record.member.as_ref().filter(|member| member.phase == Phase::Deleting);
     // A begin in the future means that the clock went back.
     deleting.is_some_and(|member| !(0..=DELETED_WITHIN).contains(&now.seconds_since(member.since)))
 }
 
-/// N32: one pass of a roll. `previous` is `status.memberRollout` as it was read.
+/// N32: plans one reconcile of a rollout. `previous` is `status.memberRollout` as it was read.
 pub fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> RolloutDecision {
     let mut record = previous.cloned().unwrap_or_default();
     if previous.is_none() || facts.observed_generation > Some(record.observed_generation) {
-        // What differed before anybody looked here is not rolled by itself.
+        // A difference that predates the first observation is not rolled out automatically.
         record.settled_generation = facts.generation;
         record.settled_nodes = None;
         record.settled_tokens = None;
@@ -190,8 +191,8 @@ pub fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> RolloutDecis
         copy: None,
         wake_after: None,
     };
-    let judged = judge(facts, &mut step);
-    step.condition = match judged {
+    let checked = check(facts, &mut step);
+    step.condition = match checked {
         Ok(message) => Condition::yes(Reason::Converged, message),
         Err((reason, message)) => Condition::no(reason, message),
     };
@@ -211,9 +212,9 @@ fn is_edited(facts: &Facts<'_>, record: &MemberRollout) -> bool {
         || tokens::is_pending(facts.pools, record)
 }
 
-fn judge(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reason, String)> {
+fn check(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reason, String)> {
     follow(facts, &mut step.record);
-    // Nothing was done to it yet: it is named again below where it still is the next.
+    // It was not changed yet, and is chosen again below if it is still the next member.
     let leaving = step.record.member.take_if(|member| member.phase == Phase::Leaving);
     let Some(members) = &facts.pools.members else {
         return Err((
@@ -301,20 +302,21 @@ fn judge(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reaso
     renew(facts, members, &outdated, leaving, &old, step)
 }
 
-/// A member that serves nobody, so that nothing is lost when it is renewed at once. It may come back as it is, though, and must not
-/// get a configuration with which another one did not: so one of its pool runs with that already, or it is the one that was renewed
-/// last, or the only one that is away, or none runs at all.
+/// A member that serves no data, and so can be restarted at once. It might still recover, so it must not get a configuration with
+/// which another member failed. Therefore one of its group must already run with that configuration, or it was restarted last, or
+/// it is the only one that is down, or none runs at all.
 fn stuck<'a>(
     members: &[Member],
     outdated: &[&'a Member],
     record: &MemberRollout,
 ) -> Option<(&'a Member, &'a PodName)> {
-    let is_tried =
-        |pair: &Pair| members.iter().any(|it| it.pair.is_in_group_of(pair) && it.is_current && it.is_up);
-    let may = |pair: &Pair| match &record.member {
-        Some(last) => last.pair().as_ref() == Some(pair),
+    let is_tried = |member_name: &MemberName| {
+        members.iter().any(|it| it.pair.is_in_group_of(member_name) && it.is_current && it.is_up)
+    };
+    let may = |member_name: &MemberName| match &record.member {
+        Some(last) => last.pair().as_ref() == Some(member_name),
         None => {
-            members.iter().all(|other| other.is_up || other.pair == *pair)
+            members.iter().all(|other| other.is_up || other.pair == *member_name)
                 || members.iter().all(|other| other.is_stuck)
         }
     };
@@ -343,7 +345,7 @@ fn returned(
     }
 }
 
-/// Follows the member that is being renewed through what was seen of it.
+/// Advances the record of the restarting member by what was observed.
 fn follow(facts: &Facts<'_>, record: &mut MemberRollout) {
     let is_overdue = is_overdue(record, facts.now);
     let Some(renewed) = &mut record.member else { return };
@@ -363,18 +365,18 @@ fn follow(facts: &Facts<'_>, record: &mut MemberRollout) {
     }
 }
 
-/// Its new Pod runs, and all have caught up. The pass that sees a new Pod first takes `DisruptionAllowed` back by itself.
+/// Its new Pod runs, and all have caught up. The first reconcile that sees a new Pod withdraws `DisruptionAllowed` automatically.
 fn has_returned(facts: &Facts<'_>, renewed: &RenewedMember) -> bool {
     let Some(members) = &facts.pools.members else { return false };
     let waits = !facts.pools.by_hand && facts.no_spare.is_none();
     match members.iter().find(|member| Some(&member.pair) == renewed.pair().as_ref()) {
-        // It is no member any more: what the site lacks without it, `DisruptionAllowed` says.
+        // It is no longer a member. `DisruptionAllowed` reports what the site lacks without it.
         None => true,
         Some(member) => member.runs && (facts.allowed.is_ok() || !waits),
     }
 }
 
-/// Takes the next one, as far as this pass allows.
+/// Chooses and restarts the next member, as far as this reconcile allows.
 fn renew(
     facts: &Facts<'_>,
     members: &[Member],
@@ -390,9 +392,10 @@ fn renew(
         return rolling(format!("the next member waits for {}: {why}", renewed.member()));
     }
     let cordoned = members.iter().find(|member| member.is_cordoned).map(|member| {
-        let pair = &member.pair;
-        let node =
-            pair.fixed_node().map_or_else(|| format!("the Node of {pair}"), |node| format!("Node {node}"));
+        let member_name = &member.pair;
+        let node = member_name
+            .fixed_node()
+            .map_or_else(|| format!("the Node of {member_name}"), |node| format!("Node {node}"));
         format!("{node} is cordoned, as before a reboot: uncordon it when that maintenance is finished")
     });
     if let Some(why) = facts.allowed.as_ref().err().or(cordoned.as_ref()).or(facts.pools.obstacle.as_ref()) {
@@ -404,29 +407,30 @@ fn renew(
     let Some((member, pod)) = next.and_then(|member| Some((member, member.pod.as_ref()?))) else {
         return rolling("the operator is choosing the next member".to_owned());
     };
-    let pair = &member.pair;
+    let member_name = &member.pair;
     if member.changes_version {
-        snapshots::before_deletion(facts, pair, step)
+        snapshots::before_deletion(facts, member_name, step)
             .map_err(|(reason, why)| (reason, format!("{old}: {why}")))?;
     }
-    let turn = || rolling(format!("{pair} is next, and waits for its turn among the nodes of all sites"));
+    let turn =
+        || rolling(format!("{member_name} is next, and waits for its turn among the nodes of all sites"));
     // Another one has to be named first.
     let Some(leaving) = leaving.filter(|leaving| leaving.pod_uid == pod.uid) else {
         if !has_turn(facts, member.node, facts.now.plus_seconds(facts.leaves)) {
             return turn();
         }
         step.record.member = Some(renewed(facts, member, pod, Phase::Leaving));
-        return rolling(format!("{pair} is next, and its clients are being sent to other members"));
+        return rolling(format!("{member_name} is next, and its clients are being sent to other members"));
     };
     if facts.now.seconds_since(leaving.since) < facts.leaves {
         step.record.member = Some(leaving);
-        return rolling(format!("{pair} is next, and its clients are being sent to other members"));
+        return rolling(format!("{member_name} is next, and its clients are being sent to other members"));
     }
     if !has_turn(facts, member.node, facts.now) {
         return turn();
     }
     delete(facts, member, pod, step);
-    rolling(format!("{pair} is restarting"))
+    rolling(format!("{member_name} is restarting"))
 }
 
 fn renewed(facts: &Facts<'_>, member: &Member, pod: &PodName, phase: Phase) -> RenewedMember {
@@ -440,8 +444,8 @@ fn delete(facts: &Facts<'_>, member: &Member, pod: &PodName, step: &mut RolloutD
     step.wake_after = Some(SOON);
 }
 
-/// Sites that share a layout get a change at the same moment, and each sees late what another does. So their nodes take turns by
-/// the clock, in an order that all of them know.
+/// Sites that share a layout get a change at the same time, and each notices the others' actions late. So their nodes take turns
+/// by the clock, in an order that all of them know.
 fn has_turn(facts: &Facts<'_>, node: Option<NodeId>, at: Time) -> bool {
     let all = i64::try_from(facts.shared_with.len()).unwrap_or(i64::MAX);
     let Some(place) = facts.shared_with.iter().position(|other| Some(*other) == node) else {

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use holdfast_crds::conditions::RolloutReason as Reason;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation::cluster::UPGRADE_WITHOUT_SNAPSHOT;
 use holdfast_crds::rollout::{MemberRollout, MemberSnapshot};
 use holdfast_crds::status::Time;
@@ -38,7 +38,7 @@ pub struct Upgrade {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pending {
     /// Pool and Node.
-    pub pair: Pair,
+    pub pair: MemberName,
     /// Its recorded identity.
     pub node: NodeId,
     /// The image that it is to start.
@@ -178,10 +178,10 @@ pub(super) fn prepare(facts: &Facts<'_>, step: &mut RolloutDecision) -> Option<W
 /// N35: whether the rollout may delete this member's Pod, as far as its snapshot is concerned.
 pub(super) fn before_deletion(
     facts: &Facts<'_>,
-    pair: &Pair,
+    member_name: &MemberName,
     step: &mut RolloutDecision,
 ) -> Result<(), Wait> {
-    let Some(member) = facts.pools.upgrade.pending.iter().find(|member| member.pair == *pair) else {
+    let Some(member) = facts.pools.upgrade.pending.iter().find(|member| member.pair == *member_name) else {
         return Ok(());
     };
     let is_slow = latest(&step.record, member).is_some_and(|snapshot| !snapshot.confirmed);
@@ -196,14 +196,14 @@ pub(super) fn before_deletion(
         Attempt::Request(run) => step.copy = Some((run, member.node)),
         Attempt::InProgress => {}
     }
-    Err((Reason::RollingOut, format!("{pair} is next, and is taking a metadata snapshot first")))
+    Err((Reason::RollingOut, format!("{member_name} is next, and is taking a metadata snapshot first")))
 }
 
 fn waits(member: &Pending, why: &str, step: &mut RolloutDecision) -> Wait {
-    let Pending { pair, image, .. } = member;
+    let Pending { pair: member_name, image, .. } = member;
     step.wake_after.get_or_insert(Duration::from_secs(POLL.unsigned_abs()));
     let message = format!(
-        "{pair} needs a metadata snapshot before {image} may start on its disk, but {why}. To upgrade without the snapshot, set the \
+        "{member_name} needs a metadata snapshot before {image} may start on its disk, but {why}. To upgrade without the snapshot, set the \
          annotation {UPGRADE_WITHOUT_SNAPSHOT} to that image"
     );
     (Reason::Waiting, message)

@@ -5,13 +5,13 @@ mod snapshots;
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::conditions::RolloutReason as Reason;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::rollout::{MemberRollout, RenewalPhase as Phase};
 use holdfast_crds::status::Time;
 
 use super::{Copied, Facts, First, Member, NamedPod, PodName, Pools, RolloutDecision, is_overdue, step};
 
-/// Passes come every 5 s.
+/// A reconcile runs every 5 s.
 const LEAVES: i64 = 60;
 
 struct Site {
@@ -35,7 +35,7 @@ fn at(second: i64) -> Time {
 
 fn member(index: u8) -> Member {
     Member {
-        pair: Pair { pool: "fast".parse().unwrap(), node: format!("kn-{index}").parse().unwrap() },
+        pair: MemberName { pool: "fast".parse().unwrap(), node: format!("kn-{index}").parse().unwrap() },
         pod: Some(PodName { name: format!("pod-{index}"), uid: format!("old-{index}") }),
         is_current: true,
         runs: true,
@@ -64,7 +64,7 @@ impl Site {
             copies: BTreeMap::new(),
             record: None,
         };
-        assert_eq!(site.pass().condition.reason, Reason::Converged);
+        assert_eq!(site.reconcile().condition.reason, Reason::Converged);
         site
     }
 
@@ -78,7 +78,7 @@ impl Site {
         self.members().iter_mut().for_each(|member| member.is_current = false);
     }
 
-    /// The Pod on record, asked for where a pass asks for it.
+    /// The Pod on record, read live when a reconcile would do so.
     fn named(&self) -> NamedPod {
         let Some(record) = &self.record else { return NamedPod::Gone };
         let Some(named) = &record.member else { return NamedPod::Gone };
@@ -93,7 +93,7 @@ impl Site {
         }
     }
 
-    fn pass(&mut self) -> RolloutDecision {
+    fn reconcile(&mut self) -> RolloutDecision {
         self.now += 5;
         let facts = Facts {
             now: at(self.now),
@@ -113,27 +113,27 @@ impl Site {
         step
     }
 
-    /// Passes until a Pod is to be deleted.
+    /// Reconciles until a Pod is to be deleted.
     fn next(&mut self) -> String {
         for _ in 0..20 {
-            if let Some(pod) = self.pass().delete {
+            if let Some(pod) = self.reconcile().delete {
                 return pod.name;
             }
         }
-        panic!("nobody: {:?}", self.pass());
+        panic!("nobody: {:?}", self.reconcile());
     }
 
-    /// Its new Pod is there; `lasts` passes later it has caught up.
+    /// Its new Pod exists, and has caught up `lasts` reconciles later.
     fn comes_back(&mut self, index: usize, lasts: usize) {
         self.members()[index].pod = None;
         (self.members()[index].runs, self.members()[index].is_up) = (false, false);
         self.allowed = Err("a node is down".to_owned());
-        assert_eq!(self.pass().delete, None);
+        assert_eq!(self.reconcile().delete, None);
         let number = u8::try_from(index + 1).unwrap();
         self.members()[index] = member(number);
         self.members()[index].pod.as_mut().unwrap().uid = format!("new-{number}");
         for _ in 0..lasts {
-            assert_eq!(self.pass().delete, None, "the last one has yet to catch up");
+            assert_eq!(self.reconcile().delete, None, "the last one has yet to catch up");
         }
         self.allowed = Ok(());
     }
@@ -162,9 +162,9 @@ fn a_change_comes_to_one_member_after_the_other_and_the_next_waits_until_the_las
         site.comes_back(index, 10);
     }
     for _ in 0..2 {
-        site.pass();
+        site.reconcile();
     }
-    let done = site.pass();
+    let done = site.reconcile();
     assert_eq!(
         (done.condition.reason, done.record.member, done.record.since),
         (Reason::Converged, None, None)
@@ -173,7 +173,7 @@ fn a_change_comes_to_one_member_after_the_other_and_the_next_waits_until_the_las
 }
 
 #[test]
-fn a_member_that_does_not_come_back_stops_the_roll_and_taking_the_change_back_renews_it() {
+fn a_member_that_does_not_come_back_stops_the_rollout_and_taking_the_change_back_renews_it() {
     let mut site = Site::new();
     site.change();
     site.next();
@@ -185,7 +185,7 @@ fn a_member_that_does_not_come_back_stops_the_roll_and_taking_the_change_back_re
     stuck(&mut site.members()[0]);
     site.allowed = Err("storage node 01 is down".to_owned());
     for _ in 0..1000 {
-        let step = site.pass();
+        let step = site.reconcile();
         assert_eq!(
             (step.delete, step.condition.reason),
             (None, Reason::RollingOut),
@@ -216,12 +216,12 @@ fn a_member_that_ends_again_and_again_beside_the_last_one_keeps_what_it_has() {
         ends(&mut site.members()[index]);
     }
     for _ in 0..100 {
-        assert_eq!(site.pass().delete, None);
+        assert_eq!(site.reconcile().delete, None);
     }
     // Where it is the only one, nobody loses anything by it.
     (site.members()[0].runs, site.members()[0].is_stuck) = (true, false);
     site.record.as_mut().unwrap().member = None;
-    assert_eq!(site.pass().delete, None, "its peers do not see the first one yet");
+    assert_eq!(site.reconcile().delete, None, "its peers do not see the first one yet");
     site.members()[0].is_up = true;
     assert_eq!(site.next(), "pod-2");
 }
@@ -239,7 +239,7 @@ fn where_no_member_ever_started_the_next_one_is_renewed_when_the_first_one_runs(
     ends(&mut renewed);
     site.members()[0] = renewed;
     for _ in 0..100 {
-        assert_eq!(site.pass().delete, None, "the new configuration does not start either");
+        assert_eq!(site.reconcile().delete, None, "the new configuration does not start either");
     }
     (site.members()[0].runs, site.members()[0].is_up) = (true, true);
     site.members()[0].is_stuck = false;
@@ -255,7 +255,7 @@ fn a_member_that_never_started_is_renewed_although_a_request_waits_for_it() {
     assert_eq!(site.next(), "pod-1");
     site.record.as_mut().unwrap().member = None;
     site.first.as_mut().unwrap().is_under_way = true;
-    assert_eq!(site.pass().delete, None, "another one is held");
+    assert_eq!(site.reconcile().delete, None, "another one is held");
     // It is the one that comes back from a hold, and does not start.
     site.first.as_mut().unwrap().waits_for = Some(member(1).pair);
     assert_eq!(site.next(), "pod-1");
@@ -267,7 +267,7 @@ fn each_member_is_named_before_it_goes() {
     let mut site = Site::new();
     site.change();
     for _ in 0..12 {
-        site.pass();
+        site.reconcile();
     }
     assert_eq!(site.record.as_ref().unwrap().member.as_ref().unwrap().kubernetes_node, "kn-1");
     site.members()[0].is_current = true;
@@ -280,17 +280,17 @@ fn each_member_is_named_before_it_goes() {
 fn a_member_that_is_named_gets_another_garage_only_with_a_copy_of_its_metadata() {
     let mut site = Site::new();
     site.change();
-    site.pass();
+    site.reconcile();
     assert_eq!(site.phase(), Some(Phase::Leaving));
     site.members().iter_mut().for_each(|member| member.changes_version = true);
     site.all_pending();
     for _ in 0..50 {
-        let step = site.pass();
+        let step = site.reconcile();
         assert_eq!((step.delete, step.copy.is_some()), (None, true));
     }
 }
 
-/// Whoever looks at the cache alone takes the member for one that runs.
+/// The cache alone would show the member as running.
 #[test]
 fn a_pod_that_was_deleted_and_is_still_in_the_cache_is_no_member_that_came_back() {
     let mut site = Site::new();
@@ -298,7 +298,7 @@ fn a_pod_that_was_deleted_and_is_still_in_the_cache_is_no_member_that_came_back(
     assert_eq!(site.next(), "pod-1");
     site.behind = Some(false);
     for _ in 0..200 {
-        assert_eq!(site.pass().delete, None);
+        assert_eq!(site.reconcile().delete, None);
     }
     assert_eq!(site.phase(), Some(Phase::Returning));
     site.behind = None;
@@ -317,27 +317,27 @@ fn a_member_that_is_being_deleted_is_not_forgotten() {
         let before = site.pools.clone();
         site.behind = Some(true);
         forgets(&mut site);
-        site.pass();
+        site.reconcile();
         assert_eq!(site.phase(), Some(Phase::Deleting));
         (site.behind, site.pools) = (None, before);
         site.members()[0].pod = None;
         forgets(&mut site);
-        site.pass();
+        site.reconcile();
         assert_eq!(site.phase(), Some(Phase::Returning));
     }
 }
 
-/// As after an upgrade of this product, whose first passes may see nothing.
+/// As after an upgrade of the operator, whose first reconciles may observe nothing.
 #[test]
-fn what_differed_before_anybody_looked_waits_also_where_the_first_look_saw_nothing() {
+fn what_differed_before_the_first_reconcile_waits_also_where_that_one_saw_nothing() {
     let mut site = Site::new();
     (site.generation, site.record) = (7, None);
     site.members().iter_mut().for_each(|member| member.is_current = false);
     let members = site.pools.members.take();
-    site.pass();
+    site.reconcile();
     site.pools.members = members;
     for _ in 0..50 {
-        assert_eq!((site.pass().delete, site.pass().condition.reason), (None, Reason::Waiting));
+        assert_eq!((site.reconcile().delete, site.reconcile().condition.reason), (None, Reason::Waiting));
     }
     assert_eq!(site.record.as_ref().unwrap().since, None, "no roll stands");
 }
@@ -348,7 +348,7 @@ fn what_changed_while_another_release_was_in_charge_waits() {
     site.change();
     site.observed_generation = Some(site.generation);
     for _ in 0..50 {
-        assert_eq!((site.pass().delete, site.pass().condition.reason), (None, Reason::Waiting));
+        assert_eq!((site.reconcile().delete, site.reconcile().condition.reason), (None, Reason::Waiting));
     }
     site.change();
     assert_eq!(site.next(), "pod-1");
@@ -359,10 +359,10 @@ fn a_member_is_named_before_it_goes_and_a_node_that_is_cordoned_by_then_keeps_it
     let mut site = Site::new();
     site.change();
     for _ in 0..12 {
-        assert_eq!((site.pass().delete, site.phase()), (None, Some(Phase::Leaving)));
+        assert_eq!((site.reconcile().delete, site.phase()), (None, Some(Phase::Leaving)));
     }
     site.members()[2].is_cordoned = true;
-    let told = site.pass();
+    let told = site.reconcile();
     assert_eq!((told.delete, told.condition.reason, site.phase()), (None, Reason::Waiting, None));
     assert!(told.condition.message.contains("Node kn-3 is cordoned"), "{}", told.condition.message);
     site.members()[2].is_cordoned = false;
@@ -373,9 +373,9 @@ fn a_member_is_named_before_it_goes_and_a_node_that_is_cordoned_by_then_keeps_it
 fn no_member_is_restarted_while_an_outdated_one_would_not_return() {
     let mut site = Site::new();
     site.change();
-    site.pass();
+    site.reconcile();
     site.pools.obstacle = Some("its Node is tainted".to_owned());
-    let told = site.pass();
+    let told = site.reconcile();
     assert_eq!((told.delete, told.condition.reason, site.phase()), (None, Reason::Waiting, None));
     assert!(told.condition.message.ends_with("its Node is tainted"), "{}", told.condition.message);
     site.pools.obstacle = None;
@@ -386,11 +386,11 @@ fn no_member_is_restarted_while_an_outdated_one_would_not_return() {
 fn a_change_that_is_taken_back_before_anybody_was_renewed_leaves_nothing() {
     let mut site = Site::new();
     site.change();
-    site.pass();
+    site.reconcile();
     assert_eq!(site.phase(), Some(Phase::Leaving));
     site.generation += 1;
     site.members().iter_mut().for_each(|member| member.is_current = true);
-    let done = site.pass();
+    let done = site.reconcile();
     assert_eq!((done.condition.reason, done.record.member), (Reason::Converged, None));
 }
 
@@ -406,7 +406,7 @@ fn sites_that_share_a_layout_renew_their_members_at_different_times() {
                 member.node = Some(NodeId::from_bytes([index; 32]));
             }
             site.change();
-            deleted.push((0..600).find_map(|_| site.pass().delete.map(|_| site.now)).unwrap());
+            deleted.push((0..600).find_map(|_| site.reconcile().delete.map(|_| site.now)).unwrap());
         }
         let [one, other] = deleted[deleted.len() - 2..] else { panic!() };
         assert!((one - other).abs() >= 120, "{deleted:?}");
@@ -414,12 +414,12 @@ fn sites_that_share_a_layout_renew_their_members_at_different_times() {
 }
 
 #[test]
-fn what_differed_before_anybody_looked_waits_for_the_next_change() {
+fn what_differed_before_the_first_reconcile_waits_for_the_next_change() {
     let mut site = Site::new();
     site.record = None;
     site.members().iter_mut().for_each(|member| member.is_current = false);
     for _ in 0..50 {
-        let step = site.pass();
+        let step = site.reconcile();
         assert_eq!((step.delete, step.condition.reason), (None, Reason::Waiting));
         assert!(step.condition.message.contains("waits for the next change"), "{}", step.condition.message);
     }
@@ -431,11 +431,11 @@ fn what_differed_before_anybody_looked_waits_for_the_next_change() {
 fn a_request_goes_before_a_member_that_was_not_deleted_yet() {
     let mut site = Site::new();
     site.change();
-    site.pass();
+    site.reconcile();
     assert_eq!(site.phase(), Some(Phase::Leaving));
     site.first = Some(asked());
     for _ in 0..50 {
-        let step = site.pass();
+        let step = site.reconcile();
         assert_eq!((step.delete, step.condition.reason, step.record.member), (None, Reason::Waiting, None));
         assert!(
             step.condition.message.contains("waits while a hold is requested for fast/kn-2"),
@@ -454,26 +454,26 @@ fn a_member_that_was_deleted_is_followed_whatever_is_asked_for() {
     site.change();
     site.next();
     site.first = Some(asked());
-    site.pass();
+    site.reconcile();
     assert_eq!(site.phase(), Some(Phase::Deleting));
     site.comes_back(0, 3);
-    site.pass();
+    site.reconcile();
     assert_eq!(site.phase(), None);
 }
 
 #[test]
-fn a_pod_that_was_not_deleted_is_judged_anew() {
+fn a_pod_that_was_not_deleted_is_checked_again() {
     let mut site = Site::new();
     site.change();
     assert_eq!(site.next(), "pod-1");
     // The process was killed before it came to it.
     site.allowed = Err("fast/kn-1 is being renewed".to_owned());
     for _ in 0..6 {
-        assert_eq!((site.pass().delete, site.phase()), (None, Some(Phase::Deleting)));
+        assert_eq!((site.reconcile().delete, site.phase()), (None, Some(Phase::Deleting)));
     }
-    site.pass();
+    site.reconcile();
     site.allowed = Err("storage node 02 is down".to_owned());
-    assert_eq!((site.pass().delete, site.phase()), (None, None));
+    assert_eq!((site.reconcile().delete, site.phase()), (None, None));
     site.allowed = Ok(());
     assert_eq!(site.next(), "pod-1");
 }
@@ -484,11 +484,11 @@ fn metadata_is_copied_before_another_garage_comes() {
     site.change();
     site.members().iter_mut().for_each(|member| member.changes_version = true);
     site.all_pending();
-    let asked = site.pass();
+    let asked = site.reconcile();
     assert_eq!(asked.copy, Some(("old-1".to_owned(), NodeId::from_bytes([1; 32]))));
     site.copies.insert("old-1".to_owned(), Copied::Making);
     for _ in 0..100 {
-        let step = site.pass();
+        let step = site.reconcile();
         assert_eq!((step.copy, step.delete), (None, None));
     }
     for other in ["old-2", "old-3"] {
@@ -496,18 +496,18 @@ fn metadata_is_copied_before_another_garage_comes() {
     }
     let failed = Copied::Failed { why: "answered with an error".to_owned(), at: at(site.now) };
     site.copies.insert("old-1".to_owned(), failed);
-    let told = site.pass();
+    let told = site.reconcile();
     assert_eq!((told.condition.reason, told.copy, told.delete), (Reason::Waiting, None, None));
     assert!(told.condition.message.contains("answered with an error"), "{}", told.condition.message);
     assert_eq!(site.phase(), None, "nobody is kept from it meanwhile");
     site.now += 600;
-    assert!(site.pass().copy.is_some(), "it is tried again");
+    assert!(site.reconcile().copy.is_some(), "it is tried again");
     site.copies.insert("old-1".to_owned(), Copied::Made { at: at(site.now) });
     assert_eq!(site.next(), "pod-1");
 }
 
 #[test]
-fn nobody_is_renewed_where_a_person_does_it_or_the_spec_is_refused_or_not_followed_yet() {
+fn nobody_is_renewed_where_an_administrator_does_it_or_the_spec_is_refused_or_not_followed_yet() {
     type Change = fn(&mut Site);
     let cases: [(Change, Reason); 5] = [
         (|site| site.no_spare = Some("factor 2 needs both".to_owned()), Reason::OnDelete),
@@ -521,7 +521,7 @@ fn nobody_is_renewed_where_a_person_does_it_or_the_spec_is_refused_or_not_follow
         site.change();
         change(&mut site);
         for _ in 0..50 {
-            let step = site.pass();
+            let step = site.reconcile();
             assert_eq!(
                 (step.condition.reason, step.delete, step.copy),
                 (reason, None, None),
@@ -533,16 +533,16 @@ fn nobody_is_renewed_where_a_person_does_it_or_the_spec_is_refused_or_not_follow
 }
 
 #[test]
-fn a_site_at_rest_and_a_roll_that_waits_write_nothing() {
+fn a_site_at_rest_and_a_rollout_that_waits_write_nothing() {
     let mut site = Site::new();
     let record = site.record.clone();
-    site.pass();
+    site.reconcile();
     assert_eq!(site.record, record);
     site.change();
     site.allowed = Err("a node is down".to_owned());
-    let first = site.pass();
+    let first = site.reconcile();
     for _ in 0..20 {
-        let again = site.pass();
+        let again = site.reconcile();
         assert_eq!((&again.record, &again.condition), (&first.record, &first.condition));
     }
 }

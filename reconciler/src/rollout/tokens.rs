@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_crds::conditions::{Condition, OldTokenReason, RolloutReason};
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::rollout::MemberRollout;
 
 use super::{Facts, Pools, RolloutDecision, is_edited};
@@ -33,7 +33,7 @@ pub struct OldToken {
     /// Its name.
     pub pod: String,
     /// Its member; `None` for any other Pod of the site, such as a gateway.
-    pub member: Option<Pair>,
+    pub member: Option<MemberName>,
     /// Its admin token is old.
     pub admin: bool,
     /// Its metrics token is old.
@@ -43,8 +43,8 @@ pub struct OldToken {
 impl OldToken {
     /// Whether a rollout would give it the current tokens. That is assumed while the members are not known.
     fn is_in_rollout(&self, pools: &Pools) -> bool {
-        self.member.as_ref().is_some_and(|pair| {
-            pools.members.as_ref().is_none_or(|all| all.iter().any(|it| it.pair == *pair && !it.is_current))
+        self.member.as_ref().is_some_and(|member| {
+            pools.members.as_ref().is_none_or(|all| all.iter().any(|it| it.pair == *member && !it.is_current))
         })
     }
 }
@@ -121,8 +121,9 @@ fn manual_action(facts: &Facts<'_>, tokens: &Tokens, step: &RolloutDecision) -> 
 }
 
 fn names<'a>(old: impl Iterator<Item = &'a OldToken>) -> Option<String> {
-    let name =
-        |old: &OldToken| old.member.as_ref().map_or_else(|| format!("Pod {}", old.pod), Pair::to_string);
+    let name = |old: &OldToken| {
+        old.member.as_ref().map_or_else(|| format!("Pod {}", old.pod), MemberName::to_string)
+    };
     let all: BTreeSet<String> = old.map(name).collect();
     let named = all.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
     match all.len() {

@@ -33,7 +33,7 @@ pub(crate) mod tests;
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::running::RunningConfig;
 use jiff::Timestamp;
 
@@ -94,7 +94,7 @@ pub struct Input<'a> {
     /// What the processes answered.
     pub memory: &'a Memory,
     /// The pair that is held out of service: ordinary activation skips it.
-    pub held: Option<&'a Pair>,
+    pub held: Option<&'a MemberName>,
     /// The process's settings.
     pub settings: &'a Settings,
     /// 32 fresh random bytes, used only where the site's RPC secret is generated.

@@ -1,6 +1,6 @@
 //! What the Pod of a member says about itself, whichever backend runs it.
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::workload::{
     ACTIVATION_VALUE, CONFIG_HASH, POD_METADATA_HASH, POD_SPEC_HASH,
 };
@@ -65,10 +65,10 @@ pub(crate) fn is_member_pod(pod: &Pod) -> bool {
 }
 
 /// The member that a Pod belongs to.
-pub(crate) fn member_of(pod: &Pod) -> Option<Pair> {
+pub(crate) fn member_of(pod: &Pod) -> Option<MemberName> {
     match pod.labels().get(label::NODE_LOCAL_POOL) {
-        Some(pool) => Pair::in_pool(pool, target_node(pod)?),
-        None => Pair::on_claims(garage_node(pod)?),
+        Some(pool) => MemberName::in_pool(pool, target_node(pod)?),
+        None => MemberName::on_claims(garage_node(pod)?),
     }
 }
 

@@ -4,7 +4,7 @@ pub mod claims;
 pub mod disk;
 
 use holdfast_crds::explain::Explanation;
-use holdfast_crds::ids::{MemberRef, Pair};
+use holdfast_crds::ids::{MemberName, MemberRef};
 use holdfast_crds::names::label;
 use holdfast_crds::node::GarageNode;
 use k8s_openapi::api::core::v1::Pod;
@@ -25,7 +25,7 @@ pub async fn disk_steps(
     on_system_disk: &[String],
     image: Option<&str>,
 ) -> Result<String, Failure> {
-    let member = request::pair(site, word)?;
+    let member = request::member_named(site, word)?;
     match member.typed() {
         MemberRef::Pool { .. } => disk::text(site, word, new, on_system_disk, image),
         MemberRef::Claims { .. } => Box::pin(claims::disk_job(api, site, &member, new, image)).await,
@@ -36,7 +36,7 @@ pub async fn disk_steps(
 pub async fn access(
     api: &Cluster,
     site: &Site,
-    member: &Pair,
+    member: &MemberName,
     image: &str,
 ) -> Result<(Value, Vec<Disk>), Failure> {
     match member.typed() {
@@ -46,7 +46,7 @@ pub async fn access(
 }
 
 /// Whether this is a Pod of the member.
-pub fn is_pod_of(pod: &Pod, member: &Pair) -> bool {
+pub fn is_pod_of(pod: &Pod, member: &MemberName) -> bool {
     let has = |key: &str, value: &str| pod.labels().get(key).is_some_and(|it| it == value);
     match member.typed() {
         MemberRef::Pool { pool, node } => {
@@ -57,7 +57,7 @@ pub fn is_pod_of(pod: &Pod, member: &Pair) -> bool {
 }
 
 /// The storage settings with which a member overrides those of its site.
-pub fn own_storage<'s>(site: &'s Site, member: &Pair) -> Option<&'s Value> {
+pub fn own_storage<'s>(site: &'s Site, member: &MemberName) -> Option<&'s Value> {
     let node = site.members().find(|node| node.member().as_ref() == Some(member))?;
     node.spec.storage.as_ref().filter(|_| has_claims(member))
 }
@@ -68,7 +68,7 @@ pub fn may_keep_volumes(site: &Site) -> bool {
 }
 
 /// The next step for these members. If they are unknown or of both kinds, it gives the step for each kind.
-pub fn next_step(entry: &Explanation, members: &[Pair]) -> String {
+pub fn next_step(entry: &Explanation, members: &[MemberName]) -> String {
     let on_claims = members.iter().filter(|member| has_claims(member)).count();
     match entry.next_on_claims() {
         Some(next) if on_claims > 0 && on_claims == members.len() => next.to_owned(),
@@ -77,7 +77,7 @@ pub fn next_step(entry: &Explanation, members: &[Pair]) -> String {
     }
 }
 
-fn has_claims(member: &Pair) -> bool {
+fn has_claims(member: &MemberName) -> bool {
     match member.typed() {
         MemberRef::Pool { .. } => false,
         MemberRef::Claims { .. } => true,

@@ -4,7 +4,7 @@ mod plan;
 #[cfg(test)]
 mod tests;
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use jiff::Timestamp;
 use serde_json::Value;
 
@@ -39,12 +39,12 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     }
     helper_pod::remove(api, pod["metadata"]["name"].as_str().unwrap_or_default()).await?;
     // The question and the removal take time, in which the hold can end.
-    let (site, pair, pod) = Box::pin(read(api, arguments)).await?;
+    let (site, member, pod) = Box::pin(read(api, arguments)).await?;
     let console = Box::pin(helper_pod::run(api, pod, None)).await?.map_err(|why| {
         let what = if arguments.choice.dry_run {
-            format!("the dry run for {pair} failed")
+            format!("the dry run for {member} failed")
         } else {
-            format!("{pair} was not restored, so keep it held and run the command again")
+            format!("{member} was not restored, so keep it held and run the command again")
         };
         Failure::with(code::ACT, format!("{what}: {why}"))
     })?;
@@ -55,15 +55,15 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     let site = site.arguments();
     print(&format!(
         "next: run `kubectl holdfast release{site}` and `kubectl holdfast wait{site} --for release`; then run `kubectl holdfast \
-         verify{site}`, because {pair} lacks all later writes until a proof has synced it\n"
+         verify{site}`, because {member} lacks all later writes until a proof has synced it\n"
     ))
 }
 
 /// Reads the member, refuses unless it is held and its process has ended, and plans the Pod.
-async fn read(api: &Cluster, arguments: &Arguments) -> Result<(Site, Pair, Value), Failure> {
+async fn read(api: &Cluster, arguments: &Arguments) -> Result<(Site, MemberName, Value), Failure> {
     let site = api.site(&arguments.cluster).await?;
-    let pair = request::pair(&site, &arguments.member)?;
-    let (spec, disks) = backend::access(api, &site, &pair, &arguments.image).await?;
-    let pod = plan::pod(&site, &pair, spec, &disks, &arguments.choice, Timestamp::now())?;
-    Ok((site, pair, pod))
+    let member = request::member_named(&site, &arguments.member)?;
+    let (spec, disks) = backend::access(api, &site, &member, &arguments.image).await?;
+    let pod = plan::pod(&site, &member, spec, &disks, &arguments.choice, Timestamp::now())?;
+    Ok((site, member, pod))
 }

@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use holdfast_crds::claims::METADATA_MOUNT;
-use holdfast_crds::ids::{Pair, Quoted};
+use holdfast_crds::ids::{MemberName, Quoted};
 use holdfast_crds::names::clean_path;
 use holdfast_crds::spec::DatabaseEngine;
 use jiff::{SignedDuration, Timestamp};
@@ -62,13 +62,13 @@ pub struct Disk {
 /// The Pod. `spec` says where and as whom it runs, and `disks` are the member's. It mounts them where Garage does.
 pub fn pod(
     site: &Site,
-    pair: &Pair,
+    member: &MemberName,
     mut spec: Value,
     disks: &[Disk],
     choice: &Choice,
     now: Timestamp,
 ) -> Result<Value, Failure> {
-    let directory = directory(site, pair);
+    let directory = directory(site, member);
     let is_above = |disk: &&Disk| {
         directory.strip_prefix(&clean_path(&disk.mount)).is_some_and(|rest| rest.starts_with('/'))
     };
@@ -76,8 +76,8 @@ pub fn pod(
         Failure::with(
             code::ACT,
             format!(
-                "metadataSnapshotsDir {} is not a subdirectory of a disk of {pair}, so it has no snapshot; use `kubectl holdfast \
-                 disk{} {pair} --new database` instead",
+                "metadataSnapshotsDir {} is not a subdirectory of a disk of {member}, so it has no snapshot; use `kubectl holdfast \
+                 disk{} {member} --new database` instead",
                 Quoted(&directory),
                 site.arguments()
             ),
@@ -99,7 +99,7 @@ pub fn pod(
     container["command"] = words.iter().map(|word| word.replace('$', "$$")).collect();
     container["volumeMounts"] = mounts.into();
     container["terminationMessagePolicy"] = "FallbackToLogsOnError".into();
-    let metadata = json!({"name": pod_name(site, pair), "namespace": site.namespace()});
+    let metadata = json!({"name": pod_name(site, member), "namespace": site.namespace()});
     Ok(json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}))
 }
 
@@ -133,15 +133,15 @@ pub(super) fn command(
 }
 
 /// On claims it is the name that `replace-claims` uses too, so that only one of them works on a member.
-fn pod_name(site: &Site, pair: &Pair) -> String {
-    let node = site.members().find(|node| node.member().as_ref() == Some(pair));
+fn pod_name(site: &Site, member: &MemberName) -> String {
+    let node = site.members().find(|node| node.member().as_ref() == Some(member));
     let name = node.and_then(|node| node.metadata.name.clone());
-    crate::helper_pod::name(&name.unwrap_or_else(|| pair.to_string().replace('/', "-")))
+    crate::helper_pod::name(&name.unwrap_or_else(|| member.to_string().replace('/', "-")))
 }
 
 /// Where the member writes its snapshots. Garage runs in the root directory.
-fn directory(site: &Site, pair: &Pair) -> String {
-    let own = backend::own_storage(site, pair).and_then(|storage| storage["metadataSnapshotsDir"].as_str());
+fn directory(site: &Site, member: &MemberName) -> String {
+    let own = backend::own_storage(site, member).and_then(|storage| storage["metadataSnapshotsDir"].as_str());
     let shared = site.cluster.spec.storage.as_ref().and_then(|it| it.metadata_snapshots_dir.as_deref());
     let given = [own, shared].into_iter().flatten().find(|directory| !directory.is_empty());
     given.map_or_else(

@@ -212,9 +212,9 @@ fn in_a_pool(phase: &str, directory: Option<&str>) -> Result<Value, Failure> {
     storage.node_local_pools[0] = serde_json::from_value(pool).unwrap();
     storage.metadata_snapshots_dir = directory.map(str::to_owned);
     let site = Site::new(cluster, vec![member(1), member(2)]);
-    let pair = request::pair(&site, "kn-2")?;
-    let (spec, disks) = crate::backend::disk::access(&site, &pair, "busybox")?;
-    pod(&site, &pair, spec, &disks, &Choice::default(), Timestamp::now())
+    let member_name = request::member_named(&site, "kn-2")?;
+    let (spec, disks) = crate::backend::disk::access(&site, &member_name, "busybox")?;
+    pod(&site, &member_name, spec, &disks, &Choice::default(), Timestamp::now())
 }
 
 #[test]

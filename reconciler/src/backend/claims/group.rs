@@ -6,7 +6,7 @@ use holdfast_crds::claims::{
     Claim, GroupMember, Volume, Volumes, group_capacity, group_size, group_storage, is_manual, slot_name,
 };
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{label, tag};
 use holdfast_crds::units::{Quantity, amount};
 use holdfast_crds::v1beta2::{GarageCluster, StorageTier};
@@ -72,7 +72,7 @@ pub(crate) fn has_existing_claims(view: &KubernetesView) -> bool {
 pub(crate) fn members(
     site: &Site,
     view: &KubernetesView,
-    records: &BTreeMap<Pair, Record>,
+    records: &BTreeMap<MemberName, Record>,
 ) -> Vec<GroupMember> {
     if is_manual(&view.cluster.spec) {
         return Vec::new();
@@ -103,7 +103,7 @@ pub(crate) fn members(
 pub(crate) fn plan(
     site: &Site,
     view: &KubernetesView,
-    records: &BTreeMap<Pair, Record>,
+    records: &BTreeMap<MemberName, Record>,
     may_change: bool,
     actions: &mut Vec<Action>,
     problems: &mut Vec<Problem>,

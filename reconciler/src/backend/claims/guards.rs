@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt as _;
 use serde_json::json;
@@ -23,15 +23,18 @@ use crate::site::problem::Problem;
 pub(crate) fn keep(
     site: &mut Site,
     view: &KubernetesView,
-    records: &BTreeMap<Pair, Record>,
-    held: Option<&Pair>,
+    records: &BTreeMap<MemberName, Record>,
+    held: Option<&MemberName>,
     problems: &mut Vec<Problem>,
 ) {
     let by_hand = site.by_hand;
     for member in &mut site.claims {
-        let Some(record) = records.get(&member.pair).filter(|record| record.has_data()) else { continue };
+        let Some(record) = records.get(&member.member_name).filter(|record| record.has_data()) else {
+            continue;
+        };
         // A held member has no Pod, and may be given other disks on another Node.
-        let is_held = crate::backend::of(&member.pair).is_stopped(view) && held == Some(&member.pair);
+        let is_held =
+            crate::backend::of(&member.member_name).is_stopped(view) && held == Some(&member.member_name);
         keep_volumes(member, view, record, is_held, problems);
         if !is_held && !by_hand {
             keep_placement(member, view, record, problems);
@@ -54,8 +57,11 @@ fn keep_volumes(
     let Some((running, wanted)) = running.zip(member.volumes.as_ref()) else { return };
     let forbidden = running.as_bound(&volumes::bound(view, record)).forbidden_changes(wanted, is_held);
     if !forbidden.is_empty() {
-        let message =
-            format!("{} keeps its StatefulSet as it is, because {}", member.pair, forbidden.join("; "));
+        let message = format!(
+            "{} keeps its StatefulSet as it is, because {}",
+            member.member_name,
+            forbidden.join("; ")
+        );
         problems.push(Problem::new(PoolsReason::UnsafeChange, message));
         member.volumes = None;
     }
@@ -88,7 +94,7 @@ fn keep_claims_apart(members: &mut [OnClaims], view: &KubernetesView, problems: 
             let message = format!(
                 "the operator does not apply GarageNode {}: claim {claim} is also a volume of {other}, and two members must never \
                  share a disk. Give each member its own claims",
-                member.pair
+                member.member_name
             );
             problems.push(Problem::new(PoolsReason::ConfigurationInvalid, message));
             member.volumes = None;
@@ -102,7 +108,7 @@ fn newly_excludes(
     applied: &Rules,
     requested: &Rules,
     view: &KubernetesView,
-    member: &Pair,
+    member: &MemberName,
     node: &Node,
 ) -> bool {
     let tolerates = |rules: &Rules| rules.untolerated(node).all(scheduling::is_about_state);
@@ -129,7 +135,7 @@ fn keep_placement(
         tolerations: typed(member.template.tolerations.as_ref()).unwrap_or_default(),
         spread: typed(member.template.topology_spread_constraints.as_ref()).unwrap_or_default(),
     };
-    if !newly_excludes(&applied, &requested, view, &member.pair, node) {
+    if !newly_excludes(&applied, &requested, view, &member.member_name, node) {
         return;
     }
     problems.push(Problem::new(
@@ -137,7 +143,7 @@ fn keep_placement(
         format!(
             "{} keeps its scheduling rules, because the new ones exclude its Node {}, and local volumes \
              cannot move. Correct them. To move the member on purpose, hold it first or set spec.updateStrategy.type to OnDelete",
-            member.pair,
+            member.member_name,
             node.name_any()
         ),
     ));

@@ -4,7 +4,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use holdfast_crds::claims::group_size;
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::{ClusterId, label, tag};
 use holdfast_crds::node::GarageNode;
 use k8s_openapi::api::core::v1::Pod;
@@ -24,7 +24,7 @@ use crate::site::resources::owners;
 
 /// A member on claims.
 pub(crate) struct ClaimsMember<'a> {
-    pub(crate) name: &'a Pair,
+    pub(crate) name: &'a MemberName,
     /// The name of its GarageNode and of its StatefulSet.
     pub(crate) garage_node: &'a str,
 }

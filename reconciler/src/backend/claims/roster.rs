@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::tag;
 use holdfast_crds::status::ServicePhase;
 use jiff::Timestamp;
@@ -52,7 +52,7 @@ pub(crate) fn add<'a>(
     roster: &mut Roster<'a>,
     site: &'a Site,
     input: &Input<'a>,
-    records: &'a BTreeMap<Pair, Record>,
+    records: &'a BTreeMap<MemberName, Record>,
     now: Timestamp,
     problems: &mut Vec<Problem>,
 ) {
@@ -61,9 +61,11 @@ pub(crate) fn add<'a>(
     let own_pod = |pod: &'a Pod| pods::garage_node(pod).filter(|name| pod.name_any() == format!("{name}-0"));
     let by_member: BTreeMap<&str, &Pod> = live.filter_map(|pod| Some((own_pod(pod)?, pod))).collect();
     for spec in &site.claims {
-        let Some(record) = records.get(&spec.pair).filter(|record| !record.is_deleted()) else { continue };
+        let Some(record) = records.get(&spec.member_name).filter(|record| !record.is_deleted()) else {
+            continue;
+        };
         let mut member = describe(site, spec, input, record, by_member.get(spec.name()).copied());
-        match member::recorded(&spec.pair, &known(site, spec, &member, input), input) {
+        match member::recorded(&spec.member_name, &known(site, spec, &member, input), input) {
             Recorded::Agreed(recorded) => member.recorded = recorded,
             Recorded::Moving(id) => {
                 (member.replacing, member.skipped, member.recorded) = (!member.skipped, true, Some(id));
@@ -92,7 +94,7 @@ fn describe<'a>(
     let node = node.and_then(|name| view.nodes.get(name)).map(AsRef::as_ref);
     let template = set.and_then(|set| Some(&set.spec.as_ref()?.template));
     Member {
-        pair: spec.pair.clone(),
+        name: spec.member_name.clone(),
         profile: &PROFILE,
         record: Some(record),
         node,
@@ -103,7 +105,7 @@ fn describe<'a>(
         has_workload: set.is_some(),
         inactive: set
             .is_none_or(|set| switch::replicas(set) == 0)
-            .then(|| format!("the StatefulSet of {} is missing or scaled to 0", spec.pair)),
+            .then(|| format!("the StatefulSet of {} is missing or scaled to 0", spec.member_name)),
         lacks: None,
         wake_after: None,
         role: role(site, spec, node),
@@ -115,7 +117,7 @@ fn describe<'a>(
         own_status: own_status(view, record, pod),
         obstacle: None,
         skipped: record.is_suspended() || record.external_operation().is_some(),
-        held: input.held == Some(&spec.pair),
+        held: input.held == Some(&spec.member_name),
         replacing: false,
     }
 }
@@ -137,12 +139,12 @@ fn role(site: &Site, spec: &OnClaims, node: Option<&Node>) -> Result<Role, Strin
     let capacity = spec.capacity.filter(|bytes| *bytes >= 1024).ok_or_else(|| {
         format!(
             "GarageNode {} has no capacity of at least 1Ki, which Garage requires: set spec.capacity",
-            spec.pair
+            spec.member_name
         )
     })?;
     let zone = identity::zone_of(&spec.zone, spec.zone_from.as_deref(), node).ok_or_else(|| match node {
         Some(node) => identity::lacks_zone(&node.name_any(), spec.zone_from.as_deref()),
-        None => format!("{} has no Node to take its zone from", spec.pair),
+        None => format!("{} has no Node to take its zone from", spec.member_name),
     })?;
     let tags = site.id.claim_role_tags(&spec.tags, spec.public_address.as_deref());
     Ok(Role { zone, capacity: Some(capacity), tags })
@@ -169,7 +171,7 @@ fn known(
         let zone = member.role.as_ref().ok().map(|role| role.zone.as_str());
         let in_ledger = || {
             let core = input.observation.garage.core.as_ref().ok()?;
-            Lineage::read(&site.id, input).identity_of(&spec.pair, core)
+            Lineage::read(&site.id, input).identity_of(&spec.member_name, core)
         };
         let inferred =
             recovery::by_tags(site, input, zone, &[format!("{}-0", spec.name())]).or_else(in_ledger);
@@ -178,12 +180,12 @@ fn known(
     all
 }
 
-/// Roles of this site on claims that no GarageNode stands for, such as that of a hand-written one that was deleted.
+/// Roles of this site on claims that have no GarageNode, such as that of a hand-written one that was deleted.
 fn without_garage_node(
     site: &Site,
     roster: &Roster<'_>,
     input: &Input<'_>,
-    records: &BTreeMap<Pair, Record>,
+    records: &BTreeMap<MemberName, Record>,
 ) -> Vec<Problem> {
     let Ok(core) = &input.observation.garage.core else { return Vec::new() };
     let mut nodes = input.observation.kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
@@ -209,13 +211,13 @@ fn without_garage_node(
             && !role.tags.iter().any(|have| have.starts_with(tag::NODE_LOCAL_POOL))
     };
     let lacks_role = |member: &&Member<'_>| {
-        member.pair.garage_node().is_some()
+        member.name.garage_node().is_some()
             && member.recorded.is_none()
             && member.identity().is_none_or(|id| !core.layout.roles.contains_key(&id))
     };
     let candidate = roster.all.values().find(lacks_role);
     let report = |(id, _): (&NodeId, _)| {
-        let Some(Member { pair, .. }) = candidate else {
+        let Some(Member { name: member_name, .. }) = candidate else {
             let message = format!(
                 "storage node {} has a role but no GarageNode. Create its GarageNode again with spec.nodeId {id}, so that it starts on \
                  its old claims",
@@ -224,8 +226,8 @@ fn without_garage_node(
             return Problem::new(PoolsReason::RemovalNotManaged, message);
         };
         waits(format!(
-            "storage node {} has a role, but nothing shows which member had it. If that was {pair} and its volumes are lost, run \
-             `kubectl patch garagenode -n {} {pair} --type=merge -p '{{\"spec\":{{\"nodeId\":\"{id}\"}}}}'`, then replace the member",
+            "storage node {} has a role, but nothing shows which member had it. If that was {member_name} and its volumes are lost, run \
+             `kubectl patch garagenode -n {} {member_name} --type=merge -p '{{\"spec\":{{\"nodeId\":\"{id}\"}}}}'`, then replace the member",
             id.short(),
             site.id.namespace,
         ))
@@ -235,21 +237,22 @@ fn without_garage_node(
 
 /// Records what the member lacks until its process runs and has reported its identity.
 fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: Timestamp) {
-    let pair = &spec.pair;
+    let member_name = &spec.member_name;
     let cordoned = member.node_name().filter(|_| member.is_cordoned()).map(str::to_owned);
     let mut after_grace = |since: Option<Timestamp>, before: Problem, after: Problem| {
         member.wake_after = startup::grace_left(since, now);
         if member.wake_after.is_some() { before } else { after }
     };
-    let unavailable =
-        |why: String| Problem::new(PoolsReason::VolumeUnavailable, format!("{pair} cannot start: {why}"));
+    let unavailable = |why: String| {
+        Problem::new(PoolsReason::VolumeUnavailable, format!("{member_name} cannot start: {why}"))
+    };
     member.lacks = match (member.pod, &member.process) {
         _ if member.held => {
             let ended =
                 view.cluster.service().is_some_and(|service| service.phase == ServicePhase::OutOfService);
-            Some(startup::held(pair, ended))
+            Some(startup::held(member_name, ended))
         }
-        (Some(pod), Some(process)) => startup::unidentified(pair, pod, process),
+        (Some(pod), Some(process)) => startup::unidentified(member_name, pod, process),
         (None, _) => {
             Some(match (view.refused_pods.get(&refusal_key(spec.name())), unusable_claim(spec, view)) {
                 (Some(why), _) => {
@@ -260,12 +263,12 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
                     };
                     Problem::new(
                         PoolsReason::PodRefused,
-                        format!("{pair} has no Pod: the API server rejects it: {why}{next}"),
+                        format!("{member_name} has no Pod: the API server rejects it: {why}{next}"),
                     )
                 }
                 (None, Some(why)) => unavailable(why),
-                (None, None) if member.has_workload => waits(format!("{pair} has no Pod yet")),
-                (None, None) => waits(format!("{pair} waits for its StatefulSet")),
+                (None, None) if member.has_workload => waits(format!("{member_name} has no Pod yet")),
+                (None, None) => waits(format!("{member_name} waits for its StatefulSet")),
             })
         }
         (Some(pod), None) => Some(match pods::node_name(pod) {
@@ -276,7 +279,7 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
                     format!(". Its Node is cordoned: unless the member is meant to move, run `kubectl uncordon {node}`")
                 });
                 let unscheduled =
-                    waits(format!("Pod {} of {pair} is not scheduled{says}{next}", pod.name_any()));
+                    waits(format!("Pod {} of {member_name} is not scheduled{says}{next}", pod.name_any()));
                 let is_tied = cordoned.is_some() && claims(spec, view).any(volumes::is_bound);
                 let pending = || pending_claim(spec, view, &says).filter(|_| !is_tied);
                 match unusable_claim(spec, view).or_else(pending) {
@@ -286,7 +289,7 @@ fn lacks(member: &mut Member<'_>, spec: &OnClaims, view: &KubernetesView, now: T
                     None => unscheduled,
                 }
             }
-            Some(node) => match startup::not_running(pair, &PROFILE, node, pod) {
+            Some(node) => match startup::not_running(member_name, &PROFILE, node, pod) {
                 NotRunning::Known(problem) => problem,
                 NotRunning::Mounting { problem, since } => {
                     let hint = format!(

@@ -3,7 +3,7 @@
 use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::extras;
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::node::{GarageNode, GarageNodeSpec};
 use holdfast_crds::spec::PodFields;
 use holdfast_crds::v1beta2::StorageTier;
@@ -36,14 +36,14 @@ pub(crate) fn read(
     let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
     let members =
         nodes.filter_map(|node| Some((node.member().filter(|it| it.garage_node().is_some())?, node)));
-    members.map(|(pair, node)| member(site, tier, settings, pair, node, problems)).collect()
+    members.map(|(member_name, node)| member(site, tier, settings, member_name, node, problems)).collect()
 }
 
 fn member(
     site: &Site,
     tier: &StorageTier,
     settings: &Settings,
-    pair: Pair,
+    member: MemberName,
     node: &GarageNode,
     problems: &mut Vec<Problem>,
 ) -> OnClaims {
@@ -51,7 +51,7 @@ fn member(
     let pod = pod_fields(&tier.pod, &own.pod);
     let volumes =
         extras::check(&pod).and_then(|()| Volumes::of_node(own.storage.as_ref())).inspect_err(|why| {
-            let message = format!("the operator does not apply GarageNode {pair}: {why}");
+            let message = format!("the operator does not apply GarageNode {member}: {why}");
             problems.push(Problem::new(PoolsReason::ConfigurationInvalid, message));
         });
     let volumes = volumes.ok();
@@ -65,7 +65,7 @@ fn member(
         site.image.clone()
     };
     OnClaims {
-        pair,
+        member_name: member,
         uid: node.uid().unwrap_or_default(),
         generation: node.metadata.generation.unwrap_or_default(),
         is_generated: node

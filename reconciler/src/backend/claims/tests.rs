@@ -43,13 +43,13 @@ fn on_two_nodes() -> World {
     for node in NODES {
         world.edit(Kind::Node, node, |it| it["metadata"]["labels"]["kubernetes.io/hostname"] = node.into());
     }
-    // The world has one disk on each Node, so two Nodes with one host name stand for the shared one.
+    // The world has one disk on each Node, so two Nodes with one host name represent a shared Node.
     world.edit(Kind::Node, "kn-2", |it| it["metadata"]["labels"]["kubernetes.io/hostname"] = "kn-1".into());
     world
 }
 
 /// The reason and the message of `NodeLocalPoolsReady`.
-fn said(world: &World) -> (&'static str, String) {
+fn reported(world: &World) -> (&'static str, String) {
     let condition = world.plan().condition.unwrap();
     (condition.reason.as_str(), condition.message)
 }

@@ -65,9 +65,9 @@ fn disks(set: &StatefulSet) -> impl Iterator<Item = (String, String)> {
 pub(crate) fn not_cached(view: &KubernetesView) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for node in view.garage_nodes.iter().flat_map(|nodes| nodes.values()) {
-        let Some(pair) = node.member().filter(|pair| pair.garage_node().is_some()) else { continue };
+        let Some(member) = node.member().filter(|member| member.garage_node().is_some()) else { continue };
         let Ok(volumes) = Volumes::of_node(node.spec.storage.as_ref()) else { continue };
-        names.extend(volumes.all().map(|volume| volume.claim_name(pair.node.as_str())));
+        names.extend(volumes.all().map(|volume| volume.claim_name(member.node.as_str())));
     }
     names.retain(|name| !view.claims.contains_key(name));
     names

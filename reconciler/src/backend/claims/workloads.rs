@@ -51,7 +51,7 @@ impl Planner<'_> {
     ) -> bool {
         let mut rolled_out = true;
         for spec in &self.site.claims {
-            let member = self.members.all.get(&spec.pair).filter(|member| !member.is_left_alone());
+            let member = self.members.all.get(&spec.member_name).filter(|member| !member.is_left_alone());
             rolled_out &= member.is_some_and(|member| self.member(spec, member, current, step, problems));
         }
         rolled_out

@@ -4,7 +4,7 @@
 mod tests;
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::{KubernetesNodeName, Pair};
+use holdfast_crds::ids::{KubernetesNodeName, MemberName};
 use kube::core::Selector;
 
 use super::membership::Members;
@@ -18,12 +18,12 @@ pub(crate) fn absent(
     site: &Site,
     members: &Members<'_>,
     problems: &[Problem],
-    pair: &Pair,
+    member: &MemberName,
 ) -> Option<String> {
-    if members.all.contains_key(pair) {
+    if members.all.contains_key(member) {
         return None;
     }
-    let Pair { pool, node } = pair;
+    let MemberName { pool, node } = member;
     // The pools select too many Nodes, so no member was evaluated.
     if let Some(problem) = problems.first().filter(|_| members.stopped && members.all.is_empty()) {
         return Some(problem.message.clone());
@@ -43,22 +43,27 @@ pub(crate) fn absent(
 }
 
 /// Whether a declared pool has no Node for a member: none of that name, or one that it does not select.
-pub fn is_gone(site: &Site, members: &Members<'_>, pair: &Pair) -> bool {
+pub fn is_gone(site: &Site, members: &Members<'_>, member: &MemberName) -> bool {
     let mut pools = site.pools.iter();
     // The pools select too many Nodes, so no member was evaluated.
-    !(members.all.contains_key(pair) || members.stopped && members.all.is_empty())
-        && pools.any(|pool| pool.name == pair.pool && Selector::try_from(pool.selector.clone()).is_ok())
+    !(members.all.contains_key(member) || members.stopped && members.all.is_empty())
+        && pools.any(|pool| pool.name == member.pool && Selector::try_from(pool.selector.clone()).is_ok())
 }
 
 /// Why the pools do not activate a member, as their condition says it. `None` if nothing blocks the activation.
-pub fn blocked(site: &Site, members: &Members<'_>, problems: &[Problem], pair: &Pair) -> Option<String> {
-    let member = members.all.get(pair)?;
+pub fn blocked(
+    site: &Site,
+    members: &Members<'_>,
+    problems: &[Problem],
+    member_name: &MemberName,
+) -> Option<String> {
+    let member = members.all.get(member_name)?;
     if member.is_active(site) || !(members.stopped || member.is_left_alone()) {
         return None;
     }
     let blocks = |problem: &&Problem| match problem.reason {
         PoolsReason::IdentityCollision => members.stopped,
-        _ => problem.node.as_ref() == Some(&pair.node),
+        _ => problem.node.as_ref() == Some(&member_name.node),
     };
     problems.iter().find(blocks).map(|problem| problem.message.clone())
 }

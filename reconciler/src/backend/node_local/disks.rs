@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::disks::{DiskMove, moves};
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{self, DiskLayout, annotation::workload};
 use kube::ResourceExt as _;
 
@@ -14,16 +14,17 @@ use crate::site::desired::model::Site;
 use crate::site::members::record::Record;
 use crate::site::problem::Problem;
 
-/// Leaves each pool whose spec would move its members to other disks as it runs, and says what the spec would do.
+/// Keeps each pool as it runs if its spec would move its members to other disks, and reports that.
 pub fn keep(
     site: &mut Site,
     kubernetes: &KubernetesView,
-    records: &BTreeMap<Pair, Record>,
+    records: &BTreeMap<MemberName, Record>,
     problems: &mut Vec<Problem>,
 ) {
     for pool in &mut site.pools {
-        // Before the first identity nothing is on these disks, and a path that was mistyped at first can be corrected.
-        let has_data = |(pair, record): (&Pair, &Record)| pair.pool == pool.name && record.has_data();
+        // These disks are empty until a member has an identity, so a mistyped path can still be corrected.
+        let has_data =
+            |(member, record): (&MemberName, &Record)| member.pool == pool.name && record.has_data();
         let set = kubernetes.daemon_sets.get(&names::daemon_set_name(&site.id.name, &pool.name));
         let runs = set.and_then(|set| {
             serde_json::from_str::<DiskLayout>(set.annotations().get(workload::DISK_LAYOUT)?).ok()

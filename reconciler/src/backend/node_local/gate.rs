@@ -33,7 +33,7 @@ fn is_over(pod: &Pod) -> bool {
         .is_some_and(|phase| phase == "Succeeded" || phase == "Failed")
 }
 
-/// Releases gates, and names the Node on Pods that were scheduled.
+/// Removes scheduling gates, and records the Node on scheduled Pods.
 pub fn plan(
     site: &Site,
     members: &Members<'_>,
@@ -72,7 +72,7 @@ pub fn plan(
                     ),
                 ));
             } else if !is_from_template(member, pod) || starts_older(member, pod) {
-                // It never ran, and with `OnDelete` nobody else would renew it.
+                // It never ran, and with `OnDelete` nothing else would replace it.
                 step.actions.push(pods::delete(pod));
             } else if may_run(site, member, pod)
                 && !upgrade::is_unwanted(&member.pool.image, member.pool.newest.as_ref(), pod)
@@ -91,8 +91,8 @@ pub fn is_from_template(member: &Member<'_>, pod: &Pod) -> bool {
     pods::is_from(member.daemon_set.and_then(|set| Some(&set.spec.as_ref()?.template)), pod)
 }
 
-/// Whether it has an older Garage than the one that wrote the disk: its template was changed by another hand, or is being
-/// replaced in this very pass.
+/// Whether it has an older Garage than the one that wrote the disk. Its template was changed externally, or this reconcile
+/// replaces it.
 fn starts_older(member: &Member<'_>, pod: &Pod) -> bool {
     let image = pod.spec.as_ref().and_then(pods::garage_image);
     image.zip(member.pool.newest.as_ref()).is_some_and(|(image, newest)| image::is_before(image, newest))
@@ -126,7 +126,7 @@ fn release(pod: &Pod) -> Action {
     pod_patch(pod, patch)
 }
 
-/// After scheduling the Pod says on which Node it runs, by label and annotation.
+/// Records the Node of a scheduled Pod in a label and an annotation.
 fn name_node(member: &Member<'_>, pod: &Pod) -> Option<Action> {
     pod.spec.as_ref()?.node_name.as_ref()?;
     let node: &KubernetesNodeName = &member.pair.node;

@@ -2,7 +2,7 @@
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use holdfast_crds::ids::{KubernetesNodeName, NodeId, Pair, PoolName};
+use holdfast_crds::ids::{KubernetesNodeName, MemberName, NodeId, PoolName};
 use holdfast_crds::names::annotation::node::ACKNOWLEDGE_LOST_SOURCE;
 use holdfast_crds::names::{ClusterId, tag};
 use holdfast_crds::node::GarageNode;
@@ -23,7 +23,7 @@ use crate::site::pods;
 
 /// A member of a pool.
 pub(crate) struct PoolMember<'a> {
-    pub(crate) name: &'a Pair,
+    pub(crate) name: &'a MemberName,
     pub(crate) pool: &'a PoolName,
     pub(crate) node: &'a KubernetesNodeName,
 }

@@ -1,11 +1,11 @@
-//! Who is a member: the Nodes that the pools select, what is recorded on them, and their activation.
+//! The members of the pools: the selected Nodes, the records on them, and their activation.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::{KubernetesNodeName, NodeId, Pair};
+use holdfast_crds::ids::{KubernetesNodeName, MemberName, NodeId};
 use holdfast_crds::names::{self, HostPathClaim, PREFIX, annotation, fence};
 use holdfast_crds::status::ServicePhase;
 use k8s_openapi::api::apps::v1::DaemonSet;
@@ -29,15 +29,15 @@ pub const MEMBER_LIMIT: usize = 255;
 /// Most pools of a cluster.
 pub const POOL_LIMIT: usize = 32;
 
-/// The members of a site, by pair.
+/// The pool members of a site, by name.
 pub struct Members<'a> {
-    /// Every selected pair.
-    pub all: BTreeMap<Pair, Member<'a>>,
-    /// No membership work and no layout write happens: two records of an identity differ.
+    /// Every selected member.
+    pub all: BTreeMap<MemberName, Member<'a>>,
+    /// Two records of an identity differ, so neither membership nor the layout is changed.
     pub stopped: bool,
-    /// No layout write happens, and no Node is activated that was not.
+    /// The layout is not changed, and no further Node is activated.
     pub conflict: bool,
-    /// A member with a role has no Node any more: its role may be what the next new member gets.
+    /// A member with a role has no Node any more, so the next new member may be meant to get its role.
     pub lost: bool,
 }
 
@@ -45,7 +45,7 @@ pub struct Members<'a> {
 #[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Member<'a> {
     /// Pool and Node.
-    pub pair: Pair,
+    pub pair: MemberName,
     /// The pool.
     pub pool: &'a Pool,
     /// The Node.
@@ -60,21 +60,21 @@ pub struct Member<'a> {
     pub identity_annotation: Option<NodeId>,
     /// Its GarageNode.
     pub record: Option<&'a Record>,
-    /// The DaemonSet's Pod for this Node that is not on its way out.
+    /// The DaemonSet's Pod for this Node, unless it is terminating.
     pub pod: Option<&'a Pod>,
-    /// Why there is no such Pod, and what to do, where that is known.
+    /// Why there is no such Pod, with the next step, if that is known.
     pub unmade: Option<String>,
     /// The process in that Pod, once it runs and has an address.
     pub process: Option<Process>,
     /// The identity on which all records agree.
     pub recorded: Option<NodeId>,
-    /// Why nothing is done about it beside the status: a damaged record, a conflict, another hand.
+    /// Only its status is written, because of a damaged record, a conflict or another operator.
     pub skipped: bool,
     /// It is held out of service.
     pub held: bool,
     /// Its process was seen to end in that hold.
     pub ended: bool,
-    /// A refill is replacing its identity: that alone moves its records and its role, but it must run.
+    /// A replacement is changing its identity. Only that changes its records and its role, but it must keep running.
     pub replacing: bool,
 }
 
@@ -89,7 +89,7 @@ impl Member<'_> {
         self.token.is_some() && self.label(site) == self.token.as_deref()
     }
 
-    /// The identity that its process answers with, where it contradicts no record.
+    /// The identity that its process reports, unless that contradicts a record.
     pub fn identity(&self) -> Option<NodeId> {
         let id = self.process.as_ref()?.id?;
         self.recorded.is_none_or(|recorded| recorded == id).then_some(id)
@@ -103,11 +103,11 @@ impl Member<'_> {
 }
 
 impl<'a> Members<'a> {
-    /// Reads who is selected and what is recorded, and names every contradiction.
+    /// Reads the selected Nodes and their records, and reports every contradiction.
     pub fn read(
         site: &'a Site,
         input: &Input<'a>,
-        records: &'a BTreeMap<Pair, Record>,
+        records: &'a BTreeMap<MemberName, Record>,
         problems: &mut Vec<Problem>,
     ) -> Self {
         let kubernetes = &input.observation.kubernetes;
@@ -173,21 +173,28 @@ impl<'a> Members<'a> {
                 ));
             }
             for pool in pools {
-                let pair = Pair { pool: pool.name.clone(), node: node_name.clone() };
-                if excluded.contains(&pair) {
+                let member_name = MemberName { pool: pool.name.clone(), node: node_name.clone() };
+                if excluded.contains(&member_name) {
                     continue;
                 }
-                let mut member =
-                    Member::read(site, input, records.get(&pair), pair.clone(), pool, node, problems);
+                let mut member = Member::read(
+                    site,
+                    input,
+                    records.get(&member_name),
+                    member_name.clone(),
+                    pool,
+                    node,
+                    problems,
+                );
                 member.skipped |= several
                     || member.record.is_some_and(|r| r.is_suspended() || r.external_operation().is_some());
-                // It came back while its role goes to another one: it starts as a new member when that is done.
-                member.skipped |= succession.as_ref().is_some_and(|(gone, _)| *gone == pair);
+                // It returned while its role is moving to a successor. It starts as a new member afterwards.
+                member.skipped |= succession.as_ref().is_some_and(|(gone, _)| *gone == member_name);
                 if member.other_claims(site, problems) {
                     members.conflict = true;
                     member.skipped = true;
                 }
-                members.all.insert(pair, member);
+                members.all.insert(member_name, member);
             }
         }
         members.same_names(site, records, problems);
@@ -196,12 +203,17 @@ impl<'a> Members<'a> {
         members
     }
 
-    /// Pool and Node are joined to a GarageNode's name, which two pairs can share: `fast` on `x-1` and `fast-x` on `1`.
-    fn same_names(&mut self, site: &Site, records: &BTreeMap<Pair, Record>, problems: &mut Vec<Problem>) {
+    /// A GarageNode's name joins pool and Node, so two members can collide: `fast` on `x-1` and `fast-x` on `1`.
+    fn same_names(
+        &mut self,
+        site: &Site,
+        records: &BTreeMap<MemberName, Record>,
+        problems: &mut Vec<Problem>,
+    ) {
         if self.all.values().all(|member| member.record.is_some()) {
             return;
         }
-        let mut taken: BTreeMap<String, Pair> =
+        let mut taken: BTreeMap<String, MemberName> =
             records.values().map(|record| (record.name.clone(), record.pair.clone())).collect();
         for member in self.all.values_mut().filter(|member| member.record.is_none()) {
             let name = names::garage_node_name(&site.id.name, &member.pair.pool, &member.pair.node);
@@ -224,12 +236,12 @@ impl<'a> Members<'a> {
         }
     }
 
-    /// Members whose Node is no longer selected, or whose pool is gone: removal is not done here.
+    /// Reports members whose Node is no longer selected, or whose pool is gone. This does not remove them.
     fn removed(
         &mut self,
         site: &Site,
         input: &Input<'_>,
-        records: &BTreeMap<Pair, Record>,
+        records: &BTreeMap<MemberName, Record>,
         problems: &mut Vec<Problem>,
     ) {
         for record in records.values() {
@@ -239,24 +251,25 @@ impl<'a> Members<'a> {
                 problems.push(Problem::new(PoolsReason::RemovalNotManaged, message));
             }
         }
-        let stays = |(pair, record): &(&Pair, &Record)| {
-            pair.fixed_node().is_some() && !self.all.contains_key(pair) && !record.is_deleted()
+        let stays = |(member, record): &(&MemberName, &Record)| {
+            member.fixed_node().is_some() && !self.all.contains_key(member) && !record.is_deleted()
         };
-        let mut gone: BTreeSet<Pair> = records.iter().filter(stays).map(|(pair, _)| pair.clone()).collect();
+        let mut gone: BTreeSet<MemberName> =
+            records.iter().filter(stays).map(|(member, _)| member.clone()).collect();
         for pool in &site.pools {
             let activation = site.id.activation_label(&pool.name);
             let active = |(_, node): &(_, &Arc<Node>)| node.labels().contains_key(&activation);
             for (name, _) in input.observation.kubernetes.nodes.iter().filter(active) {
                 let Ok(node_name) = name.parse() else { continue };
-                let pair = Pair { pool: pool.name.clone(), node: node_name };
-                if !self.all.contains_key(&pair) {
-                    gone.insert(pair);
+                let member = MemberName { pool: pool.name.clone(), node: node_name };
+                if !self.all.contains_key(&member) {
+                    gone.insert(member);
                 }
             }
         }
         let excluded = removed::excluded(&input.observation.kubernetes);
-        gone.retain(|pair| {
-            !removed::is_leaving(&input.observation.kubernetes, pair) && !excluded.contains(pair)
+        gone.retain(|member| {
+            !removed::is_leaving(&input.observation.kubernetes, member) && !excluded.contains(member)
         });
         if let Some((old, successor)) = identity::succession(input) {
             gone.remove(&old);
@@ -264,10 +277,10 @@ impl<'a> Members<'a> {
             problems.push(Problem::new(PoolsReason::WaitingForReplacement, message));
         }
         let mut untold = BTreeSet::new();
-        for pair in gone {
-            match records.get(&pair).and_then(|record| self.way_out(site, input, record)) {
+        for member in gone {
+            match records.get(&member).and_then(|record| self.way_out(site, input, record)) {
                 Some(message) => problems.push(Problem::new(PoolsReason::RemovalNotManaged, message)),
-                None => drop(untold.insert(pair)),
+                None => drop(untold.insert(member)),
             }
         }
         if !untold.is_empty() {
@@ -281,23 +294,23 @@ impl<'a> Members<'a> {
         }
     }
 
-    /// What ends it that a member has a GarageNode and no Node, where that is no drain.
+    /// The next step for a member that has a GarageNode but no Node, and is not being drained.
     fn way_out(&mut self, site: &Site, input: &Input<'_>, record: &Record) -> Option<String> {
-        let (pair, id) = (&record.pair, record.node_id()?);
+        let (member_name, id) = (&record.pair, record.node_id()?);
         let core = input.observation.garage.core.as_ref().ok()?;
-        let node = input.observation.kubernetes.nodes.get(pair.node.as_str());
+        let node = input.observation.kubernetes.nodes.get(member_name.node.as_str());
         let node = node.filter(|node| node.metadata.deletion_timestamp.is_none());
         let elsewhere = self.all.values().find(|member| member.identity() == Some(id));
         let has_role = core.layout.roles.contains_key(&id);
         if has_role && elsewhere.is_none() {
-            let is_declared = site.pools.iter().any(|pool| pool.name == pair.pool);
+            let is_declared = site.pools.iter().any(|pool| pool.name == member_name.pool);
             self.lost |= node.is_none();
             return (node.is_none() && is_declared).then(|| {
                 format!(
-                    "Node {} of {pair} is gone, and becomes a member again when its kubelet registers it. \
+                    "Node {} of {member_name} is gone, and becomes a member again when its kubelet registers it. \
                      If another machine replaces it permanently, give that machine the pool's labels and \
-                     set the annotation {}={pair}/{id}",
-                    pair.node,
+                     set the annotation {}={member_name}/{id}",
+                    member_name.node,
                     annotation::cluster::REPLACE_IDENTITY,
                 )
             });
@@ -306,12 +319,13 @@ impl<'a> Members<'a> {
             Some(member) if has_role => format!("its disk now belongs to {}", member.pair),
             _ => format!("its identity ({}) no longer has a role", id.short()),
         };
-        let activation = site.id.activation_label(&pair.pool);
-        let label = node
-            .filter(|node| node.labels().contains_key(&activation))
-            .map_or_else(String::new, |_| format!(", and kubectl label node {} {activation}-", pair.node));
+        let activation = site.id.activation_label(&member_name.pool);
+        let label =
+            node.filter(|node| node.labels().contains_key(&activation)).map_or_else(String::new, |_| {
+                format!(", and kubectl label node {} {activation}-", member_name.node)
+            });
         Some(format!(
-            "{pair} is no longer a member, and {why}: remove what is left of it (kubectl delete garagenode \
+            "{member_name} is no longer a member, and {why}: remove what is left of it (kubectl delete garagenode \
              -n {} {}{label})",
             site.id.namespace, record.name,
         ))
@@ -319,7 +333,7 @@ impl<'a> Members<'a> {
 
     /// Records that differ stop all work of the cluster (N9).
     fn collisions(&mut self, site: &Site, input: &Input<'_>, problems: &mut Vec<Problem>) {
-        let mut owner: BTreeMap<NodeId, Pair> = BTreeMap::new();
+        let mut owner: BTreeMap<NodeId, MemberName> = BTreeMap::new();
         for member in self.all.values_mut() {
             match member::recorded(&member.pair, &records::known(site, member, input), input) {
                 Recorded::Moving(id) => {
@@ -360,12 +374,12 @@ impl<'a> Members<'a> {
             if member.is_left_alone() {
                 continue;
             }
-            // Also during a replacement: a Pod that is deleted meanwhile, or a Node that is made anew, must not leave
-            // the site for good with a node less.
+            // This also applies during a replacement: a deleted Pod or a recreated Node must not leave the site permanently short
+            // of a node.
             if no_external_operation {
                 step.actions.extend(member.activate(site, input));
             }
-            // A refill moves the pins itself, but a GarageNode that was deleted meanwhile is made again here.
+            // A replacement moves the pins itself, but a GarageNode that was deleted meanwhile is recreated here.
             if !member.replacing || member.record.is_none() {
                 step.actions.extend(records::plan_record(site, member));
             }
@@ -379,7 +393,7 @@ impl<'a> Member<'a> {
         site: &Site,
         input: &Input<'a>,
         record: Option<&'a Record>,
-        pair: Pair,
+        member: MemberName,
         pool: &'a Pool,
         node: &'a Node,
         problems: &mut Vec<Problem>,
@@ -391,18 +405,18 @@ impl<'a> Member<'a> {
         let mut skipped = false;
         let mut damaged = |what: String| {
             skipped = true;
-            problems.push(Problem::on_node(&pair.node, PoolsReason::RecordDamaged, what));
+            problems.push(Problem::on_node(&member.node, PoolsReason::RecordDamaged, what));
         };
         let annotations = node.annotations();
         let claim = annotations.get(&site.id.host_path_claim_annotation(&pool.name)).and_then(|text| {
             match HostPathClaim::parse(text) {
                 Ok(claim) if claim.belongs_to(&site.id, &pool.name) => Some(claim),
                 Ok(_) => {
-                    damaged(format!("the HostPath claim of {pair} on its Node names another owner; correct the annotation"));
+                    damaged(format!("the HostPath claim of {member} on its Node names another owner; correct the annotation"));
                     None
                 }
                 Err(error) => {
-                    damaged(format!("the HostPath claim of {pair} on its Node cannot be read: {error}; correct the annotation"));
+                    damaged(format!("the HostPath claim of {member} on its Node cannot be read: {error}; correct the annotation"));
                     None
                 }
             }
@@ -411,7 +425,9 @@ impl<'a> Member<'a> {
             annotations.get(&site.id.identity_annotation(&pool.name)).and_then(|text| match text.parse() {
                 Ok(id) => Some(id),
                 Err(error) => {
-                    damaged(format!("the identity annotation of {pair} on its Node cannot be read: {error}"));
+                    damaged(format!(
+                        "the identity annotation of {member} on its Node cannot be read: {error}"
+                    ));
                     None
                 }
             });
@@ -421,7 +437,7 @@ impl<'a> Member<'a> {
                 .iter()
                 .map(Arc::as_ref)
                 .filter(|pod| {
-                    gate::is_owned_by(pod, daemon_set) && gate::target_node(pod) == Some(pair.node.as_str())
+                    gate::is_owned_by(pod, daemon_set) && gate::target_node(pod) == Some(member.node.as_str())
                 })
                 .filter(|pod| pod.metadata.deletion_timestamp.is_none())
                 .max_by_key(|pod| pod.metadata.creation_timestamp.clone())
@@ -430,11 +446,11 @@ impl<'a> Member<'a> {
             unscheduled::why(set, node, kubernetes.refused_pods.get(&set.name_any()).map(String::as_str))
         });
         let process = pod.and_then(|pod| Process::read(site, pod, input));
-        let held = input.held == Some(&pair);
+        let held = input.held == Some(&member);
         let service = kubernetes.cluster.service();
         let ended = held && service.is_some_and(|service| service.phase == ServicePhase::OutOfService);
         Self {
-            pair,
+            pair: member,
             pool,
             node,
             daemon_set,
@@ -453,7 +469,7 @@ impl<'a> Member<'a> {
         }
     }
 
-    /// Whether directories of this member are claimed by somebody else on the Node; says so.
+    /// Whether another claim on the Node covers directories of this member. Reports the conflict.
     fn other_claims(&self, site: &Site, problems: &mut Vec<Problem>) -> bool {
         let own = site.id.host_path_claim_annotation(&self.pair.pool);
         let paths = self.pool.host_paths();
@@ -483,7 +499,7 @@ impl<'a> Member<'a> {
         false
     }
 
-    /// Nothing of it is touched. A member that a refill replaces is not: what it runs on must go on.
+    /// Whether the operator changes nothing about it. A member under replacement does not count, because it must keep running.
     pub fn is_left_alone(&self) -> bool {
         self.skipped && !self.replacing
     }
@@ -546,8 +562,8 @@ impl<'a> Member<'a> {
     }
 }
 
-/// The current token is the annotation, not what the UID would give: after a removal the full operator derives another.
-/// Where somebody took the annotation away, it is what the Pods are selected by: any other would end them all.
+/// The current token is the annotation, not the one derived from the UID, because garage-operator derives another after a
+/// removal. If the annotation was removed, the token is the one that selects the Pods: any other would stop them all.
 pub fn token_of(daemon_set: &DaemonSet) -> String {
     let annotated = daemon_set.annotations().get(names::annotation::workload::ACTIVATION_VALUE);
     let selected = || {

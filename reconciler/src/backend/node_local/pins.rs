@@ -1,6 +1,6 @@
 //! Moves and removes the records of a pool member's identity.
 
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::{HostPathClaim, annotation, clean_path};
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt as _;
@@ -28,15 +28,17 @@ pub(crate) fn pins(
     node: &Node,
     new: NodeId,
 ) -> Result<Pins, String> {
-    let pair = &member.pair;
-    let claim_key = site.id.host_path_claim_annotation(&pair.pool);
-    let identity_key = site.id.identity_annotation(&pair.pool);
+    let member_name = &member.pair;
+    let claim_key = site.id.host_path_claim_annotation(&member_name.pool);
+    let identity_key = site.id.identity_annotation(&member_name.pool);
     let annotations = node.annotations();
     let mut claim = match annotations.get(&claim_key).map(|text| HostPathClaim::parse(text)) {
         Some(Ok(claim)) => claim,
-        Some(Err(error)) => return Err(format!("the HostPath claim of {pair} cannot be read: {error}")),
+        Some(Err(error)) => {
+            return Err(format!("the HostPath claim of {member_name} cannot be read: {error}"));
+        }
         // The Node object was recreated, so it is claimed again with its current identity.
-        None => HostPathClaim::new(&site.id, &pair.pool, member.pool.host_paths()),
+        None => HostPathClaim::new(&site.id, &member_name.pool, member.pool.host_paths()),
     };
     let current = |key: &str| annotations.get(key).map(String::as_str);
     let named = [claim.garage_node_id, current(&identity_key).and_then(|id| id.parse().ok())];
@@ -56,7 +58,7 @@ pub(crate) fn pins(
         pin: record.pin(),
         status: record.node_id(),
         move_node: Write::Patch {
-            target: Target::node(pair.node.as_str()),
+            target: Target::node(member_name.node.as_str()),
             status: false,
             patch: move_node.build(),
         },
@@ -65,13 +67,17 @@ pub(crate) fn pins(
     })
 }
 
-/// What is left of a member whose role went to another Node's: what the pools wrote on its own Node, where that is still there and
-/// only selected no longer, and its GarageNode.
-pub(crate) fn left(site: &Site, pair: &Pair, node: Option<&Node>, record: Option<&Record>) -> Vec<Write> {
+/// Removes the records of a member whose role went to a successor: those on its Node, if that still exists, and its GarageNode.
+pub(crate) fn left(
+    site: &Site,
+    member: &MemberName,
+    node: Option<&Node>,
+    record: Option<&Record>,
+) -> Vec<Write> {
     let written = [
-        ("labels", site.id.activation_label(&pair.pool)),
-        ("annotations", site.id.host_path_claim_annotation(&pair.pool)),
-        ("annotations", site.id.identity_annotation(&pair.pool)),
+        ("labels", site.id.activation_label(&member.pool)),
+        ("annotations", site.id.host_path_claim_annotation(&member.pool)),
+        ("annotations", site.id.identity_annotation(&member.pool)),
     ];
     let of_node = node.filter(|node| node.metadata.deletion_timestamp.is_none()).and_then(|node| {
         let of = |map: &str| if map == "labels" { node.labels() } else { node.annotations() };
@@ -81,7 +87,7 @@ pub(crate) fn left(site: &Site, pair: &Pair, node: Option<&Node>, record: Option
         let patch =
             there.iter().fold(unchanged, |patch, (map, key)| patch.remove(["metadata", *map, key.as_str()]));
         (!there.is_empty()).then(|| Write::Patch {
-            target: Target::node(pair.node.as_str()),
+            target: Target::node(member.node.as_str()),
             status: false,
             patch: patch.build(),
         })

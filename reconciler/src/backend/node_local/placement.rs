@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{self, label};
 use k8s_openapi::api::core::v1::{Affinity, Node, Taint, Toleration};
 use kube::ResourceExt as _;
@@ -30,7 +30,7 @@ struct Rules {
 pub(crate) fn keep(
     site: &mut Site,
     view: &KubernetesView,
-    records: &BTreeMap<Pair, Record>,
+    records: &BTreeMap<MemberName, Record>,
     problems: &mut Vec<Problem>,
 ) {
     for pool in &mut site.pools {
@@ -41,8 +41,8 @@ pub(crate) fn keep(
         };
         let activation = site.id.activation_label(&pool.name);
         // A held member has no activation label, and must be able to return.
-        let recorded = records.keys().filter(|pair| pair.pool == pool.name);
-        let recorded = recorded.filter_map(|pair| view.nodes.get(pair.node.as_str()));
+        let recorded = records.keys().filter(|member| member.pool == pool.name);
+        let recorded = recorded.filter_map(|member| view.nodes.get(member.node.as_str()));
         let active = view.nodes.values().filter(|node| node.labels().contains_key(&activation));
         let Some(why) = recorded.chain(active).find_map(|node| excludes(&applied, &requested, node)) else {
             continue;

@@ -1,6 +1,6 @@
 //! The records of a pool member: its identity on its Node, its GarageNode and its role.
 
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::{self, annotation, label, tag};
 use serde_json::{Map, Value, json};
 
@@ -15,7 +15,7 @@ use crate::site::recovery;
 use crate::site::render::labels;
 use crate::site::resources::owners;
 
-/// Everything that says which identity the pair has, and what says so (N9).
+/// Every record of the member's identity, with the name of the record (N9).
 pub fn known(site: &Site, member: &Member<'_>, input: &Input<'_>) -> Vec<(&'static str, NodeId)> {
     let record = member.record;
     let mut all: Vec<(&'static str, NodeId)> = [
@@ -28,14 +28,14 @@ pub fn known(site: &Site, member: &Member<'_>, input: &Input<'_>) -> Vec<(&'stat
     .filter_map(|(what, id)| id.map(|id| (what, id)))
     .collect();
     if all.is_empty() {
-        all.extend(role_of_pair(site, member, input).map(|id| ("layout role", id)));
+        all.extend(role_by_tags(site, member, input).map(|id| ("layout role", id)));
     }
     all
 }
 
-/// The committed role that carries the pair's tags: what is left when every record is gone.
-fn role_of_pair(site: &Site, member: &Member<'_>, input: &Input<'_>) -> Option<NodeId> {
-    let Pair { pool, node } = &member.pair;
+/// The committed role with the member's tags. It identifies the member when every record is gone.
+fn role_by_tags(site: &Site, member: &Member<'_>, input: &Input<'_>) -> Option<NodeId> {
+    let MemberName { pool, node } = &member.pair;
     let tags = [format!("{}{pool}", tag::NODE_LOCAL_POOL), format!("{}{node}", tag::KUBERNETES_NODE)];
     let reported = member.process.as_ref().and_then(|process| process.id);
     let tagged = recovery::by_tags(site, input, zone(site, member).as_deref(), &tags);
@@ -54,7 +54,7 @@ pub fn public_address(site: &Site, member: &Member<'_>) -> Option<String> {
     Some(identity::with_port(site, template.replace("{nodeName}", member.pair.node.as_str())))
 }
 
-/// The identity that the Node's records should name: what is recorded, else what holds the member's role.
+/// The identity that the Node's records should name: the recorded one, or else the one that has the member's role.
 pub fn to_record(member: &Member<'_>, input: &Input<'_>) -> Option<NodeId> {
     let core = input.observation.garage.core.as_ref().ok();
     // N123: on a new Kubernetes, the tags of a role say only where its disk was before.
@@ -71,8 +71,7 @@ pub fn to_record(member: &Member<'_>, input: &Input<'_>) -> Option<NodeId> {
     })
 }
 
-/// The member's GarageNode: made once its Pod is scheduled, brought up to date after; the pin follows the
-/// Node's records.
+/// Creates the member's GarageNode once its Pod is scheduled, and updates it afterwards. The pin follows the Node's records.
 pub fn plan_record(site: &Site, member: &Member<'_>) -> Vec<Action> {
     let labels = json!({
         label::CLUSTER: site.id.name,

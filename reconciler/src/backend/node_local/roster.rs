@@ -35,7 +35,11 @@ pub(super) const PROFILE: Profile = Profile {
 /// The pool members. Their identities have already been compared.
 pub(crate) fn roster<'a>(site: &Site, members: &Members<'a>, now: Timestamp) -> Roster<'a> {
     Roster {
-        all: members.all.iter().map(|(pair, member)| (pair.clone(), describe(site, member, now))).collect(),
+        all: members
+            .all
+            .iter()
+            .map(|(member_name, member)| (member_name.clone(), describe(site, member, now)))
+            .collect(),
         stopped: members.stopped,
         conflict: members.conflict,
         lost: members.lost,
@@ -45,16 +49,16 @@ pub(crate) fn roster<'a>(site: &Site, members: &Members<'a>, now: Timestamp) -> 
 
 /// One pool member.
 pub(crate) fn describe<'a>(site: &Site, member: &Member<'a>, now: Timestamp) -> member::Member<'a> {
-    let pair = &member.pair;
+    let member_name = &member.pair;
     let mut wake_after = None;
     let lacks = lacks(site, member, now, &mut wake_after);
     member::Member {
         inactive: (!member.is_active(site))
-            .then(|| format!("the Node of {pair} does not have the current activation label")),
+            .then(|| format!("the Node of {member_name} does not have the current activation label")),
         lacks,
         wake_after,
         role: records::desired(site, member)
-            .ok_or_else(|| identity::lacks_zone(pair.node.as_str(), site.zone_from.as_deref())),
+            .ok_or_else(|| identity::lacks_zone(member_name.node.as_str(), site.zone_from.as_deref())),
         public_address: records::public_address(site, member),
         ..as_it_runs(member)
     }
@@ -64,7 +68,7 @@ pub(crate) fn describe<'a>(site: &Site, member: &Member<'a>, now: Timestamp) -> 
 pub(crate) fn as_it_runs<'a>(member: &Member<'a>) -> member::Member<'a> {
     let pool = member.pool;
     member::Member {
-        pair: member.pair.clone(),
+        name: member.pair.clone(),
         profile: &PROFILE,
         record: member.record,
         node: Some(member.node),
@@ -92,10 +96,10 @@ pub(crate) fn as_it_runs<'a>(member: &Member<'a>) -> member::Member<'a> {
 
 /// Members that another operator is draining, by the records on their Nodes.
 pub(crate) fn retiring(members: &Members<'_>) -> Vec<Problem> {
-    let mut hands = Vec::new();
+    let mut drains = Vec::new();
     for member in members.all.values() {
         if member.claim.as_ref().is_some_and(|claim| claim.retiring) {
-            hands.push(Problem::new(
+            drains.push(Problem::new(
                 PoolsReason::RemovalNotManaged,
                 format!(
                     "the HostPath claim of {} is retiring: another operator is draining that member",
@@ -104,7 +108,7 @@ pub(crate) fn retiring(members: &Members<'_>) -> Vec<Problem> {
             ));
         }
     }
-    hands
+    drains
 }
 
 /// What a member lacks until its process runs and has reported its identity.
@@ -112,48 +116,51 @@ fn lacks(
     site: &Site,
     member: &Member<'_>,
     now: Timestamp,
-    wake: &mut Option<SignedDuration>,
+    requeue: &mut Option<SignedDuration>,
 ) -> Option<Problem> {
-    let pair = &member.pair;
+    let member_name = &member.pair;
     if member.held {
-        return Some(startup::held(pair, member.ended));
+        return Some(startup::held(member_name, member.ended));
     }
     if member.token.is_none() {
-        return Some(waits(format!("{pair} waits for its DaemonSet")));
+        return Some(waits(format!("{member_name} waits for its DaemonSet")));
     }
     if !member.is_active(site) {
-        return Some(waits(format!("{pair} is not active on Node {}", pair.node)));
+        return Some(waits(format!("{member_name} is not active on Node {}", member_name.node)));
     }
     let Some(pod) = member.pod else {
         return Some(match &member.unmade {
-            Some(why) => Problem::new(PoolsReason::PodRefused, format!("{pair} has no Pod: {why}")),
-            None => waits(format!("{pair} has no Pod yet")),
+            Some(why) => Problem::new(PoolsReason::PodRefused, format!("{member_name} has no Pod: {why}")),
+            None => waits(format!("{member_name} has no Pod yet")),
         });
     };
     let name = pod.name_any();
     if pods::is_gated(pod) {
-        return Some(waits(format!("Pod {name} of {pair} waits for its scheduling gate")));
+        return Some(waits(format!("Pod {name} of {member_name} waits for its scheduling gate")));
     }
     if pods::node_name(pod).is_none() {
         let why = startup::scheduler_says(pod);
-        return Some(waits(format!("Pod {name} of {pair} is not scheduled on Node {}{why}", pair.node)));
+        return Some(waits(format!(
+            "Pod {name} of {member_name} is not scheduled on Node {}{why}",
+            member_name.node
+        )));
     }
     if let Some(process) = &member.process {
-        return startup::unidentified(pair, pod, process);
+        return startup::unidentified(member_name, pod, process);
     }
-    Some(match startup::not_running(pair, &PROFILE, pair.node.as_str(), pod) {
+    Some(match startup::not_running(member_name, &PROFILE, member_name.node.as_str(), pod) {
         NotRunning::Known(problem) => problem,
         NotRunning::Mounting { problem, .. } if member.pool.markers().is_empty() => problem,
         NotRunning::Mounting { problem, since } => {
-            *wake = startup::grace_left(since, now);
-            if wake.is_some() { problem } else { marker_missing(member, pod) }
+            *requeue = startup::grace_left(since, now);
+            if requeue.is_some() { problem } else { marker_missing(member, pod) }
         }
     })
 }
 
 /// N7: the kubelet does not start a Pod whose marker file is missing.
 fn marker_missing(member: &Member<'_>, pod: &Pod) -> Problem {
-    let (pair, markers) = (&member.pair, member.pool.markers());
+    let (member_name, markers) = (&member.pair, member.pool.markers());
     let told = pods::garage_status(pod)
         .and_then(|container| container.state.as_ref()?.waiting.as_ref()?.message.clone())
         .unwrap_or_default();
@@ -168,10 +175,10 @@ fn marker_missing(member: &Member<'_>, pod: &Pod) -> Problem {
     Problem::new(
         PoolsReason::MarkerMissing,
         format!(
-            "{pair} cannot start on Node {}: a marker file is missing ({}{which}), so the disk counts as \
+            "{member_name} cannot start on Node {}: a marker file is missing ({}{which}), so the disk counts as \
              not mounted. Mount the disk. On a new disk, create the file once inside the mounted file \
              system",
-            pair.node,
+            member_name.node,
             named.join(", "),
         ),
     )

@@ -1,7 +1,7 @@
 //! Finds the successor of a machine that is permanently gone and replaced under another name (R12).
 
 use holdfast_crds::conditions::IdentityReplacedReason as Reason;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation::cluster::REPLACE_IDENTITY;
 
 use super::membership::Member;
@@ -20,10 +20,11 @@ impl Succession for PoolMember<'_> {
         site: &SiteState<'_>,
         core: &Core,
         old: NodeId,
-        noted: Option<&Pair>,
-    ) -> Result<Pair, (Reason, String)> {
-        let (pair, members, problems) = (self.name, site.pools, site.problems);
-        let nobody = |why: String| Err((Reason::NoSuccessor, format!("{pair} no longer has a Node, {why}")));
+        noted: Option<&MemberName>,
+    ) -> Result<MemberName, (Reason, String)> {
+        let (member_name, members, problems) = (self.name, site.pools, site.problems);
+        let nobody =
+            |why: String| Err((Reason::NoSuccessor, format!("{member_name} no longer has a Node, {why}")));
         if members.stopped {
             let why = problems.first().map_or("the members' records conflict", |problem| &problem.message);
             return nobody(format!("and its successor is unknown: {why}"));
@@ -31,10 +32,11 @@ impl Succession for PoolMember<'_> {
         let has_role = |id: &NodeId| core.layout.roles.contains_key(id);
         let runs_as =
             members.all.values().find(|member| member.process.as_ref().and_then(|it| it.id) == Some(old));
-        // R11: a person gave it by hand, with the tags of the one before; the pools may have put their own there since.
+        // R11: an administrator assigned the role with the predecessor's tags. The operator may have replaced the tags since.
         let has_it = |member: &&Member<'_>| {
             let role = member.identity().and_then(|id| core.layout.roles.get(&id));
-            member.pair != *pair && role.is_some_and(|role| self.may_own(role) || Some(&member.pair) == noted)
+            member.pair != *member_name
+                && role.is_some_and(|role| self.may_own(role) || Some(&member.pair) == noted)
         };
         if let Some(member) = members.all.values().find(has_it).filter(|_| !has_role(&old)) {
             return Ok(member.pair.clone());
@@ -51,10 +53,10 @@ impl Succession for PoolMember<'_> {
             ));
         }
         let is_free = |id: Option<NodeId>| id.is_none_or(|id| !has_role(&id));
-        let free: Vec<&Pair> = members
+        let free: Vec<&MemberName> = members
             .all
             .values()
-            .filter(|member| member.pair.pool == pair.pool && member.pair != *pair)
+            .filter(|member| member.pair.pool == member_name.pool && member.pair != *member_name)
             .filter(|member| is_free(member.recorded.or_else(|| member.process.as_ref()?.id)))
             .map(|member| &member.pair)
             .collect();
@@ -63,7 +65,7 @@ impl Succession for PoolMember<'_> {
             [] => nobody(format!(
                 "and every other member of pool {} already has a role: give the new machine the pool's labels, \
              or register it as {}",
-                pair.pool, pair.node
+                member_name.pool, member_name.node
             )),
             many => {
                 let many: Vec<String> = many.iter().map(ToString::to_string).collect();
@@ -76,10 +78,10 @@ impl Succession for PoolMember<'_> {
         }
     }
 
-    fn role_of(&self, site: &SiteState<'_>, pair: &Pair) -> Result<Role, (Reason, String)> {
-        let Some(member) = site.pools.all.get(pair) else {
+    fn role_of(&self, site: &SiteState<'_>, member_name: &MemberName) -> Result<Role, (Reason, String)> {
+        let Some(member) = site.pools.all.get(member_name) else {
             let why = format!(
-                "its successor {pair} is no longer a member of the pool: restore the labels on that Node"
+                "its successor {member_name} is no longer a member of the pool: restore the labels on that Node"
             );
             return Err((Reason::NoSuccessor, why));
         };
@@ -87,7 +89,7 @@ impl Succession for PoolMember<'_> {
             let label = site.site.zone_from.as_deref().unwrap_or_default();
             (
                 Reason::WaitingForNewProcess,
-                format!("Node {} lacks the label {label} that spec.zoneFrom names", pair.node),
+                format!("Node {} lacks the label {label} that spec.zoneFrom names", member_name.node),
             )
         })
     }

@@ -16,7 +16,7 @@ const BORNE: [&str; 6] = [
     "node.kubernetes.io/unschedulable",
 ];
 
-/// The cause and the next step, where one is known. `refused` has the words of the API server.
+/// The cause and the next step, if known. `refused` has the API server's messages.
 pub fn why(set: &DaemonSet, node: &Node, refused: Option<&str>) -> Option<String> {
     let pod = set.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
     let tolerations = pod.and_then(|pod| pod.tolerations.as_deref()).unwrap_or_default();
@@ -25,7 +25,7 @@ pub fn why(set: &DaemonSet, node: &Node, refused: Option<&str>) -> Option<String
         |taint: &&Taint| repels(taint) && !tolerations.iter().any(|toleration| bears(toleration, taint));
     if let Some(taint) = taints.filter(untolerated).min_by_key(|taint| &taint.key) {
         let value = taint.value.as_ref().map(|value| format!("={value}")).unwrap_or_default();
-        // Such a one says that a machine is off or not set up yet, and nothing should run there.
+        // Such a taint means that the machine is off or not set up yet, so nothing should run there.
         let next =
             if taint.key.starts_with("node.kubernetes.io/") || taint.key.starts_with("node.cloudprovider") {
                 "remove the taint when the Node may run Pods again"
@@ -66,7 +66,7 @@ mod tests {
 
     use super::*;
 
-    fn said(tolerations: &Value, taints: &Value, refused: Option<&str>) -> Option<String> {
+    fn reported(tolerations: &Value, taints: &Value, refused: Option<&str>) -> Option<String> {
         let set = json!({"metadata": {"name": "s", "namespace": "objects"}, "spec": {"selector": {},
             "template": {"spec": {"containers": [], "tolerations": tolerations}}}});
         let node = json!({"metadata": {"name": "kn-3"}, "spec": {"taints": taints}});
@@ -78,7 +78,7 @@ mod tests {
         let taints = json!([{"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"},
                             {"key": "soft", "effect": "PreferNoSchedule"},
                             {"key": "role", "value": "db", "effect": "NoSchedule"}]);
-        let text = said(&json!([]), &taints, None).unwrap();
+        let text = reported(&json!([]), &taints, None).unwrap();
         assert!(
             text.starts_with("Node kn-3 has the taint role=db:NoSchedule")
                 && text.contains("podTemplate.tolerations"),
@@ -89,29 +89,29 @@ mod tests {
             json!([{"key": "role", "operator": "Exists", "effect": "NoSchedule"}]),
             json!([{"key": "role", "value": "db"}]),
         ] {
-            assert_eq!(said(&tolerated, &taints, None), None, "{tolerated}");
+            assert_eq!(reported(&tolerated, &taints, None), None, "{tolerated}");
         }
         for other in [
             json!([{"key": "role", "value": "web"}]),
             json!([{"key": "role", "operator": "Exists", "effect": "NoExecute"}]),
         ] {
-            assert!(said(&other, &taints, None).is_some(), "{other}");
+            assert!(reported(&other, &taints, None).is_some(), "{other}");
         }
     }
 
     #[test]
     fn what_the_api_server_refuses_is_told_with_the_next_step() {
         let none = json!([]);
-        let text =
-            said(&none, &none, Some("violates PodSecurity \"baseline:latest\": hostPath volumes")).unwrap();
+        let text = reported(&none, &none, Some("violates PodSecurity \"baseline:latest\": hostPath volumes"))
+            .unwrap();
         assert!(
             text.ends_with(
                 "kubectl label namespace objects pod-security.kubernetes.io/enforce=privileged --overwrite"
             ),
             "{text}"
         );
-        let text = said(&none, &none, Some("exceeded quota: small, requested: pods=1")).unwrap();
+        let text = reported(&none, &none, Some("exceeded quota: small, requested: pods=1")).unwrap();
         assert!(text.contains("exceeded quota: small") && text.contains("raise the quota"), "{text}");
-        assert_eq!(said(&none, &none, None), None);
+        assert_eq!(reported(&none, &none, None), None);
     }
 }

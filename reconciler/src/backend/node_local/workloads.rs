@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{self, annotation, fence, label};
 use k8s_openapi::api::apps::v1::DaemonSet;
 use k8s_openapi::api::core::v1::Pod;
@@ -31,7 +31,7 @@ pub(crate) fn plan(
     site: &Site,
     ready: &Ready,
     kubernetes: &KubernetesView,
-    held: Option<&Pair>,
+    held: Option<&MemberName>,
     current: &mut BTreeSet<String>,
     actions: &mut Vec<Action>,
     problems: &mut Vec<Problem>,
@@ -61,7 +61,7 @@ fn awaits_activation(
     site: &Site,
     pool: &Pool,
     view: &KubernetesView,
-    held: Option<&Pair>,
+    held: Option<&MemberName>,
 ) -> Option<Problem> {
     let set = view.daemon_sets.get(&names::daemon_set_name(&site.id.name, &pool.name))?;
     let key = site.id.activation_label(&pool.name);
@@ -86,7 +86,7 @@ fn awaits_activation(
     )))
 }
 
-/// One pool's DaemonSet. Answers whether every Pod of the pool runs the current configuration.
+/// Plans one pool's DaemonSet. Returns whether every Pod of the pool runs the current configuration.
 fn daemon_set(
     site: &Site,
     pool: &Pool,
@@ -107,8 +107,8 @@ fn daemon_set(
         })
         .collect();
     let Some(found) = kubernetes.daemon_sets.get(&name) else {
-        // Born fenced: no Node carries this token, so that no Pod runs before the token is known. Where the one before
-        // it left its Pods running, Kubernetes gives them to the new one, which would end them all at once.
+        // A new DaemonSet gets a token that no Node has, so that no Pod runs before the real token is known. The exception is a
+        // predecessor's orphaned Pods: the new DaemonSet adopts them, and would stop them all at once.
         let running = pods.iter().find_map(|pod| orphan_token(site, pool, pod));
         let token = running.unwrap_or(fence::ADOPTION_FENCED);
         actions.push(Action::Create(render::daemon_set(site, pool, config, &ready.mounted, token)));
@@ -131,7 +131,7 @@ fn daemon_set(
     }
     let mut token = token_of(found);
     if names::is_fence(&token) {
-        // One that is ending holds up its own Node alone (`gate`): on a dead machine it ends never.
+        // A terminating Pod blocks only its own Node (`gate`), because on a dead machine it never terminates.
         let stays = |pod: &&&Pod| pod.metadata.deletion_timestamp.is_none() && !gate::is_owned_by(pod, found);
         if let Some(older) = pods.iter().find(stays) {
             problems.push(Problem::new(
@@ -174,7 +174,7 @@ fn daemon_set(
     })
 }
 
-/// The activation that a Pod runs by whose DaemonSet was removed from over it (`--cascade=orphan`).
+/// The activation token of a Pod whose DaemonSet was deleted with `--cascade=orphan`.
 fn orphan_token<'a>(site: &Site, pool: &Pool, pod: &'a Pod) -> Option<&'a str> {
     let is_orphan = pod.metadata.deletion_timestamp.is_none()
         && pod.owner_references().iter().all(|owner| owner.controller != Some(true));

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::Shared;
 use super::memory::Memory;
-use crate::maintenance::{self, Pairs};
+use crate::maintenance::{self, LiveObjects};
 use crate::observe::{
     Ask, GarageView, KubernetesView, Limits, NotObserved, Observation, observe_garage, worker_variables,
 };
@@ -73,9 +73,9 @@ pub(super) async fn observe(
 }
 
 /// What a hold or a refill looks at closely, where one stands.
-pub(super) async fn pairs(shared: &Shared, view: &KubernetesView) -> Option<Pairs> {
-    let pair = maintenance::looked_at(&view.cluster)?;
-    crate::backend::of(&pair).fetch(&shared.context.client, view, shared.settings.pools.manage).await
+pub(super) async fn pairs(shared: &Shared, view: &KubernetesView) -> Option<LiveObjects> {
+    let member = maintenance::live_member(&view.cluster)?;
+    crate::backend::of(&member).fetch(&shared.context.client, view, shared.settings.pools.manage).await
 }
 
 /// The view when no process can be queried.

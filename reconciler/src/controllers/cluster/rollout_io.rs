@@ -109,8 +109,8 @@ fn first(
         });
     }
     let asked = |what| First { what, is_under_way: false, waits_for: None };
-    if let Some(pair) = maintenance::subject(cluster) {
-        return Some(asked(format!("a hold or a replacement is requested for {pair}")));
+    if let Some(member) = maintenance::subject(cluster) {
+        return Some(asked(format!("a hold or a replacement is requested for {member}")));
     }
     let verification = proof.redundancy.as_ref().and_then(|redundancy| redundancy.verification.as_ref());
     verification.is_some_and(|v| v.phase.is_active()).then(|| asked("a proof is running".to_owned()))

@@ -6,22 +6,22 @@ use holdfast_crds::status::NodeLocalService;
 use super::{Condition, HoldFacts, MemberPod};
 use crate::backend::{LiveState, Machine};
 
-/// So many seconds a Node must have been Ready again before a Pod that vanished meanwhile is taken for ended. A kubelet
-/// that comes back reports first, and then ends what it finds running without a Pod: within its grace, 30 s.
+/// For how many seconds a Node must be Ready again before a Pod that vanished meanwhile counts as exited. A kubelet that returns
+/// first reports its status, and then stops processes without a Pod within the grace period of 30 s.
 const ENDED_FOR: i64 = 60;
 /// What ends the doubt about a process whose Node is not Ready.
 pub(super) const NEXT_STEPS: &str = "bring the Node back to Ready, or make sure that the machine is off and then taint the Node with \
      node.kubernetes.io/out-of-service:NoExecute";
 
-/// Nothing was done to the member yet, or it is back: nothing of it has to end.
+/// Clears the record of the process, because the member was not stopped or is back in service.
 pub(super) fn forget(next: &mut NodeLocalService) {
     next.pod_uid = None;
     next.boot_id = None;
     next.process_ended_at = None;
 }
 
-/// Its activation is back, so a new process may start: what is known of the last one says nothing of it. If that one was not seen to
-/// end, the boot of its machine stays on record, so that a restart still shows.
+/// The member was switched on again, so a new process may start, to which the record does not apply. If the last process was not
+/// seen to exit, the boot ID stays on record, so that a reboot is still detected.
 pub(super) fn doubt(next: &mut NodeLocalService) {
     if next.process_ended_at.is_some() {
         forget(next);
@@ -44,8 +44,8 @@ pub(super) fn follow_machine(facts: &HoldFacts, next: &mut NodeLocalService) {
     }
 }
 
-/// Remembers of the exact process where it runs, and that it was seen to end: its kubelet said so, or its machine has started
-/// anew since or is said to be off.
+/// Records where the process runs, and when it was seen to exit: its kubelet reported that, or its machine has rebooted or is
+/// declared off.
 pub(super) fn watch(facts: &HoldFacts, next: &mut NodeLocalService) {
     let (Ok(LiveState { machine, .. }), Ok(pods)) = (&facts.state, &facts.pods) else { return };
     let has_rebooted = next.boot_id.is_some() && machine.boot_id.is_some() && next.boot_id != machine.boot_id;
@@ -63,10 +63,10 @@ pub(super) fn watch(facts: &HoldFacts, next: &mut NodeLocalService) {
     }
 }
 
-/// Why a Pod object that is gone does not mean that its process is; `None`: it has ended.
+/// Why the process may still run although its Pod is gone; `None` if it has exited.
 ///
-/// One that vanished while its Node was not Ready proves nothing: the process may still run. So may it for a moment after
-/// the Node is Ready again. And a process of a broken disk may hang for ever, whatever became of its Pod.
+/// A Pod that vanished while its Node was not Ready proves nothing. Its process may run until shortly after the Node is Ready
+/// again. A process on a failed disk may hang indefinitely, whatever became of its Pod.
 pub(super) fn unconfirmed(
     facts: &HoldFacts,
     machine: &Machine,
@@ -76,10 +76,10 @@ pub(super) fn unconfirmed(
         next.termination_unconfirmed_since = None;
         return None;
     }
-    let said = |what: String| Some(Condition::no(Reason::TerminationUnconfirmed, what));
+    let reported = |what: String| Some(Condition::no(Reason::TerminationUnconfirmed, what));
     if machine.is_deleted {
         next.termination_unconfirmed_since.get_or_insert(facts.now);
-        return said(format!(
+        return reported(format!(
             "do not wipe the old volumes of {}: its Node {} was deleted, so the operator cannot confirm that the process has \
              exited{}",
             facts.member,
@@ -93,7 +93,7 @@ pub(super) fn unconfirmed(
             next.boot_id.clone_from(&machine.boot_id);
         }
         let alternative = machine.name.as_ref().map_or("", |_| facts.words().without_restart);
-        return said(format!(
+        return reported(format!(
             "do not touch the disk of {}: its Pod is gone, but the operator did not see the process exit, \
              and it may be hanging on the disk of Node {}. Restart the machine (Garage stays stopped afterwards), or \
              make sure that the machine is off and then taint its Node with \
@@ -102,7 +102,7 @@ pub(super) fn unconfirmed(
         ));
     }
     if let Some(why) = facts.clock {
-        return said(format!(
+        return reported(format!(
             "do not touch the disk of {}: the operator cannot tell how long its Node has been Ready, \
              because {why}",
             facts.member
@@ -119,7 +119,7 @@ pub(super) fn unconfirmed(
         return None;
     }
     next.termination_unconfirmed_since.get_or_insert(facts.now);
-    said(if ready_for.is_some() {
+    reported(if ready_for.is_some() {
         format!(
             "do not touch the disk of {} yet: its Node is Ready again, but Garage may still be running \
              there without a Pod. The operator waits one minute and then for the kubelet's next report",

@@ -1,6 +1,6 @@
 //! What a hold decides from.
 
-use holdfast_crds::ids::{KubernetesNodeName, NodeId, Pair};
+use holdfast_crds::ids::{KubernetesNodeName, MemberName, NodeId};
 use holdfast_crds::status::Time;
 
 use super::Others;
@@ -15,7 +15,7 @@ pub(crate) struct HoldFacts {
     /// Why this process's clock cannot be trusted to measure a wait.
     pub(crate) clock: Option<&'static str>,
     /// The member to hold.
-    pub(crate) member: Pair,
+    pub(crate) member: MemberName,
     /// The namespace of the cluster and of its Pods.
     pub(crate) namespace: String,
     /// What the hold annotation asks for.
@@ -62,7 +62,7 @@ pub(crate) struct HoldFacts {
     /// Its switch and its machine; `Err` if they could not be read.
     pub(crate) state: Result<LiveState, String>,
     /// Another member that runs on the same machine.
-    pub(crate) shared_with: Option<Pair>,
+    pub(crate) shared_with: Option<MemberName>,
     /// Its Pods, read live; `Err` if they could not be read.
     pub(crate) pods: Result<Vec<MemberPod>, String>,
     /// The kubelet has reported that all containers of the recorded Pod have exited.

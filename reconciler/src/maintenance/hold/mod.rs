@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use holdfast_crds::conditions::{self, OutOfServiceReason as Reason};
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::REPLACE_IDENTITY;
 use holdfast_crds::status::{NodeLocalService, ServiceOperation, ServicePhase as Phase, Time};
 
@@ -33,10 +33,10 @@ pub use others::Others;
 pub use restore::in_service;
 use restore::{release, restore, restoring};
 
-/// Returns of the activation label after which the condition is `ActivationContested`: two are no accident.
+/// After another client has started the member this many times, the reason is `ActivationContested`. Twice is no accident.
 const CONTESTED: i32 = 2;
 
-/// So many seconds a hold waits for the pools to send the member's clients elsewhere.
+/// For how many seconds a hold waits until the member's clients are sent elsewhere.
 const CLIENTS_LEAVE: i64 = 30;
 
 /// `NodeLocalOutOfService`.
@@ -49,15 +49,15 @@ pub struct HoldStep {
     pub service: Option<NodeLocalService>,
     /// `NodeLocalOutOfService`; `None` removes it.
     pub condition: Option<Condition>,
-    /// To be done after the status was written, if it stood.
+    /// To be performed after the status write has succeeded.
     pub actions: Vec<Action>,
-    /// Another pass is due then at the latest.
+    /// The latest time for the next reconcile.
     pub wake_after: Option<Duration>,
 }
 
 /// A new hold, before anything was done.
-pub fn begin(pair: &Pair, now: Time) -> NodeLocalService {
-    let (garage_node, pool, kubernetes_node) = pair.to_record();
+pub fn begin(member: &MemberName, now: Time) -> NodeLocalService {
+    let (garage_node, pool, kubernetes_node) = member.to_record();
     NodeLocalService {
         pool,
         kubernetes_node,
@@ -85,10 +85,10 @@ pub fn begin(pair: &Pair, now: Time) -> NodeLocalService {
     }
 }
 
-/// One pass of a hold.
+/// Plans one reconcile of a hold.
 pub(crate) fn plan(facts: &HoldFacts, previous: &NodeLocalService) -> HoldStep {
     let mut next = previous.clone();
-    // Once its Pod is gone nobody tells that identity any more, and its process may still run.
+    // Once the Pod is gone, nothing reports that identity, although its process may still run.
     next.returned_as = facts.other_identity.or(next.returned_as);
     end::follow_machine(facts, &mut next);
     if served_since_its_proof(facts, previous) {
@@ -114,13 +114,13 @@ pub(crate) fn plan(facts: &HoldFacts, previous: &NodeLocalService) -> HoldStep {
         return HoldStep { service: None, condition: None, actions: Vec::new(), wake_after: None };
     };
     cordon::warn(facts, next.phase, &mut condition);
-    let wake = if next.phase == previous.phase { 10 } else { 2 };
-    let wake_after = (next.phase != Phase::InService).then_some(Duration::from_secs(wake));
+    let requeue = if next.phase == previous.phase { 10 } else { 2 };
+    let wake_after = (next.phase != Phase::InService).then_some(Duration::from_secs(requeue));
     HoldStep { service: Some(next), condition: Some(condition), actions, wake_after }
 }
 
-/// Whether this member took writes that its proof does not cover. While a hold begins it did not: the others were whole when that was
-/// judged. Nor after its label came back while they are whole, since they get the same writes.
+/// Whether this member took writes that its proof does not cover. It did not while a hold begins, because the others were just
+/// checked. Nor did it after an external start while the others are healthy, because they get the same writes.
 fn served_since_its_proof(facts: &HoldFacts, previous: &NodeLocalService) -> bool {
     let counts = match previous.phase {
         Phase::Waiting | Phase::Restoring => true,
@@ -134,7 +134,7 @@ fn served_since_its_proof(facts: &HoldFacts, previous: &NodeLocalService) -> boo
     counts && facts.own_served
 }
 
-/// A Pod that came while the label was back and whose gate was never taken off would stay for good.
+/// Deletes Pods that were created while the member was switched on again and never ran. A gated one would stay indefinitely.
 fn never_ran(facts: &HoldFacts) -> impl Iterator<Item = Action> {
     facts.pods.iter().flatten().filter(|pod| pod.gated).map(|pod| Action::Delete {
         target: Target::namespaced(Kind::Pod, &facts.namespace, &pod.name),
@@ -150,9 +150,10 @@ fn enter(service: &mut NodeLocalService, phase: Phase, now: Time) {
     }
 }
 
-/// H1, in the order in which a person can mend it: the proof last, since all else voids or blocks one.
+/// H1, in the order in which an administrator can fix them. The proof is last, because each other problem invalidates or blocks
+/// it.
 fn check_preconditions(facts: &HoldFacts) -> Result<(), (Reason, String)> {
-    let named = |judged: &Check, reason| judged.clone().map_err(|why| (reason, why));
+    let named = |checked: &Check, reason| checked.clone().map_err(|why| (reason, why));
     named(&facts.kept, Reason::Refused)?;
     named(&facts.allowed, Reason::Refused)?;
     named(&facts.free, Reason::WaitingForLayout)?;
@@ -172,7 +173,7 @@ fn waits(facts: &HoldFacts, reason: Reason, why: &str) -> Condition {
     )
 }
 
-/// Nothing is changed until everything holds, and then the intent is written first.
+/// Changes nothing until all preconditions hold, and then records the intent first.
 fn gate(facts: &HoldFacts, next: &mut NodeLocalService) -> Option<Condition> {
     if facts.request == Annotation::Absent {
         return None;
@@ -181,16 +182,16 @@ fn gate(facts: &HoldFacts, next: &mut NodeLocalService) -> Option<Condition> {
     if switch.is_some_and(Switch::is_on) {
         next.activation_seen = Some(true);
     }
-    // What runs on a disk that is not the member's own serves nobody, and may be stopped for the right one.
+    // A process on the wrong disk serves no data, and may be stopped so that the right disk can be installed.
     let on_wrong_disk = facts.other_identity.is_some() && may_stop_idle_member(facts).is_ok();
-    let judged = serves_as_another(facts).map_or_else(|| check_preconditions(facts), Err);
-    let is_proven = judged.is_ok();
+    let checked = serves_as_another(facts).map_or_else(|| check_preconditions(facts), Err);
+    let is_proven = checked.is_ok();
     let is_unverified =
         !is_proven && serves_as_another(facts).is_none() && unverified::is_acknowledged(facts);
-    let open = match judged {
+    let open = match checked {
         Err((Reason::Refused, why)) => Err((Reason::Refused, why)),
         _ if is_unverified => unverified::check_preconditions(facts),
-        // It may be off by a hold whose record was lost, and its disk in somebody's hands (H10).
+        // A hold whose record was lost may have stopped it, and someone may be working on its disk (H10).
         _ if switch.is_some() && next.activation_seen.is_none() => {
             let stopped = facts.words().already_stopped;
             let why = format!(
@@ -199,7 +200,7 @@ fn gate(facts: &HoldFacts, next: &mut NodeLocalService) -> Option<Condition> {
             Err((Reason::WaitingForMembers, why))
         }
         Err(_) if on_wrong_disk => Ok(()),
-        judged => judged,
+        checked => checked,
     };
     if let Err((reason, why)) = open {
         enter(next, Phase::Waiting, facts.now);
@@ -264,7 +265,7 @@ fn deactivate(
         Err(why) => return Some(unknown(facts, why)),
     };
     if !switch.is_on() {
-        // Ours or another's hand: it is off, and what runs now ends.
+        // Whoever switched it off, its Pod terminates now.
         if facts.request == Annotation::Absent {
             return Some(release(facts, next));
         }
@@ -273,18 +274,18 @@ fn deactivate(
     }
     let returns = next.activation_returns;
     if facts.request != Annotation::Matches && returns.is_none() {
-        // The label stands: nothing was done yet that would have to be undone.
+        // The member is still switched on, so there is nothing to undo.
         return None;
     }
     if facts.request == Annotation::Absent {
         return Some(release(facts, next));
     }
-    // The proof is void once the member was down: a label that came back is judged without one.
+    // The proof is invalid once the member was down, so a member that was started again is stopped without one.
     let open = match returns {
         None | Some(0) if next.unverified == Some(true) => unverified::check_preconditions(facts),
         None => check_preconditions(facts),
         Some(0) => may_stop_idle_member(facts),
-        Some(_) => may_remove_returned_label(facts),
+        Some(_) => may_stop_again(facts),
     };
     if let Err((reason, why)) = open {
         return Some(match returns {
@@ -315,7 +316,7 @@ fn deactivate(
             ),
         });
     }
-    // The pools send its clients elsewhere first: who asks a process that ends gets no answer.
+    // Its clients are sent elsewhere first, because a terminating process does not answer them.
     let since = next.phase_started_at.map_or(0, |since| facts.now.seconds_since(since));
     if facts.has_clients && since < CLIENTS_LEAVE {
         return Some(deactivating(facts));
@@ -325,24 +326,24 @@ fn deactivate(
     Some(if returns >= CONTESTED { contested(facts, returns) } else { deactivating(facts) })
 }
 
-/// H5: what must hold before a label that came back is removed again.
-fn may_remove_returned_label(facts: &HoldFacts) -> Result<(), (Reason, String)> {
+/// H5: the preconditions for stopping a member that another client has started.
+fn may_stop_again(facts: &HoldFacts) -> Result<(), (Reason, String)> {
     if facts.request != Annotation::Matches {
         return Err((Reason::Refused, "the annotation no longer requests this hold".to_owned()));
     }
-    let named = |judged: &Check| judged.clone().map_err(|why| (Reason::QuorumLost, why));
+    let named = |checked: &Check| checked.clone().map_err(|why| (Reason::QuorumLost, why));
     named(&facts.free)?;
     named(&facts.observed)?;
     named(&facts.rest)?;
     cordon::check_unless_faulty(facts)
 }
 
-/// The member serves nobody: it is down, or its process runs on a disk that is not its own.
+/// Whether the member serves no data: it is down, or its process runs on the wrong disk.
 fn is_idle(facts: &HoldFacts) -> bool {
     (facts.other_identity.is_some() && !facts.other_serves) || facts.is_up == Some(false)
 }
 
-/// Another hand gave the other identity a role: it holds data like any member.
+/// Another client gave the other identity a role, so it holds data like any member.
 fn serves_as_another(facts: &HoldFacts) -> Option<(Reason, String)> {
     let (other, own) = (facts.other_identity.filter(|_| facts.other_serves)?, facts.identity?);
     let why = format!(
@@ -355,13 +356,13 @@ fn serves_as_another(facts: &HoldFacts) -> Option<(Reason, String)> {
     Some((Reason::WaitingForMembers, why))
 }
 
-/// H9: what must hold before a member that serves nobody is taken out of service without a proof.
+/// H9: the preconditions for stopping an idle member without a proof.
 fn may_stop_idle_member(facts: &HoldFacts) -> Result<(), (Reason, String)> {
     facts.allowed.clone().map_err(|why| (Reason::Refused, why))?;
     if !is_idle(facts) {
         return Err((Reason::WaitingForProof, "it is up again with its recorded identity".to_owned()));
     }
-    may_remove_returned_label(facts)
+    may_stop_again(facts)
 }
 
 fn stays(facts: &HoldFacts, why: &str) -> String {

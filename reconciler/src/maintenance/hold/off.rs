@@ -10,7 +10,7 @@ use super::{
     unknown, unverified,
 };
 
-/// What contradicts that the member is out of service; `Err` where it cannot be told.
+/// The evidence that the member is not out of service.
 enum Alive {
     No,
     Started,
@@ -28,14 +28,15 @@ fn alive(facts: &HoldFacts) -> Result<Alive, String> {
     facts.observed.clone()?;
     match facts.is_up {
         Some(false) => Ok(Alive::No),
-        // Its Pod ended: what counts as up is a connection that nobody told of it.
+        // Its Pod has terminated. A peer counts it as up only because of a stale connection.
         Some(true) if facts.is_silent => Ok(Alive::No),
         Some(true) => Ok(Alive::Up),
         None => Err("no node reported whether the member is up".to_owned()),
     }
 }
 
-/// H5: the label is back by another hand. "Safe" is withdrawn, and it is counted and judged before it is removed again.
+/// H5: another client has started the member. Withdraws "safe", and counts the event. The preconditions are checked before it is
+/// stopped again.
 fn returned(facts: &HoldFacts, next: &mut NodeLocalService) -> Condition {
     let returns = next.activation_returns.unwrap_or(0).saturating_add(1);
     next.activation_returns = Some(returns);
@@ -58,7 +59,7 @@ pub(super) fn confirm_end(facts: &HoldFacts, next: &mut NodeLocalService) -> Con
     match alive(facts) {
         Err(why) if facts.pods.is_err() => unknown(facts, &why),
         Ok(Alive::Started) => returned(facts, next),
-        // Only its kubelet takes the Pod away, and that of a machine which is off never does.
+        // Only its kubelet completes the deletion of a Pod, which never happens while the machine is off.
         Ok(Alive::Pod(pod)) if !machine.ready && !machine.out_of_service => Condition::no(
             Reason::TerminationUnconfirmed,
             format!(
@@ -67,7 +68,7 @@ pub(super) fn confirm_end(facts: &HoldFacts, next: &mut NodeLocalService) -> Con
                 facts.member
             ),
         ),
-        // A forced deletion would take away the only sign of its process.
+        // A forced deletion would remove the only evidence of its process.
         Ok(Alive::Pod(pod)) if facts.pods.iter().flatten().any(|pod| pod.overdue) => Condition::no(
             Reason::Terminating,
             format!(
@@ -86,7 +87,7 @@ pub(super) fn confirm_end(facts: &HoldFacts, next: &mut NodeLocalService) -> Con
             ),
         ),
         rest => match (unconfirmed(facts, machine, next), rest) {
-            (Some(said), _) => said,
+            (Some(reported), _) => reported,
             (None, Err(why)) => unknown(facts, &why),
             (None, Ok(Alive::No)) => {
                 enter(next, Phase::OutOfService, facts.now);
@@ -140,10 +141,10 @@ pub(super) fn holding(facts: &HoldFacts, next: &mut NodeLocalService) -> Conditi
     off(facts, next)
 }
 
-/// The member is off: its disk may be touched as long as the others carry the site (H8).
+/// The member is stopped. Its disk may be touched as long as the others keep the site available (H8).
 fn off(facts: &HoldFacts, next: &mut NodeLocalService) -> Condition {
     if facts.request == Annotation::Differs {
-        // Whoever waits for True waits for what the annotation says now.
+        // A client that waits for True would take it as the answer to the current annotation.
         next.safe_since = None;
         return Condition::no(
             Reason::Refused,
@@ -173,8 +174,8 @@ fn off(facts: &HoldFacts, next: &mut NodeLocalService) -> Condition {
         );
     }
     let unverified = next.unverified == Some(true);
-    if unverified && let Some(said) = unverified::stopped(facts, next) {
-        return said;
+    if unverified && let Some(reported) = unverified::stopped(facts, next) {
+        return reported;
     }
     if next.proven.is_some_and(|proven| !proven || facts.one_copy) {
         next.safe_since = None;

@@ -5,24 +5,24 @@ use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase, Time};
 
 use super::HoldFacts;
 
-/// A sign that lasts is written down anew only after so many seconds.
+/// Persistent evidence of a missed write is recorded again only after this many seconds.
 const STEP: i64 = 60;
 
-/// What the other members tell of writes that did not reach one of them.
+/// What the other members report about writes that did not reach one of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Others {
-    /// How many, as they have counted them since each started; `Err`: who does not tell.
+    /// The sum of their counters since each started. `Err` names a node that does not report it.
     pub missed: Result<i64, String>,
     /// One that lists blocks which it lacks.
     pub lacks: Option<String>,
-    /// So many seconds after a write was missed Garage has made up for it, or lists what it could not get.
+    /// This many seconds after a missed write, Garage has repaired it or lists the blocks that it could not fetch.
     pub made_up_after: i64,
 }
 
 /// Remembers each sign that one of them may lack something.
 ///
-/// What is written once this member is off reaches all others or is refused. So a counter that changed matters only until
-/// `made_up_after` seconds later: by then its write has failed, and Garage has made up for it.
+/// Once this member is stopped, a write reaches all others or is refused. So a change of a counter matters only for
+/// `made_up_after` seconds: by then, an earlier write has failed and Garage has repaired it.
 pub(super) fn watch(facts: &HoldFacts, next: &mut NodeLocalService) {
     let others = &facts.others;
     let off_since = next.phase_started_at.filter(|_| next.phase == Phase::OutOfService);
@@ -30,7 +30,7 @@ pub(super) fn watch(facts: &HoldFacts, next: &mut NodeLocalService) {
     let matters = next.missed_at.is_some() || off_for.is_none_or(|seconds| seconds < others.made_up_after);
     let mut sign = others.lacks.is_some();
     if let (Some(then), Ok(now)) = (next.missed_writes, &others.missed) {
-        // Fewer are those of a process that started since, and may have missed some itself.
+        // A lower count means that a process has restarted, and may have missed writes itself.
         sign |= matters && *now != then;
         next.missed_writes = Some(*now);
     }

@@ -1,7 +1,7 @@
 //! The release of a hold: the member returns with the same identity or a different one.
 
 use holdfast_crds::conditions::OutOfServiceReason as Reason;
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_IDENTITY};
 use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase};
 
@@ -12,10 +12,10 @@ use super::{
 use crate::act::Action;
 use crate::backend::Start;
 
-/// So many seconds the returned identity must be up in every view.
+/// For how many seconds every node must see the returned identity up.
 const BACK_FOR: i64 = 30;
 
-/// The request is gone: what was taken away comes back.
+/// The request was removed, so the member is started again.
 pub(super) fn release(facts: &HoldFacts, next: &mut NodeLocalService) -> Condition {
     if next.safe_since.take().is_some() {
         // Whatever it came up with before was seen down.
@@ -35,9 +35,9 @@ pub(super) fn restoring(facts: &HoldFacts, what: &str) -> Condition {
     Condition::no(Reason::Restoring, format!("{} is returning to service: {what}", facts.member))
 }
 
-/// A request that comes while the member returns waits for the end of that. On a wrong or a dead disk it never ends:
-/// such a member is taken out of service once more, if the others carry the site. Not one that was up as itself since its
-/// release: it took writes, and what the others lack of them only a proof can tell.
+/// A new request waits until the member has returned. On a wrong or dead disk it never does, so such a member is stopped again if
+/// the others keep the quorum. This excludes one that has run with its own identity since its release: it took writes, and only a
+/// proof shows that the others have them.
 pub(super) fn restore(
     facts: &HoldFacts,
     next: &mut NodeLocalService,
@@ -47,7 +47,7 @@ pub(super) fn restore(
     if facts.request != Annotation::Matches || !(acknowledged || is_idle(facts)) {
         return bring_back(facts, next, actions);
     }
-    // On a wrong disk it may be stopped all the same: that its own disks are not safe then is said when it is off.
+    // On a wrong disk it may be stopped anyway. Once it is stopped, the condition warns that its own disks are not safe to wipe.
     let stopped = if acknowledged {
         unverified::check_preconditions(facts).map_err(|(_, why)| why)
     } else if next.proven.is_none() && facts.other_identity.is_none() {
@@ -66,7 +66,7 @@ pub(super) fn restore(
     next.activation_returns = Some(0);
     forget(next);
     next.returned_at = None;
-    // It missed what came since its release, and so its disk has nothing of that.
+    // It has missed all writes since its release, so its disk has none of them.
     next.missed_writes = facts.others.missed.as_ref().ok().copied();
     enter(next, Phase::Deactivating, facts.now);
     deactivating(facts)
@@ -74,7 +74,7 @@ pub(super) fn restore(
 
 /// H6, H7.
 fn bring_back(facts: &HoldFacts, next: &mut NodeLocalService, actions: &mut Vec<Action>) -> Condition {
-    let pair = &facts.member;
+    let member = &facts.member;
     if let Err(why) = &facts.free {
         return restoring(facts, &format!("the operator takes no action while {why}"));
     }
@@ -93,10 +93,10 @@ fn bring_back(facts: &HoldFacts, next: &mut NodeLocalService, actions: &mut Vec<
         return Condition::no(
             Reason::DifferentIdentity,
             format!(
-                "{pair} came back with an identity ({}) that differs from its recorded one ({}), and the \
+                "{member} came back with an identity ({}) that differs from its recorded one ({}), and the \
                  operator does not guess why. If you wiped or replaced its disk on purpose, set the \
-                 annotation {REPLACE_IDENTITY}={pair}/{recorded}. Otherwise, hold it again \
-                 ({OUT_OF_SERVICE}={pair}) and put the correct disk back",
+                 annotation {REPLACE_IDENTITY}={member}/{recorded}. Otherwise, hold it again \
+                 ({OUT_OF_SERVICE}={member}) and put the correct disk back",
                 other.short(),
                 recorded.short(),
             ),
@@ -109,7 +109,7 @@ fn bring_back(facts: &HoldFacts, next: &mut NodeLocalService, actions: &mut Vec<
     if let Some(why) = facts.clock {
         return restoring(facts, why);
     }
-    // A time to come means that the clock went back: the wait begins again.
+    // A time in the future means that the clock went back, so the wait starts again.
     let since = next.returned_at.filter(|since| *since <= facts.now).unwrap_or(facts.now);
     next.returned_at = Some(since);
     if facts.now.seconds_since(since) < BACK_FOR {
@@ -124,13 +124,13 @@ fn bring_back(facts: &HoldFacts, next: &mut NodeLocalService, actions: &mut Vec<
     next.missed_writes = None;
     next.missed_at = None;
     enter(next, Phase::InService, facts.now);
-    in_service(pair)
+    in_service(member)
 }
 
 /// What a hold that is over says.
-pub fn in_service(pair: &Pair) -> Condition {
+pub fn in_service(member: &MemberName) -> Condition {
     Condition::no(
         Reason::InService,
-        format!("{pair} is back in service with the same identity; request a proof before the next hold"),
+        format!("{member} is back in service with the same identity; request a proof before the next hold"),
     )
 }

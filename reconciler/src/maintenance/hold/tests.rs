@@ -14,8 +14,8 @@ fn at(second: i64) -> Time {
     Time::new(jiff::Timestamp::from_second(1_800_000_000 + second).unwrap())
 }
 
-fn pair() -> Pair {
-    Pair { pool: "fast".parse().unwrap(), node: "kn-3".parse().unwrap() }
+fn pair() -> MemberName {
+    MemberName { pool: "fast".parse().unwrap(), node: "kn-3".parse().unwrap() }
 }
 
 /// A whole site of three, the hold asked for, nothing done yet.
@@ -133,7 +133,7 @@ type Break = fn(&mut HoldFacts);
 #[rstest]
 #[case::flux_ends_it_soon(|f: &mut HoldFacts| f.kept = Err("Flux".into()), Reason::Refused)]
 #[case::a_rule_of_admission(|f: &mut HoldFacts| f.allowed = Err("V9".into()), Reason::Refused)]
-#[case::another_hand(|f: &mut HoldFacts| f.free = Err("a drain".into()), Reason::WaitingForLayout)]
+#[case::external_operation(|f: &mut HoldFacts| f.free = Err("a drain".into()), Reason::WaitingForLayout)]
 #[case::garage_is_silent(|f: &mut HoldFacts| f.observed = Err("silent".into()), Reason::WaitingForHealth)]
 #[case::health(|f: &mut HoldFacts| f.health = Err("240 of 256".into()), Reason::WaitingForHealth)]
 #[case::layout(|f: &mut HoldFacts| f.layout = Err("draining".into()), Reason::WaitingForLayout)]
@@ -144,23 +144,23 @@ type Break = fn(&mut HoldFacts);
 #[case::unread_pods(|f: &mut HoldFacts| f.pods = Err("unread".into()), Reason::WaitingForMembers)]
 #[case::unread_node(|f: &mut HoldFacts| f.state = Err("unread".into()), Reason::WaitingForMembers)]
 #[case::no_identity(|f: &mut HoldFacts| f.identity = None, Reason::WaitingForMembers)]
-fn each_precondition_broken_alone_waits_with_its_own_reason_and_goes_on_when_it_is_mended(
-    #[case] broken: Break,
+fn each_precondition_that_fails_waits_with_its_own_reason_and_goes_on_when_it_is_fixed(
+    #[case] inject: Break,
     #[case] expected: Reason,
 ) {
     let mut facts = whole();
-    broken(&mut facts);
+    inject(&mut facts);
     let waiting = plan(&facts, &begin(&pair(), at(-5)));
     assert_eq!((reason(&waiting), phase(&waiting)), (expected, Phase::Waiting));
     assert_eq!(waiting.actions, []);
     assert_eq!(waiting.condition.as_ref().unwrap().status, ConditionStatus::False);
-    // The same input gives the same status: no write in the next pass.
+    // The same input gives the same status, so the next reconcile writes nothing.
     assert_eq!(plan(&facts, waiting.service.as_ref().unwrap()), waiting);
 
-    let mended = plan(&whole(), waiting.service.as_ref().unwrap());
-    assert_eq!((reason(&mended), phase(&mended)), (Reason::Deactivating, Phase::Deactivating));
-    assert_eq!(mended.actions, [], "the intent is written before anything is done");
-    let service = mended.service.unwrap();
+    let fixed = plan(&whole(), waiting.service.as_ref().unwrap());
+    assert_eq!((reason(&fixed), phase(&fixed)), (Reason::Deactivating, Phase::Deactivating));
+    assert_eq!(fixed.actions, [], "the intent is written before anything is done");
+    let service = fixed.service.unwrap();
     assert_eq!(service.garage_node_id.unwrap().to_string(), OWN);
     assert_eq!(service.pod_uid.as_deref(), Some("pod-uid"));
 }
@@ -172,11 +172,11 @@ fn each_precondition_broken_alone_waits_with_its_own_reason_and_goes_on_when_it_
 #[case::members(|f: &mut HoldFacts| f.members = Err("fast/kn-2".into()))]
 #[case::room(|f: &mut HoldFacts| f.free_space = Err("no room".into()))]
 #[case::proof(|f: &mut HoldFacts| f.proof = Err("void".into()))]
-#[case::another_hand(|f: &mut HoldFacts| f.free = Err("suspended".into()))]
+#[case::external_operation(|f: &mut HoldFacts| f.free = Err("suspended".into()))]
 #[case::refused(|f: &mut HoldFacts| f.allowed = Err("V8".into()))]
-fn a_gate_that_closed_after_the_intent_removes_no_label(#[case] broken: Break) {
+fn a_gate_that_closed_after_the_intent_removes_no_label(#[case] inject: Break) {
     let mut facts = whole();
-    broken(&mut facts);
+    inject(&mut facts);
     let waiting = plan(&facts, &in_phase(Phase::Deactivating));
     assert_eq!(waiting.actions, []);
     assert_eq!(phase(&waiting), Phase::Waiting);
@@ -225,9 +225,9 @@ fn a_process_killed_after_the_label_went_goes_on_with_the_pod() {
 #[case::the_node_is_unread(|f: &mut HoldFacts| f.state = Err("unread".into()), Reason::NotObserved)]
 #[case::flux_ends_it_soon(|f: &mut HoldFacts| f.kept = Err("Flux".into()), Reason::Refused)]
 #[case::the_label_is_back(|f: &mut HoldFacts| label(f).value = Some("token".into()), Reason::Deactivating)]
-fn nothing_but_the_whole_truth_makes_a_disk_safe(#[case] broken: Break, #[case] expected: Reason) {
+fn nothing_but_the_whole_truth_makes_a_disk_safe(#[case] inject: Break, #[case] expected: Reason) {
     let mut facts = off();
-    broken(&mut facts);
+    inject(&mut facts);
     for before in [Phase::Terminating, Phase::OutOfService] {
         let mut service = in_phase(before);
         service.safe_since = (before == Phase::OutOfService).then(|| at(-50));
@@ -265,7 +265,7 @@ fn a_pod_that_ended_on_a_ready_node_makes_the_disk_safe_and_it_stays_so() {
     assert_eq!(still.condition, safe.condition);
 }
 
-/// A write that another member missed may be on this disk and one more alone.
+/// A write that another member missed may be only on this disk and one other.
 #[rstest]
 #[case::one_missed_writes_while_the_pod_ended(|f: &mut HoldFacts| f.others.missed = Ok(8))]
 #[case::one_was_restarted_meanwhile(|f: &mut HoldFacts| f.others.missed = Ok(0))]
@@ -304,13 +304,16 @@ fn a_page_that_is_late_once_costs_no_wait_and_a_hold_from_before_writes_were_cou
 }
 
 #[test]
-fn a_pod_that_does_not_end_is_told_with_the_way_out_and_not_to_be_deleted_by_force() {
+fn a_pod_that_does_not_end_is_told_with_the_next_step_and_not_to_be_deleted_by_force() {
     let mut facts = off();
     facts.pods = Ok(vec![MemberPod { overdue: true, ..whole().pods.unwrap().remove(0) }]);
     let hangs = plan(&facts, &in_phase(Phase::Terminating));
     assert_eq!(reason(&hangs), Reason::Terminating);
-    let said = hangs.condition.unwrap().message;
-    assert!(said.contains("Restart the machine") && said.contains("Do not force-delete"), "{said}");
+    let reported = hangs.condition.unwrap().message;
+    assert!(
+        reported.contains("Restart the machine") && reported.contains("Do not force-delete"),
+        "{reported}"
+    );
 }
 
 #[test]
@@ -340,8 +343,11 @@ fn a_pod_that_vanished_with_its_node_not_ready_is_no_proof_and_both_ways_out_wor
     machine(&mut facts).ready = false;
     let unconfirmed = plan(&facts, &in_phase(Phase::Terminating));
     assert_eq!(reason(&unconfirmed), Reason::TerminationUnconfirmed);
-    let said = &unconfirmed.condition.as_ref().unwrap().message;
-    assert!(said.contains("Ready") && said.contains("node.kubernetes.io/out-of-service"), "{said}");
+    let reported = &unconfirmed.condition.as_ref().unwrap().message;
+    assert!(
+        reported.contains("Ready") && reported.contains("node.kubernetes.io/out-of-service"),
+        "{reported}"
+    );
     let service = unconfirmed.service.unwrap();
     assert_eq!(service.termination_unconfirmed_since, Some(at(0)));
 
@@ -366,16 +372,19 @@ fn a_pod_that_is_to_end_on_a_node_that_is_not_ready_says_both_ways_out() {
     machine(&mut facts).ready = false;
     let unconfirmed = plan(&facts, &in_phase(Phase::Terminating));
     assert_eq!(reason(&unconfirmed), Reason::TerminationUnconfirmed);
-    let said = &unconfirmed.condition.unwrap().message;
-    assert!(said.contains("back to Ready") && said.contains("node.kubernetes.io/out-of-service"), "{said}");
-    // Kubernetes takes the Pod away by itself now.
+    let reported = &unconfirmed.condition.unwrap().message;
+    assert!(
+        reported.contains("back to Ready") && reported.contains("node.kubernetes.io/out-of-service"),
+        "{reported}"
+    );
+    // Kubernetes now deletes the Pod automatically.
     machine(&mut facts).out_of_service = true;
     assert_eq!(reason(&plan(&facts, &in_phase(Phase::Terminating))), Reason::Terminating);
 }
 
 #[test]
 fn a_node_that_has_only_just_become_ready_again_is_given_a_minute_to_end_what_it_finds() {
-    // Cut off, its Pod deleted by force, and back, all between two passes: nothing was ever seen not Ready.
+    // The Node is cut off, its Pod is force-deleted, and it returns between two reconciles, so it was never seen as not Ready.
     let mut facts = off();
     machine(&mut facts).ready_since = Some(at(-5));
     let unconfirmed = plan(&facts, &in_phase(Phase::Terminating));
@@ -454,14 +463,14 @@ fn a_label_that_returns_is_withdrawn_counted_and_removed_only_while_the_others_c
         facts.proof = Err("void".to_owned());
         facts.health = Err("degraded".to_owned());
         assert!(removes_only_the_label(&plan(&facts, &now).actions));
-        for broken in [
+        for inject in [
             (|f: &mut HoldFacts| f.rest = Err("fast/kn-1 is down".into())) as Break,
             |f: &mut HoldFacts| f.observed = Err("silent".into()),
             |f: &mut HoldFacts| f.free = Err("suspended".into()),
             |f: &mut HoldFacts| f.request = Annotation::Differs,
         ] {
             let mut worse = facts.clone();
-            broken(&mut worse);
+            inject(&mut worse);
             let stays = plan(&worse, &now);
             assert_eq!(stays.actions, [], "somebody may be saving the site");
             assert_eq!(stays.condition.unwrap().reason, Reason::ActivationContested);
@@ -471,7 +480,7 @@ fn a_label_that_returns_is_withdrawn_counted_and_removed_only_while_the_others_c
 }
 
 #[test]
-fn another_member_that_goes_down_during_a_hold_is_said_at_once_and_nothing_is_undone() {
+fn another_member_that_goes_down_during_a_hold_is_reported_at_once_and_nothing_is_undone() {
     let mut facts = off();
     facts.rest = Err("fast/kn-1 is down".to_owned());
     let mut service = in_phase(Phase::OutOfService);
@@ -542,8 +551,8 @@ fn the_label_comes_back_by_the_pools_or_beside_another_operator_by_the_hold_itse
         (without.actions.len(), phase(&without), reason(&without)),
         (0, Phase::Restoring, Reason::Restoring)
     );
-    let said = without.condition.unwrap().message;
-    assert!(said.contains("Node kn-3 is not selected by pool fast"), "{said}");
+    let reported = without.condition.unwrap().message;
+    assert!(reported.contains("Node kn-3 is not selected by pool fast"), "{reported}");
 }
 
 #[test]
@@ -555,10 +564,13 @@ fn another_identity_on_return_is_named_with_the_annotation_to_set_and_nothing_is
     let step = plan(&facts, &in_phase(Phase::Restoring));
     assert_eq!((phase(&step), reason(&step)), (Phase::Restoring, Reason::DifferentIdentity));
     assert_eq!(step.actions, []);
-    let said = step.condition.unwrap().message;
+    let reported = step.condition.unwrap().message;
     let wanted = format!("garage.rajsingh.info/node-local-replace-identity=fast/kn-3/{OWN}");
-    assert!(said.contains(&wanted) && said.contains(&OTHER[..16]) && said.contains(&OWN[..16]), "{said}");
-    assert!(said.len() < 600, "{}", said.len());
+    assert!(
+        reported.contains(&wanted) && reported.contains(&OTHER[..16]) && reported.contains(&OWN[..16]),
+        "{reported}"
+    );
+    assert!(reported.len() < 600, "{}", reported.len());
 }
 
 #[test]
@@ -572,13 +584,13 @@ fn a_member_that_does_not_come_back_is_held_again_only_while_the_others_carry_th
     assert_eq!(again.actions, [], "written first");
     let service = again.service.unwrap();
     assert!(removes_only_the_label(&plan(&facts, &service).actions));
-    for broken in [
+    for inject in [
         (|f: &mut HoldFacts| f.rest = Err("fast/kn-1 is down".into())) as Break,
         |f: &mut HoldFacts| f.allowed = Err("V2".into()),
         |f: &mut HoldFacts| f.free = Err("suspended".into()),
     ] {
         let mut worse = facts.clone();
-        broken(&mut worse);
+        inject(&mut worse);
         for before in [&service, &in_phase(Phase::Restoring)] {
             let stays = plan(&worse, before);
             assert_eq!((phase(&stays), reason(&stays)), (Phase::Restoring, Reason::Restoring));
@@ -606,13 +618,13 @@ fn a_member_that_served_since_its_release_is_not_held_again_without_a_proof() {
     (facts.is_up, facts.own_served) = (Some(false), false);
     let dead = plan(&facts, &serving.service.unwrap());
     assert_eq!((phase(&dead), reason(&dead)), (Phase::Restoring, Reason::Restoring));
-    let said = dead.condition.unwrap().message;
-    assert!(said.contains("replace its identity"), "{said}");
+    let reported = dead.condition.unwrap().message;
+    assert!(reported.contains("replace its identity"), "{reported}");
 }
 
-/// Nobody looked while it served: its peers remember.
+/// No reconcile ran while it served, but its peers remember.
 #[test]
-fn a_member_that_was_seen_since_its_release_served_even_if_no_pass_saw_it() {
+fn a_member_that_was_seen_since_its_release_served_even_if_no_reconcile_saw_it() {
     let mut facts = whole();
     (facts.proof, facts.is_back) = (Err("void".into()), Err("down".into()));
     (facts.is_up, facts.own_served) = (Some(false), false);
@@ -643,7 +655,7 @@ fn the_identity_of_a_wrong_disk_is_remembered_until_a_hold_was_safe() {
     assert_eq!(plan(&released, &safe).service.unwrap().returned_as, None);
 }
 
-/// A replacement that was asked for and withdrawn takes the record of the release away.
+/// A replacement that was requested and withdrawn removes the record of the release.
 #[test]
 fn a_member_that_runs_on_a_wrong_disk_is_taken_out_of_service_without_a_proof() {
     let mut facts = whole();
@@ -661,8 +673,8 @@ fn a_member_that_runs_on_a_wrong_disk_is_taken_out_of_service_without_a_proof() 
     let unproven = NodeLocalService { phase: Phase::Terminating, ..begun.clone() };
     let stopped = plan(&off(), &unproven);
     assert_eq!((phase(&stopped), reason(&stopped)), (Phase::OutOfService, Reason::NotProven));
-    let said = stopped.condition.unwrap().message;
-    assert!(said.contains("do not wipe any disk"), "{said}");
+    let reported = stopped.condition.unwrap().message;
+    assert!(reported.contains("do not wipe any disk"), "{reported}");
     // Where the hold before it was proven, and the member did not serve since, the disk may be touched.
     let proven = NodeLocalService { proven: Some(true), ..unproven };
     assert_eq!(reason(&plan(&off(), &proven)), Reason::SafeToService);
@@ -670,7 +682,7 @@ fn a_member_that_runs_on_a_wrong_disk_is_taken_out_of_service_without_a_proof() 
 
 /// Somebody saved the site with the held member: it has writes that the one which was down has not.
 #[test]
-fn a_member_that_served_while_another_was_away_needs_a_new_proof() {
+fn a_member_that_served_while_another_was_down_needs_a_new_proof() {
     let mut facts = whole();
     let returned = NodeLocalService { activation_returns: Some(1), ..in_phase(Phase::Deactivating) };
     // The others take what it takes.
@@ -682,8 +694,7 @@ fn a_member_that_served_while_another_was_away_needs_a_new_proof() {
     assert_eq!(reason(&plan(&off(), &stopped)), Reason::NotProven);
 }
 
-/// Somebody passed the role on by hand, and the records were left as they were.
-/// What was acknowledged may have been on this disk alone when the member went, whatever the mode is by now.
+/// An acknowledged write may have been only on this disk when the member stopped, whatever the mode is now.
 #[test]
 fn with_one_copy_of_a_write_a_member_is_stopped_and_its_disk_is_not_safe() {
     let with = |mut facts: HoldFacts, one_copy| {
@@ -729,13 +740,13 @@ fn a_member_that_serves_under_another_identity_is_not_stopped() {
     facts.other_serves = true;
     let waits = plan(&facts, &begin(&pair(), at(-100)));
     assert_eq!((phase(&waits), reason(&waits)), (Phase::Waiting, Reason::WaitingForMembers));
-    let said = waits.condition.unwrap().message;
-    assert!(said.contains(&format!("node-local-replace-identity=fast/kn-3/{OWN}")), "{said}");
+    let reported = waits.condition.unwrap().message;
+    assert!(reported.contains(&format!("node-local-replace-identity=fast/kn-3/{OWN}")), "{reported}");
     assert_eq!(phase(&plan(&facts, &in_phase(Phase::Restoring))), Phase::Restoring);
 }
 
 #[test]
-fn nothing_is_done_on_the_way_back_while_another_hand_is_on_the_members() {
+fn nothing_is_done_on_the_way_back_while_another_operator_has_the_members() {
     let mut facts = off();
     facts.request = Annotation::Absent;
     facts.manages = false;
@@ -760,7 +771,7 @@ fn a_disk_is_safe_as_soon_as_the_exact_process_was_seen_to_end() {
 }
 
 /// The member is broken: its database is damaged, or its disk is dead, and no proof can end with it.
-fn broken_member() -> HoldFacts {
+fn faulty_member() -> HoldFacts {
     let mut facts = whole();
     facts.proof = Err("no proof".to_owned());
     facts.health = Err("degraded".to_owned());
@@ -772,8 +783,8 @@ fn broken_member() -> HoldFacts {
 }
 
 #[test]
-fn a_broken_member_is_stopped_on_its_identity_and_its_disk_is_safe_only_after_a_proof_of_the_others() {
-    let mut facts = broken_member();
+fn a_faulty_member_is_stopped_on_its_identity_and_its_disk_is_safe_only_after_a_proof_of_the_others() {
+    let mut facts = faulty_member();
     let begun = plan(&facts, &begin(&pair(), at(-5)));
     assert_eq!((phase(&begun), begun.actions.len()), (Phase::Deactivating, 0), "{:?}", begun.condition);
     let service = begun.service.unwrap();
@@ -789,9 +800,9 @@ fn a_broken_member_is_stopped_on_its_identity_and_its_disk_is_safe_only_after_a_
         facts.now = at(now);
         let stopped = plan(&facts, &service);
         assert_eq!((phase(&stopped), reason(&stopped)), (Phase::OutOfService, Reason::Stopped));
-        let Condition { status, message: said, .. } = stopped.condition.unwrap();
+        let Condition { status, message: reported, .. } = stopped.condition.unwrap();
         assert_eq!(status, ConditionStatus::False, "people wait for True and then wipe");
-        assert!(said.contains("keep the old one"), "{said}");
+        assert!(reported.contains("keep the old one"), "{reported}");
         service = stopped.service.unwrap();
         assert_eq!(service.safe_since, None);
     }
@@ -820,35 +831,35 @@ fn a_broken_member_is_stopped_on_its_identity_and_its_disk_is_safe_only_after_a_
 }
 
 #[test]
-fn a_broken_member_that_nobody_acknowledged_waits_and_is_told_the_way_out() {
-    let mut facts = broken_member();
+fn a_faulty_member_that_nobody_acknowledged_waits_and_is_told_the_next_step() {
+    let mut facts = faulty_member();
     for acknowledged in [None, Some(OTHER.parse().unwrap())] {
         facts.acknowledged = acknowledged;
         let waits = plan(&facts, &begin(&pair(), at(-5)));
         assert_eq!((phase(&waits), waits.actions.len()), (Phase::Waiting, 0));
-        let said = waits.condition.unwrap().message;
-        assert!(said.contains("--unverified") && said.contains(OWN), "{said}");
+        let reported = waits.condition.unwrap().message;
+        assert!(reported.contains("--unverified") && reported.contains(OWN), "{reported}");
     }
     // A member that is only not proven yet needs a proof and no way around it.
     facts.fault = None;
-    let said = plan(&facts, &begin(&pair(), at(-5))).condition.unwrap().message;
-    assert!(!said.contains("unverified"), "{said}");
+    let reported = plan(&facts, &begin(&pair(), at(-5))).condition.unwrap().message;
+    assert!(!reported.contains("unverified"), "{reported}");
 }
 
 #[rstest]
 #[case::a_rule_of_admission(|f: &mut HoldFacts| f.allowed = Err("V9".into()), Reason::Refused)]
-#[case::another_hand(|f: &mut HoldFacts| f.free = Err("a drain".into()), Reason::WaitingForLayout)]
+#[case::external_operation(|f: &mut HoldFacts| f.free = Err("a drain".into()), Reason::WaitingForLayout)]
 #[case::garage_is_silent(|f: &mut HoldFacts| f.observed = Err("silent".into()), Reason::WaitingForHealth)]
 #[case::another_is_not_active(|f: &mut HoldFacts| f.members = Err("fast/kn-2".into()), Reason::WaitingForMembers)]
 #[case::the_others_have_no_quorum(|f: &mut HoldFacts| f.rest = Err("240 of 256".into()), Reason::WaitingForMembers)]
 #[case::the_layout_is_open_by_others(|f: &mut HoldFacts| f.rest_layout = Err("draining".into()), Reason::WaitingForLayout)]
-#[case::another_has_no_room(|f: &mut HoldFacts| f.free_space = Err("no room".into()), Reason::WaitingForRoom)]
+#[case::another_has_no_free_space(|f: &mut HoldFacts| f.free_space = Err("no room".into()), Reason::WaitingForRoom)]
 #[case::it_serves_under_another_identity(
     |f: &mut HoldFacts| (f.other_identity, f.other_serves) = (Some(OTHER.parse().unwrap()), true),
     Reason::WaitingForMembers
 )]
 fn an_acknowledgement_relaxes_nothing_about_the_others(#[case] wrong: Break, #[case] expected: Reason) {
-    let mut facts = broken_member();
+    let mut facts = faulty_member();
     wrong(&mut facts);
     let waits = plan(&facts, &begin(&pair(), at(-5)));
     assert_eq!((reason(&waits), phase(&waits), waits.actions.len()), (expected, Phase::Waiting, 0));
@@ -861,10 +872,10 @@ fn an_acknowledgement_relaxes_nothing_about_the_others(#[case] wrong: Break, #[c
     }
 }
 
-/// It may hang on its disk for ever, and whoever deletes a Pod by force takes away its only sign.
+/// The process may hang on its disk indefinitely, and force-deleting its Pod removes the only evidence of it.
 #[test]
-fn a_pod_that_is_gone_is_no_sign_for_a_member_that_was_broken() {
-    let mut facts = broken_member();
+fn a_pod_that_is_gone_is_no_sign_for_a_member_that_was_faulty() {
+    let mut facts = faulty_member();
     (facts.pods, facts.is_up) = (Ok(Vec::new()), Some(false));
     label(&mut facts).value = None;
     let mut service = in_phase(Phase::Terminating);
@@ -885,15 +896,15 @@ fn a_pod_that_is_gone_is_no_sign_for_a_member_that_was_broken() {
         sign(&mut seen);
         assert_eq!(reason(&plan(&seen, &service)), Reason::Stopped);
     }
-    // A machine whose kubelet does not tell its run has not started anew.
+    // A missing boot ID does not count as a reboot.
     machine(&mut facts).boot_id = None;
     assert_eq!(reason(&plan(&facts, &service)), Reason::TerminationUnconfirmed);
 }
 
 /// Its Pod went before anybody asked, by hand or with its machine.
 #[test]
-fn a_broken_member_without_a_pod_is_held_and_kept_off_its_disk() {
-    let mut facts = broken_member();
+fn a_faulty_member_without_a_pod_is_held_and_kept_off_its_disk() {
+    let mut facts = faulty_member();
     (facts.pods, facts.is_up) = (Ok(Vec::new()), Some(false));
     label(&mut facts).value = None;
     let begun = plan(&facts, &begin(&pair(), at(-5)));

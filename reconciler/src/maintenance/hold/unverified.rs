@@ -7,17 +7,17 @@ use holdfast_crds::status::NodeLocalService;
 
 use super::{Condition, HoldFacts, cordon};
 
-/// Somebody has said that exactly this identity may be stopped without a proof.
+/// Whether an administrator has acknowledged that exactly this identity may be stopped without a proof.
 pub(super) fn is_acknowledged(facts: &HoldFacts) -> bool {
     facts.acknowledged.is_some() && facts.acknowledged == facts.identity
 }
 
-/// H19: the others alone, and nothing else is relaxed.
+/// H19: checks only the other members, and relaxes nothing else.
 pub(super) fn check_preconditions(facts: &HoldFacts) -> Result<(), (Reason, String)> {
     if !is_acknowledged(facts) {
         return Err((Reason::WaitingForProof, "the acknowledgement for this member was removed".to_owned()));
     }
-    let named = |judged: &Result<(), String>, reason| judged.clone().map_err(|why| (reason, why));
+    let named = |checked: &Result<(), String>, reason| checked.clone().map_err(|why| (reason, why));
     named(&facts.kept, Reason::Refused)?;
     named(&facts.allowed, Reason::Refused)?;
     named(&facts.free, Reason::WaitingForLayout)?;
@@ -29,7 +29,7 @@ pub(super) fn check_preconditions(facts: &HoldFacts) -> Result<(), (Reason, Stri
     cordon::check_unless_faulty(facts)
 }
 
-/// What a person can do where the member itself keeps its hold from beginning.
+/// What an administrator can do if the member's own fault keeps its hold from beginning.
 pub(super) fn next_step(facts: &HoldFacts) -> String {
     match (&facts.fault, facts.identity) {
         (Some(why), Some(identity)) if !is_acknowledged(facts) => format!(
@@ -40,8 +40,7 @@ pub(super) fn next_step(facts: &HoldFacts) -> String {
     }
 }
 
-/// Its process has ended. `None`: the others miss nothing, so that its disk may be wiped. Else it may hold the only copy of
-/// something.
+/// The condition once its process has exited. `None` if the others have all data, so that its disk may be wiped.
 pub(super) fn stopped(facts: &HoldFacts, next: &mut NodeLocalService) -> Option<Condition> {
     let keep = match &facts.rest_proof {
         _ if facts.one_copy => {

@@ -15,9 +15,9 @@ use crate::observe::evaluate::{self, MissedHow};
 use crate::requeue::AT_ONCE;
 use crate::site::runtime::layout::unsettled;
 
-/// A skip that changed nothing yet is asked for again after this many seconds.
+/// A skip that has had no effect is repeated after this many seconds.
 const SKIP_AGAIN: i64 = 10;
-/// Where the steps are for a new disk that dies before its layout version has settled.
+/// Where the manual describes a new disk that dies before its layout version has settled.
 const LOST_TOO: &str = "see 'The new disk dies as well' in the disk replacement runbook";
 
 pub(super) fn applying_condition(facts: &Facts<'_>, old: NodeId, new: NodeId) -> Condition {
@@ -32,10 +32,10 @@ pub(super) fn applying_condition(facts: &Facts<'_>, old: NodeId, new: NodeId) ->
     )
 }
 
-fn step_with(service: &NodeLocalService, said: Condition) -> RefillStep {
+fn step_with(service: &NodeLocalService, reported: Condition) -> RefillStep {
     RefillStep {
         service: Some(service.clone()),
-        condition: Some(said),
+        condition: Some(reported),
         wake_after: Some(Duration::from_secs(2)),
         ..RefillStep::default()
     }
@@ -98,7 +98,7 @@ pub(super) fn applying(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
     }
 }
 
-/// Ours, or equal to ours: the new version must be seen by another node than the one that answered.
+/// The roles are as planned, whoever applied them. A second node must confirm the new version.
 fn applied(facts: &Facts<'_>, service: &NodeLocalService, core: &Core) -> RefillStep {
     let version = core.layout.version;
     if !seen_by_another(core, version) {
@@ -130,8 +130,8 @@ fn seen_by_another(core: &Core, version: LayoutVersion) -> bool {
     })
 }
 
-/// Whether it is certain that nothing of an intent was staged or applied: a node that is silent may have applied it
-/// and died before it told anybody.
+/// Whether it is certain that no part of an intent was staged or applied. A silent node may have applied it and died before it
+/// informed its peers.
 fn nothing_was_begun(facts: &Facts<'_>, core: &Core, old: NodeId) -> bool {
     let answered = |id: NodeId| {
         let views = facts.garage.peer_views.as_ref();
@@ -149,7 +149,7 @@ fn not_applied(
     core: &Core,
     base: LayoutVersion,
 ) -> RefillStep {
-    let ready = match preconditions::judge(facts, intent.old_node_id, Some(intent)) {
+    let ready = match preconditions::check(facts, intent.old_node_id, Some(intent)) {
         Ok(ready) => ready,
         Err((reason, why)) => {
             let why = format!("the identity of {} is not replaced yet: {why}", facts.pair);
@@ -164,7 +164,7 @@ fn not_applied(
             return step_with(service, Condition::no(reason, why));
         }
     };
-    let said = applying_condition(facts, intent.old_node_id, ready.new);
+    let reported = applying_condition(facts, intent.old_node_id, ready.new);
     if ready.base < base {
         let why = format!(
             "the node that answered reports layout version {}, but the operator has already seen version \
@@ -174,16 +174,16 @@ fn not_applied(
         return step_with(service, Condition::no(Reason::WaitingForLayout, why));
     }
     if ready.base > base {
-        // Another's version came between: the plan rests on it now, and is written before anything is done.
+        // Another client applied a version. It becomes the base of the plan, which is recorded before any action.
         let mut next = service.clone();
         if let Some(replacement) = &mut next.replacement {
             replacement.base_layout_version = Some(ready.base);
         }
-        return step_with(&next, said);
+        return step_with(&next, reported);
     }
-    let mut step = step_with(service, said);
-    // The same node in every try, whoever answers this pass: a call without an answer may still run there, and one
-    // node makes a version once, while two that have not heard of each other make it twice.
+    let mut step = step_with(service, reported);
+    // Every attempt goes to the same node, because an unanswered call may still run there. One node creates a version only once,
+    // while two that have not synchronized would create it twice.
     let at = evaluate::storage_nodes(core).find(|id| *id != intent.old_node_id);
     step.actions.push(Action::UpdateLayout {
         at,
@@ -195,7 +195,7 @@ fn not_applied(
     step
 }
 
-/// The old disk is back and has its role: what was begun is undone by the same steps.
+/// The old disk is back and has its role, so the same steps undo the replacement.
 pub(super) fn revert(
     facts: &Facts<'_>,
     service: &NodeLocalService,
@@ -214,7 +214,7 @@ pub(super) fn revert(
     Some(step_with(&next, Condition::no(Reason::Settling, why)))
 }
 
-/// R4: until the history settles one more failed node stops the whole site, so settle at once.
+/// R4: until the layout settles, one more failed node stops the whole site, so it is settled at once.
 pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &Replacement) -> RefillStep {
     let old = intent.old_node_id;
     let core = match &facts.garage.core {
@@ -234,7 +234,7 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
     }
     if intent.new_node_id.is_none_or(|new| !core.layout.roles.contains_key(&new)) {
         if let Some(passed_on) = preconditions::applied_already(facts, old) {
-            // The new disk was lost too, and a person gave its role to the one after it.
+            // The new disk was lost too, and an administrator gave its role to the next one.
             let mut next = service.clone();
             next.replacement = Some(passed_on);
             let why =
@@ -242,7 +242,7 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
             return step_with(&next, Condition::no(Reason::Settling, why));
         }
         if facts.successor.is_some() && unsettled(core).is_none() {
-            // The machine that took its place is gone as well, and a person gave the role to a third one.
+            // The successor is gone as well, and an administrator gave the role to a third machine.
             let mut next = service.clone();
             next.phase = Phase::RepairingPins;
             next.phase_started_at = Some(facts.now);
@@ -290,31 +290,31 @@ pub(super) fn settling(facts: &Facts<'_>, service: &NodeLocalService, intent: &R
         }
     }
     let mut next = service.clone();
-    let said = Condition::no(
+    let reported = Condition::no(
         Reason::Settling,
         format!("do not touch another node: the replacement of {} is settling ({why})", facts.pair),
     );
-    if let Err(hand) = &facts.free {
+    if let Err(operation) = &facts.free {
         let why = format!(
             "do not touch another node: the replacement of {} is settling ({why}), and the operator does \
-             not skip the dead identity while {hand}",
+             not skip the dead identity while {operation}",
             facts.pair
         );
         return step_with(service, Condition::no(Reason::SettlingBlocked, why));
     }
     let asked = intent.skipped_at.is_some_and(|at| (0..SKIP_AGAIN).contains(&facts.now.seconds_since(at)));
     if asked || !holds_back(core, old) || core.answering.is_none() {
-        return step_with(&next, said);
+        return step_with(&next, reported);
     }
     if let Some(replacement) = &mut next.replacement {
         replacement.skipped_at = Some(facts.now);
     }
-    let mut step = step_with(&next, said);
+    let mut step = step_with(&next, reported);
     step.actions.push(Action::SkipDeadNodes { at: core.answering, version: core.layout.version });
     step
 }
 
-/// Whether the dead identity's acknowledgement is what keeps the old version.
+/// Whether the old version stays live only for lack of the dead identity's acknowledgement.
 fn holds_back(core: &Core, old: NodeId) -> bool {
     let current = core.layout.version;
     let trackers = core.history.trackers.as_ref();
@@ -323,14 +323,14 @@ fn holds_back(core: &Core, old: NodeId) -> bool {
 
 /// Why the dead identity is not skipped now.
 enum Blocked {
-    /// Somebody is down, or does not see another: a person's turn.
+    /// A node is down or does not see another, which needs an administrator.
     Down(String),
-    /// All whose view is known see everybody; who gave none now is asked again. A Garage that computes a layout is silent too.
+    /// Every known view is complete, and the missing ones are requested again. Garage also does not answer while it computes a
+    /// layout.
     Unheard(evaluate::Missed),
 }
 
-/// The only layout node of the live versions that is down, in the view of every living node, must be the
-/// removed identity.
+/// In the view of every running node, the removed identity must be the only node of the live versions that is down.
 fn blocked(facts: &Facts<'_>, core: &Core, intent: &Replacement) -> Option<Blocked> {
     let old = intent.old_node_id;
     let trackers = core.history.trackers.iter().flat_map(|trackers| trackers.keys());

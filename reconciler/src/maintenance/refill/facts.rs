@@ -1,6 +1,6 @@
 //! Derives the inputs of a replacement from an observation.
 
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::tag;
 use holdfast_crds::requests::ReplaceRequest;
 use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
@@ -13,10 +13,10 @@ use crate::observe::evaluate;
 use crate::operations;
 use crate::site::members::member::Member;
 
-/// Reads what a refill of a pair decides from. `allowed` is admission's verdict on what stands.
+/// Reads the inputs of a member's replacement. `allowed` is admission's verdict on the current requests.
 pub fn read<'a>(
     input: &Input<'a>,
-    pair: &Pair,
+    member: &MemberName,
     request: Option<&'a ReplaceRequest>,
     previous: Option<&NodeLocalService>,
     allowed: Check,
@@ -26,7 +26,7 @@ pub fn read<'a>(
     let unknown = || "the members of the pools are not known".to_owned();
     let mut facts = Facts {
         now,
-        pair: pair.clone(),
+        pair: member.clone(),
         request,
         allowed,
         free: operations::conflicting(kubernetes).map_or(Ok(()), |busy| Err(busy.what)),
@@ -46,17 +46,17 @@ pub fn read<'a>(
     };
     let read = member::with_site(input, now.timestamp(), |state| {
         facts.factor = state.site.factor;
-        let old = state.records.get(pair);
+        let old = state.records.get(member);
         facts.old_disk =
             old.and_then(|record| record.value["status"]["dataPartition"]["total"].as_str()?.parse().ok());
-        if let Some(succession) = backend::of(pair).succession() {
+        if let Some(succession) = backend::of(member).succession() {
             facts.successor = successor(succession, state, previous, &facts);
             if facts.successor.is_some() {
                 facts.left = succession.leftovers(state);
             }
         }
         let who = match &facts.successor {
-            None => pair.clone(),
+            None => member.clone(),
             Some(Ok(successor)) => successor.pair.clone(),
             Some(Err((_, why))) => {
                 (facts.process, facts.pins) = (Err(why.clone()), Err(why.clone()));
@@ -77,8 +77,8 @@ pub fn read<'a>(
     facts
 }
 
-/// R12: who takes the place of a pair that has no Node. From the moment that the layout is changed it is the one on record, even if
-/// the old machine comes back.
+/// R12: the successor of a member that has no Node. Once the layout is being changed, it is the one on record, even if the old
+/// machine returns.
 fn successor(
     succession: &dyn Succession,
     state: &SiteState<'_>,
@@ -99,13 +99,13 @@ fn successor(
             succession.find(state, core, facts.request?.old_node_id, noted.as_ref())
         }
     };
-    Some(found.and_then(|pair| Ok(Successor { role: succession.role_of(state, &pair)?, pair })))
+    Some(found.and_then(|member| Ok(Successor { role: succession.role_of(state, &member)?, pair: member })))
 }
 
 fn of_member(
     input: &Input<'_>,
     state: &SiteState<'_>,
-    who: &Pair,
+    who: &MemberName,
     previous: Option<&NodeLocalService>,
     facts: &mut Facts<'_>,
 ) {
@@ -123,7 +123,7 @@ fn of_member(
     facts.pod_uid = member.process.as_ref().map(|process| process.incarnation.pod_uid.clone());
     facts.rpc_tag = member.public_address.as_ref().map(|address| format!("{}{address}", tag::RPC_ADDRESS));
     if let Ok(core) = &facts.garage.core {
-        let others = state.members.all.values().filter(|other| other.pair != *who);
+        let others = state.members.all.values().filter(|other| other.name != *who);
         facts.introduce_at = others
             .filter_map(|other| other.process.as_ref())
             .find(|process| process.id.is_some_and(|id| evaluate::is_up(core, id)))
@@ -140,10 +140,10 @@ fn of_member(
     };
 }
 
-/// The disk of a member whose role went to another one knows nothing of what was deleted since.
+/// Refuses a replaced identity, because its disk has no record of what was deleted since.
 fn has_no_past(member: &Member<'_>, process: NewProcess, replaced: &[NodeId]) -> Result<NewProcess, String> {
     if replaced.contains(&process.id) {
-        return Err((member.profile.replaced_identity)(&member.pair, process.id));
+        return Err((member.profile.replaced_identity)(&member.name, process.id));
     }
     Ok(process)
 }
@@ -154,31 +154,31 @@ fn proven(
     member: &Member<'_>,
     live: Option<&LiveObjects>,
 ) -> Result<NewProcess, String> {
-    let pair = &member.pair;
+    let member_name = &member.name;
     if let Some(why) = &member.inactive {
         return Err(why.clone());
     }
-    let Some(pod) = member.pod else { return Err(format!("{pair} has no Pod")) };
+    let Some(pod) = member.pod else { return Err(format!("{member_name} has no Pod")) };
     let name = pod.name_any();
     if !member.is_current {
-        return Err(format!("Pod {name} of {pair} uses an older template; delete it"));
+        return Err(format!("Pod {name} of {member_name} uses an older template; delete it"));
     }
-    backend::of(pair).check_disks(state)?;
+    backend::of(member_name).check_disks(state)?;
     let live =
         live.ok_or_else(|| "its Pods were not read".to_owned())?.pods.as_ref().map_err(Clone::clone)?;
     let [only] = live.as_slice() else {
-        return Err(format!("{pair} has {} Pods; wait until it has one", live.len()));
+        return Err(format!("{member_name} has {} Pods; wait until it has one", live.len()));
     };
     if only.metadata.uid != pod.metadata.uid || only.metadata.deletion_timestamp.is_some() {
-        return Err(format!("the Pod of {pair} is being changed"));
+        return Err(format!("the Pod of {member_name} is being changed"));
     }
     let Some(process) = &member.process else {
         let why = member.hindrance().map(|problem| problem.message);
-        return Err(why.unwrap_or_else(|| format!("Pod {name} of {pair} is not running")));
+        return Err(why.unwrap_or_else(|| format!("Pod {name} of {member_name} is not running")));
     };
     match process.id {
         Some(id) => Ok(NewProcess { id, rpc: process.rpc }),
-        None => Err(format!("Pod {name} of {pair} has not reported its identity")),
+        None => Err(format!("Pod {name} of {member_name} has not reported its identity")),
     }
 }
 
@@ -202,7 +202,7 @@ fn pins(
     live: Option<&LiveObjects>,
     new: NodeId,
 ) -> Result<Pins, String> {
-    let pair = &member.pair;
-    let record = member.record.ok_or_else(|| format!("{pair} has no GarageNode"))?;
-    backend::of(pair).pins(state, record, live, new)
+    let member_name = &member.name;
+    let record = member.record.ok_or_else(|| format!("{member_name} has no GarageNode"))?;
+    backend::of(member_name).pins(state, record, live, new)
 }

@@ -14,7 +14,7 @@ pub mod swap;
 use std::time::Duration;
 
 use holdfast_crds::conditions::{self, IdentityReplacedReason as Reason};
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation::cluster::VERIFY_REDUNDANCY;
 use holdfast_crds::requests::ReplaceRequest;
 use holdfast_crds::status::{NodeLocalService, Replacement, ServiceOperation, ServicePhase as Phase, Time};
@@ -29,11 +29,10 @@ use crate::requeue::{ACTIVE, AT_ONCE};
 #[cfg(test)]
 mod tests;
 
-/// Peers that are told of a process see it at once. Where they do not after so many seconds, looking often does not help.
+/// Peers see a process as soon as it is introduced. If they do not after this many seconds, frequent polling does not help.
 const INTRODUCED_WITHIN: i64 = 3;
 
-/// The process that is to take the pair's role, proven: the member's exact current Pod,
-/// running, whose own Admin API answered with the identity.
+/// The process that is to take the member's role. It runs in the member's current Pod, whose own Admin API reported the identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NewProcess {
     /// Its identity.
@@ -46,31 +45,31 @@ pub struct NewProcess {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Successor {
     /// Pool and Node.
-    pub pair: Pair,
+    pub pair: MemberName,
     /// The role that its own Node asks for.
     pub role: Role,
 }
 
-/// What a refill decides from. All of it is of one pass.
+/// The inputs of a replacement. All of them come from one reconcile.
 #[derive(Debug)]
 pub struct Facts<'a> {
     /// Now.
     pub now: Time,
     /// Whom it is about.
-    pub pair: Pair,
-    /// The request that stands.
+    pub pair: MemberName,
+    /// The current request.
     pub request: Option<&'a ReplaceRequest>,
     /// Admission would accept it now.
     pub allowed: Check,
-    /// Nobody has suspended us or has the members in hand.
+    /// The operator is not suspended, and nothing else is working on the members.
     pub free: Check,
     /// What Garage said; the peers' own views included.
     pub garage: &'a GarageView,
     /// `replication.factor`.
     pub factor: usize,
-    /// Who takes the role where the pair has no Node any more, or why nobody does; `None` where it has one.
+    /// The successor of a member without a Node, or why there is none; `None` if the member has a Node.
     pub successor: Option<Result<Successor, Waits>>,
-    /// Takes away what is left of a pair without a Node, in this order. Its successor is recorded by the pools, as any new member.
+    /// Removes the records of a member without a Node, in this order. Its successor is recorded like any new member.
     pub left: Vec<Write>,
     /// The new process, or what it lacks.
     pub process: Result<NewProcess, String>,
@@ -82,14 +81,14 @@ pub struct Facts<'a> {
     pub old_disk: Option<u64>,
     /// The tag with the member's stable RPC address, where `network.rpcPublicAddrTemplate` gives one.
     pub rpc_tag: Option<String>,
-    /// Whether the pools are run here: then they introduce the process to its peers.
+    /// Whether this operator runs the members, in which case the site's plan introduces the process to its peers.
     pub pools_managed: bool,
-    /// The Admin API that is told of the new process where they are not.
+    /// Otherwise, the Admin API to which the new process is introduced.
     pub introduce_at: Option<std::net::SocketAddr>,
-    /// The records that hold the member's identity, with the writes that change them to the new one; `Err` where they could not be
-    /// read. New is the identity on record, or that of the new process where none is.
+    /// The records of the member's identity, with the writes that change them; `Err` if they could not be read. The new identity
+    /// is the one in the status, or else that of the new process.
     pub pins: Result<Pins, String>,
-    /// What the API server said to the dry runs of [`RefillStep::checks`]; `None`: not asked yet.
+    /// The result of the dry runs in [`RefillStep::checks`]; `None` before they are performed.
     pub dry_run: Option<Check>,
 }
 
@@ -103,16 +102,16 @@ pub struct RefillStep {
     pub service: Option<NodeLocalService>,
     /// `NodeLocalIdentityReplaced`; `None` removes it.
     pub condition: Option<Condition>,
-    /// Dry runs to be performed before anything is written; then the step is asked again with what came of them.
-    /// Empty: this step stands.
+    /// Dry runs to perform before anything is written, after which the step is planned again with their result. If empty, this
+    /// step is final.
     pub checks: Vec<Action>,
-    /// To be done after the status was written, if it stood; the first that was not executed ends the row.
+    /// To be performed after the status write has succeeded, until one is not executed.
     pub actions: Vec<Action>,
-    /// Another pass is due then at the latest.
+    /// The latest time for the next reconcile.
     pub wake_after: Option<Duration>,
 }
 
-/// Why a step stands where it stands.
+/// Why a replacement does not continue.
 pub type Waits = (Reason, String);
 
 impl Facts<'_> {
@@ -121,7 +120,7 @@ impl Facts<'_> {
     }
 }
 
-/// One pass of a refill.
+/// Plans one reconcile of a replacement.
 pub fn step(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep {
     let ours = previous.filter(|service| !service.is_hold());
     let under_way = ours.and_then(|service| Some((service, service.replacement.as_ref()?)));
@@ -141,44 +140,44 @@ pub fn step(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillSte
     }
 }
 
-/// R5: the request is the one that was completed. Without a request the record stands as well.
+/// R5: whether the recorded replacement is complete, and no other one is requested.
 pub fn is_answered(request: Option<&ReplaceRequest>, service: &NodeLocalService) -> bool {
     let old = service.replacement.as_ref().map(|replacement| replacement.old_node_id);
     service.phase == Phase::Completed
         && request.is_none_or(|request| is_about(service, &request.pair) && Some(request.old_node_id) == old)
 }
 
-/// What a replacement that is done says (R6), or that another hand undid it.
-pub fn completed(pair: &Pair, replacement: &Replacement, garage: &GarageView) -> Condition {
+/// The condition of a completed replacement (R6), which also reports if another client has undone it.
+pub fn completed(member: &MemberName, replacement: &Replacement, garage: &GarageView) -> Condition {
     let old = replacement.old_node_id;
     let core = garage.core.as_ref().ok();
     if core.is_some_and(|core| core.layout.roles.contains_key(&old)) {
-        return reappeared(pair, old);
+        return reappeared(member, old);
     }
     let new = replacement.new_node_id.map_or_else(|| "unknown".to_owned(), |id| id.short());
     Condition::yes(
         Reason::Replaced,
         format!(
             "do not touch another node unless FullyReplicated is True; a new value of {VERIFY_REDUNDANCY} \
-             requests that proof. The old identity of {pair} ({}) was replaced by a new one \
+             requests that proof. The old identity of {member} ({}) was replaced by a new one \
              ({new})",
             old.short(),
         ),
     )
 }
 
-fn reappeared(pair: &Pair, old: NodeId) -> Condition {
+fn reappeared(member: &MemberName, old: NodeId) -> Condition {
     Condition::no(
         Reason::IdentityReappeared,
         format!(
-            "another client gave the replaced identity of {pair} ({}) a role in the layout again. The \
+            "another client gave the replaced identity of {member} ({}) a role in the layout again. The \
              operator does not undo this: find out what applies layouts, and remove that role",
             old.short(),
         ),
     )
 }
 
-/// Nothing is changed until everything holds, and then the intent is written first.
+/// Changes nothing until all preconditions hold, and then records the intent first.
 fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep {
     let Some(request) = facts.request else { return RefillStep::default() };
     let old = request.old_node_id;
@@ -187,11 +186,11 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
         .filter(|service| !service.is_hold() && service.phase == Phase::Waiting)
         .cloned()
         .unwrap_or_else(|| NodeLocalService {
-            // The hold before it may be asked for again, for the right disk.
+            // The preceding hold may be requested again, to install the right disk.
             proven: previous.and_then(|service| service.proven),
             ..begin(&facts.pair, facts.now)
         });
-    // Whom the next pass looks at closely.
+    // The next reconcile reads this member live.
     let successor_node = facts.taken_over_by().map(|successor| successor.pair.to_record().2);
     let service = NodeLocalService { successor_node, ..service };
     let mut step = RefillStep { wake_after: Some(ACTIVE), ..RefillStep::default() };
@@ -206,7 +205,7 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
         step.service = Some(intent(facts, service, Phase::Settling, done));
         return step;
     }
-    if let Some(moved) = preconditions::records_alone(facts, old) {
+    if let Some(moved) = preconditions::records_only(facts, old) {
         step.condition = Some(Condition::no(
             Reason::RepairingPins,
             format!(
@@ -218,7 +217,7 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
         step.service = Some(intent(facts, service, Phase::RepairingPins, moved));
         return step;
     }
-    match preconditions::judge(facts, old, None) {
+    match preconditions::check(facts, old, None) {
         Err((reason, why)) => {
             if reason == Reason::WaitingForPeers && !facts.pools_managed {
                 step.actions.extend(introduce(facts));
@@ -269,7 +268,7 @@ fn waiting(facts: &Facts<'_>, previous: Option<&NodeLocalService>) -> RefillStep
     step
 }
 
-/// What is written before anything is done: from here on it goes on by itself.
+/// The record that is written before any action. From then on, the replacement continues automatically.
 fn intent(
     facts: &Facts<'_>,
     service: NodeLocalService,
@@ -286,18 +285,18 @@ fn intent(
     }
 }
 
-fn is_about(service: &NodeLocalService, pair: &Pair) -> bool {
-    service.pair().as_ref() == Some(pair)
+fn is_about(service: &NodeLocalService, member: &MemberName) -> bool {
+    service.pair().as_ref() == Some(member)
 }
 
-fn begin(pair: &Pair, now: Time) -> NodeLocalService {
+fn begin(member: &MemberName, now: Time) -> NodeLocalService {
     NodeLocalService {
         operation: ServiceOperation::ReplaceIdentity,
-        ..crate::maintenance::hold::begin(pair, now)
+        ..crate::maintenance::hold::begin(member, now)
     }
 }
 
-/// Without bootstrap peers a new process knows nobody, and nobody it.
+/// Without bootstrap peers, a new process and the site do not know of each other.
 fn introduce(facts: &Facts<'_>) -> Option<Action> {
     let process = facts.process.as_ref().ok()?;
     Some(Action::ConnectNodes {

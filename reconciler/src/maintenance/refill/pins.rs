@@ -29,7 +29,7 @@ impl Pins {
     }
 }
 
-/// One write in a pass, asked about first: another webhook that refuses it is named, and not fought.
+/// One write in each reconcile, after a dry run. If another webhook refuses it, that is reported.
 pub(super) fn repair(facts: &Facts<'_>, service: &NodeLocalService, intent: &Replacement) -> RefillStep {
     let mut step = RefillStep {
         service: Some(service.clone()),
@@ -44,7 +44,7 @@ pub(super) fn repair(facts: &Facts<'_>, service: &NodeLocalService, intent: &Rep
         ));
         return step;
     };
-    // Nobody fights over a layout: what another hand made of the roles is named, and no pin moves.
+    // An external change of the roles is reported and not undone, and no pin moves.
     let has_role = |core: &Core, id: NodeId| core.layout.roles.contains_key(&id);
     match &facts.garage.core {
         Ok(core) if has_role(core, intent.old_node_id) => {

@@ -13,12 +13,12 @@ use crate::backend;
 use crate::observe::{Core, GarageView, Role, StagedChange, evaluate};
 use crate::site::runtime::layout::unsettled;
 
-/// What frees a layout that holds both identities while the old one is dead.
+/// How to settle a layout that has both identities while the old one is dead.
 pub(super) const BOTH: &str = "it cannot settle automatically while the old identity is down: see 'Both identities are in the \
      layout' in the disk replacement runbook";
 
-/// A node's tables count as synced when a write quorum has them, in each live version: with factor 2 the dead one is half of
-/// it, and only a person may say that Garage shall go on without.
+/// A node's tables count as synced when a write quorum of each live version has them. With factor 2, that quorum includes the
+/// dead node, and only an administrator may tell Garage to continue without it.
 const WITH_TWO: &str = ", and with replication.factor 2 this does not resolve automatically: see 'With two members' in the \
      disk replacement runbook";
 
@@ -32,7 +32,7 @@ pub(super) struct PlannedSwap {
     pub(super) changes: Vec<StagedChange>,
 }
 
-/// R2: the two changes of the one version. An `rpc-address:` tag is the dead Pod's: dropped, or the new one where there is one.
+/// R2: the two changes of the layout version. The `rpc-address:` tag belongs to the dead Pod, so it is dropped or replaced.
 pub(super) fn changes(old: NodeId, role: &Role, new: NodeId, rpc_tag: Option<&str>) -> Vec<StagedChange> {
     let mut role = role.clone();
     role.tags.retain(|have| !have.starts_with(tag::RPC_ADDRESS));
@@ -40,14 +40,14 @@ pub(super) fn changes(old: NodeId, role: &Role, new: NodeId, rpc_tag: Option<&st
     vec![StagedChange { id: new, role: Some(role) }, StagedChange { id: old, role: None }]
 }
 
-/// R12: on another Node the zone and the tags are that Node's, or the pools would make a second version for them.
+/// R12: a successor gets the zone and tags of its own Node, which would otherwise need a second version.
 fn taken_over(old: NodeId, successor: &Successor, new: NodeId) -> Vec<StagedChange> {
     vec![StagedChange { id: new, role: Some(successor.role.clone()) }, StagedChange { id: old, role: None }]
 }
 
 /// R1. With `intent` the replacement has begun: the process must be the recorded one, and admission is not asked again, since it refuses
 /// changes during a replacement.
-pub(super) fn judge(
+pub(super) fn check(
     facts: &Facts<'_>,
     old: NodeId,
     intent: Option<&Replacement>,
@@ -101,19 +101,19 @@ pub(super) fn judge(
         ));
     }
     let role = facts.taken_over_by().map_or(role, |successor| &successor.role);
-    room(core, new, role, old_disk(facts, core, old))?;
+    check_free_space(core, new, role, old_disk(facts, core, old))?;
     Ok(PlannedSwap { new, base: core.layout.version, changes })
 }
 
-/// R11: the swap is in the layout although no record says so: an intent whose answer and record were lost, or a person
-/// who applied it by hand. What must follow is the same.
+/// R11: the swap is in the layout without a record, because the answer and the record were lost, or an administrator applied it.
+/// The remaining steps are the same.
 pub(super) fn applied_already(facts: &Facts<'_>, old: NodeId) -> Option<Replacement> {
     if facts.allowed.is_err() || facts.free.is_err() || facts.used_by.is_some() {
         return None;
     }
     let core = facts.garage.core.as_ref().ok()?;
     let new = facts.process.as_ref().ok()?.id;
-    // Given by hand it may lack the tags, which the pools add; the process itself is proven to be the pair's.
+    // A manually assigned role may lack the tags, which the operator adds later. The process is known to be the member's.
     let role = core.layout.roles.get(&new).filter(|role| role.is_storage() && !is_of_another(facts, role))?;
     if new == old || core.layout.roles.contains_key(&old) || role.capacity.is_none() {
         return None;
@@ -121,16 +121,16 @@ pub(super) fn applied_already(facts: &Facts<'_>, old: NodeId) -> Option<Replacem
     Some(swapped(old, new, Some(core.layout.version)))
 }
 
-/// Neither identity has a role: the old one was drained, or removed by another hand. Only the records are left to move;
-/// the new one joins as any new member does.
-pub(super) fn records_alone(facts: &Facts<'_>, old: NodeId) -> Option<Replacement> {
+/// Neither identity has a role, because the old one was drained or removed externally. Only the records are changed, and the new
+/// identity joins like any new member.
+pub(super) fn records_only(facts: &Facts<'_>, old: NodeId) -> Option<Replacement> {
     if facts.allowed.is_err() || facts.free.is_err() || facts.used_by.is_some() {
         return None;
     }
     let core = facts.garage.core.as_ref().ok()?;
     let new = facts.process.as_ref().ok()?.id;
     let has_role = |id| core.layout.roles.contains_key(&id);
-    // A storage node that is down may be the one that had the role after the old one, by another hand.
+    // Another client may have given the role to a storage node that is down now.
     let is_over = evaluate::settled(core).is_ok()
         && evaluate::storage_nodes(core).next().is_some()
         && evaluate::storage_nodes(core).all(|id| evaluate::is_up(core, id));
@@ -139,8 +139,8 @@ pub(super) fn records_alone(facts: &Facts<'_>, old: NodeId) -> Option<Replacemen
     (alone && is_over).then(|| swapped(old, new, None))
 }
 
-/// During a replacement the old identity came back to its role: its disk is there again, and the one that took its place
-/// is gone. The same replacement, the other way round, settles and puts the pins back.
+/// During a replacement, the old disk returned with its role and the new one is gone. The reverse replacement settles the layout
+/// and restores the pins.
 pub(super) fn reverted(facts: &Facts<'_>, core: &Core, intent: &Replacement) -> Option<Replacement> {
     let (old, new) = (intent.old_node_id, intent.new_node_id?);
     let is_back = core.layout.roles.contains_key(&old) && !core.layout.roles.contains_key(&new);
@@ -163,10 +163,13 @@ fn is_of_another(facts: &Facts<'_>, role: &Role) -> bool {
     let is_tagged = |prefix: &str| role.tags.iter().any(|have| have.starts_with(prefix));
     let successor = facts.taken_over_by().map(|successor| &successor.pair);
     (is_tagged(tag::NODE_LOCAL_POOL) || is_tagged(tag::KUBERNETES_NODE))
-        && ![Some(&facts.pair), successor].into_iter().flatten().any(|pair| backend::of(pair).may_own(role))
+        && ![Some(&facts.pair), successor]
+            .into_iter()
+            .flatten()
+            .any(|member| backend::of(member).may_own(role))
 }
 
-/// What a person has to do before changes that are ours, and that will not be applied any more, are planned anew.
+/// What an administrator must do about the operator's obsolete staged changes before it plans again.
 fn revert(core: &Core) -> &'static str {
     if core.layout.staged.is_empty() {
         return "";
@@ -175,7 +178,7 @@ fn revert(core: &Core) -> &'static str {
      replacement again"
 }
 
-/// The old identity holds the pair's role, and nobody sees it up.
+/// Checks that the old identity has the member's role, and that no node sees it up.
 fn old_role<'a>(
     facts: &Facts<'_>,
     core: &'a Core,
@@ -264,8 +267,8 @@ fn counts(facts: &Facts<'_>, core: &Core, old: NodeId) -> Result<(), Waits> {
     Ok(())
 }
 
-/// Garage keeps the version before until every node of the new one has synced, gateways included, and a skip does not
-/// change that: with one down the new version would never settle.
+/// Garage keeps the previous version until every node of the new one has synced, including gateways, even after a skip. With one
+/// of them down, the new version would never settle.
 fn gateways(core: &Core) -> Result<(), Waits> {
     let mut gateways = core.layout.roles.iter().filter(|(_, role)| !role.is_storage());
     gateways.find(|(id, _)| !evaluate::is_up(core, **id)).map_or(Ok(()), |(id, _)| {
@@ -338,15 +341,15 @@ fn peers(garage: &GarageView, core: &Core, old: NodeId, new: NodeId) -> Result<(
     missed.first().map_or(Ok(()), |missed| lacks(missed.to_string()))
 }
 
-/// Size of the file system under the old identity's data, as it was last told.
+/// The last reported size of the old identity's data file system.
 fn old_disk(facts: &Facts<'_>, core: &Core, old: NodeId) -> Option<u64> {
     let told = core.nodes.get(&old).and_then(|state| state.data_partition);
     told.map(|partition| partition.total).filter(|total| *total > 0).or(facts.old_disk)
 }
 
-/// The new disks are there, and the one for data is not clearly smaller than the old one was, nor than the role
-/// promises: whichever is less, since a capacity may be more than any disk here ever had.
-fn room(core: &Core, new: NodeId, role: &Role, before: Option<u64>) -> Result<(), Waits> {
+/// Checks that the new disks exist, and that the data disk is not clearly smaller than both the old one and the role's capacity.
+/// The smaller of the two counts, because a capacity may exceed the real disk.
+fn check_free_space(core: &Core, new: NodeId, role: &Role, before: Option<u64>) -> Result<(), Waits> {
     let lacks = |what: String| Err((Reason::WaitingForRoom, what));
     let Some(state) = core.nodes.get(&new) else {
         return lacks(format!("the new node {} reports nothing about its disks", new.short()));

@@ -3,12 +3,13 @@
 //! It runs the operator's preconditions and steps, and ends where the operator would begin to update its records.
 
 use holdfast_crds::conditions::IdentityReplacedReason as Reason;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::status::{NodeLocalService, Replacement, ServicePhase as Phase, Time};
 use serde::{Deserialize, Serialize};
 
 use super::{Facts, NewProcess, Waits, apply, begin, preconditions};
 use crate::act::Action;
+pub use crate::compat::items::swap::Step;
 use crate::observe::{GarageView, Role};
 
 /// One observation.
@@ -38,7 +39,7 @@ pub struct Intent {
 
 /// The result of [`Swap::step`].
 #[derive(Debug, Clone, PartialEq)]
-pub struct Step {
+pub struct SwapStep {
     /// To be saved before the actions are performed.
     pub intent: Intent,
     /// How far the swap is.
@@ -70,7 +71,7 @@ impl Intent {
 impl Swap<'_> {
     /// The intent to replace `old` and the role that the new identity would get, or the first unmet precondition.
     pub fn plan(&self, old: NodeId) -> Result<(Intent, Role), Waits> {
-        let planned = preconditions::judge(&self.facts(old)?, old, None)?;
+        let planned = preconditions::check(&self.facts(old)?, old, None)?;
         let role = planned.changes.into_iter().find_map(|change| change.role);
         let role = role.ok_or_else(|| (Reason::WaitingForOldIdentity, "it has no role".to_owned()))?;
         let replacement = Replacement {
@@ -81,7 +82,7 @@ impl Swap<'_> {
     }
 
     /// The next step of a saved intent.
-    pub fn step(&self, intent: &Intent) -> Result<Step, Waits> {
+    pub fn step(&self, intent: &Intent) -> Result<SwapStep, Waits> {
         let facts = self.facts(intent.replacement.old_node_id)?;
         let mut replacement = intent.replacement.clone();
         // An adopted swap has no base, and never applies a version.
@@ -103,20 +104,21 @@ impl Swap<'_> {
             Phase::RepairingPins => (Stage::Settled, true),
             phase => (Stage::UnderWay, phase == Phase::Settling),
         };
-        let why =
-            step.condition.map_or((Reason::Applying, String::new()), |said| (said.reason, said.message));
-        Ok(Step { intent: Intent { applied, replacement }, stage, why, actions: step.actions })
+        let why = step
+            .condition
+            .map_or((Reason::Applying, String::new()), |reported| (reported.reason, reported.message));
+        Ok(SwapStep { intent: Intent { applied, replacement }, stage, why, actions: step.actions })
     }
 
     fn facts(&self, old: NodeId) -> Result<Facts<'_>, Waits> {
         let role = self.garage.core.as_ref().ok().and_then(|core| core.layout.roles.get(&old));
-        let pair = role
-            .and_then(|role| Pair::of_tags(&role.tags))
-            .or_else(|| Pair::on_claims(self.name))
-            .or_else(|| Pair::on_claims(&old.short()));
+        let member = role
+            .and_then(|role| MemberName::of_tags(&role.tags))
+            .or_else(|| MemberName::on_claims(self.name))
+            .or_else(|| MemberName::on_claims(&old.short()));
         Ok(Facts {
             now: self.now,
-            pair: pair.ok_or_else(|| (Reason::Refused, format!("{} is not a valid name", old.short())))?,
+            pair: member.ok_or_else(|| (Reason::Refused, format!("{} is not a valid name", old.short())))?,
             request: None,
             allowed: Ok(()),
             free: Ok(()),

@@ -5,25 +5,29 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::removal::{Removal, RemovalPhase as Phase};
 
 use super::preconditions::{change, roles_are_owned};
-use super::{Condition, Facts, Step, Waits, enter, handover, is_lost};
+use super::{Condition, Facts, RemovalStep, Waits, enter, handover, is_lost};
 use crate::act::is_exactly_staged;
 use crate::observe::Core;
 use crate::site::runtime::layout::unsettled;
 
 /// D10: what a request that is gone leads to; `None` if the removal continues without it.
-pub(super) fn withdraw(facts: &Facts<'_>, removal: &Removal) -> Option<Step> {
+pub(super) fn withdraw(facts: &Facts<'_>, removal: &Removal) -> Option<RemovalStep> {
     // Garage cannot revert one client's change alone, so a staged one is applied before the role is given back.
     let is_staged = || {
         let (Ok(core), Some(id)) = (&facts.garage.core, removal.node_id) else { return false };
         core.layout.roles.contains_key(&id) && is_exactly_staged(&core.layout, &change(id))
     };
     match removal.phase {
-        Phase::Waiting => Some(Step { removal: None, condition: None, actions: Vec::new() }),
+        Phase::Waiting => Some(RemovalStep { removal: None, condition: None, actions: Vec::new() }),
         Phase::Applying if is_staged() => None,
         Phase::Cleaning => None,
         _ => {
             let removal = enter(removal, Phase::Withdrawn, facts.now);
-            Some(Step { condition: Some(withdrawn(&removal)), removal: Some(removal), actions: Vec::new() })
+            Some(RemovalStep {
+                condition: Some(withdrawn(&removal)),
+                removal: Some(removal),
+                actions: Vec::new(),
+            })
         }
     }
 }
@@ -47,7 +51,7 @@ pub(super) fn abandoned(removal: &Removal) -> Condition {
 }
 
 /// The operator does not fight another client over the layout. A member that is being stopped runs again.
-pub(super) fn has_a_role_again(facts: &Facts<'_>, removal: &Removal, id: NodeId) -> Step {
+pub(super) fn has_a_role_again(facts: &Facts<'_>, removal: &Removal, id: NodeId) -> RemovalStep {
     let mut next = removal.clone();
     if matches!(removal.phase, Phase::Moving | Phase::Verifying | Phase::Stopping) {
         next = Removal { emptied_at: None, proof_after: None, ..enter(removal, Phase::Settling, facts.now) };
@@ -56,17 +60,25 @@ pub(super) fn has_a_role_again(facts: &Facts<'_>, removal: &Removal, id: NodeId)
         "another client gave its identity ({}) a role again; remove that role, or withdraw the request",
         id.short()
     );
-    Step::keep(&next, Reason::Stalled, &why)
+    RemovalStep::keep(&next, Reason::Stalled, &why)
 }
 
 /// A member that never recorded an identity never got a role from the operator, and has nothing to hand over.
-pub(super) fn without_identity(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Result<Step, Waits> {
+pub(super) fn without_identity(
+    facts: &Facts<'_>,
+    core: &Core,
+    removal: &Removal,
+) -> Result<RemovalStep, Waits> {
     facts.idle.clone().map_err(|why| (Reason::WaitingForOtherOperation, why))?;
     roles_are_owned(facts, core, None).map_err(|why| (Reason::Refused, why))?;
     if let Some(why) = unsettled(core) {
         return Err((Reason::WaitingForLayout, why));
     }
-    Ok(Step::keep(&enter(removal, Phase::Stopping, facts.now), Reason::Stopping, "it is being stopped"))
+    Ok(RemovalStep::keep(
+        &enter(removal, Phase::Stopping, facts.now),
+        Reason::Stopping,
+        "it is being stopped",
+    ))
 }
 
 fn is_redundant(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Result<(), Waits> {
@@ -74,32 +86,33 @@ fn is_redundant(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Result<(),
     removal.node_id.map_or(Ok(()), |_| handover::proven(facts, core, removal))
 }
 
-pub(super) fn stop(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Result<Step, Waits> {
+pub(super) fn stop(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Result<RemovalStep, Waits> {
     is_redundant(facts, core, removal)?;
     if !facts.member.stop.is_empty() {
-        return Ok(
-            Step::keep(removal, Reason::Stopping, "it is being stopped").with(facts.member.stop.clone())
-        );
+        return Ok(RemovalStep::keep(removal, Reason::Stopping, "it is being stopped")
+            .with(facts.member.stop.clone()));
     }
     // No kubelet confirms the end of a Pod on a dead machine.
     if removal.node_id.is_none_or(|id| is_lost(facts, core, removal, id) != Ok(true)) {
         facts.member.stopped.clone().map_err(|why| (Reason::Stopping, why))?;
     }
-    Ok(Step::keep(
+    Ok(RemovalStep::keep(
         &enter(removal, Phase::Cleaning, facts.now),
         Reason::Cleaning,
         "its records are being removed",
     ))
 }
 
-pub(super) fn clean(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Result<Step, Waits> {
+pub(super) fn clean(facts: &Facts<'_>, core: &Core, removal: &Removal) -> Result<RemovalStep, Waits> {
     is_redundant(facts, core, removal)?;
     let cleanup = facts.member.cleanup.clone().map_err(|why| (Reason::Cleaning, why))?;
     if !cleanup.is_empty() {
-        return Ok(Step::keep(removal, Reason::Cleaning, "its records are being removed").with(cleanup));
+        return Ok(
+            RemovalStep::keep(removal, Reason::Cleaning, "its records are being removed").with(cleanup)
+        );
     }
     let removal = enter(removal, Phase::Removed, facts.now);
-    Ok(Step { condition: Some(removed(&removal)), removal: Some(removal), actions: Vec::new() })
+    Ok(RemovalStep { condition: Some(removed(&removal)), removal: Some(removal), actions: Vec::new() })
 }
 
 pub(super) fn removed(removal: &Removal) -> Condition {

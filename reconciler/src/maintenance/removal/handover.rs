@@ -9,7 +9,7 @@ use holdfast_crds::removal::{Removal, RemovalPhase as Phase};
 use holdfast_crds::units::count;
 
 use super::preconditions::nodes_up;
-use super::{Facts, Step, Waits, enter, is_lost};
+use super::{Facts, RemovalStep, Waits, enter, is_lost};
 use crate::observe::{Core, evaluate};
 use crate::proof::Workers;
 use crate::site::runtime::layout::unsettled;
@@ -63,10 +63,15 @@ fn has_offered_all(facts: &Facts<'_>, removal: &Removal, queue: i64, is_due: boo
     !is_due && removal.emptied_at.is_some_and(|at| facts.now.seconds_since(at) >= wait)
 }
 
-pub(super) fn wait(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<Step, Waits> {
+pub(super) fn wait(
+    facts: &Facts<'_>,
+    core: &Core,
+    removal: &Removal,
+    id: NodeId,
+) -> Result<RemovalStep, Waits> {
     let proving = || {
         let next = Removal { proof_after: Some(facts.now), ..enter(removal, Phase::Verifying, facts.now) };
-        Ok(Step::keep(&next, Reason::Verifying, VERIFYING))
+        Ok(RemovalStep::keep(&next, Reason::Verifying, VERIFYING))
     };
     if is_lost(facts, core, removal, id)? {
         return proving();
@@ -96,10 +101,15 @@ pub(super) fn wait(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId
         );
     }
     let disconnect = facts.member.disconnect.clone().filter(|_| nodes_up(facts, core, id).is_ok());
-    Ok(Step::keep(&next, Reason::MovingData, &why).with(disconnect))
+    Ok(RemovalStep::keep(&next, Reason::MovingData, &why).with(disconnect))
 }
 
-pub(super) fn verify(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<Step, Waits> {
+pub(super) fn verify(
+    facts: &Facts<'_>,
+    core: &Core,
+    removal: &Removal,
+    id: NodeId,
+) -> Result<RemovalStep, Waits> {
     if !is_lost(facts, core, removal, id)? {
         match left(facts, core, id)? {
             Left::Blocks { is_due: false, .. } if removal.emptied_at.is_some() => {}
@@ -113,12 +123,16 @@ pub(super) fn verify(facts: &Facts<'_>, core: &Core, removal: &Removal, id: Node
                     proof_after: None,
                     ..enter(removal, Phase::Moving, facts.now)
                 };
-                return Ok(Step::keep(&next, Reason::MovingData, "it has data to hand over again"));
+                return Ok(RemovalStep::keep(&next, Reason::MovingData, "it has data to hand over again"));
             }
         }
     }
     proven(facts, core, removal)?;
-    Ok(Step::keep(&enter(removal, Phase::Stopping, facts.now), Reason::Stopping, "it is being stopped"))
+    Ok(RemovalStep::keep(
+        &enter(removal, Phase::Stopping, facts.now),
+        Reason::Stopping,
+        "it is being stopped",
+    ))
 }
 
 /// D8: a proof that began after the handover is True for the current layout, which does not contain the member.

@@ -5,7 +5,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::removal::{Removal, RemovalPhase as Phase};
 
 use super::preconditions::{self, is_anything_staged};
-use super::{Facts, Step, Waits, enter, is_lost};
+use super::{Facts, RemovalStep, Waits, enter, is_lost};
 use crate::act::Action;
 use crate::observe::{Core, evaluate};
 use crate::proof;
@@ -16,15 +16,26 @@ const SKIP_AGAIN: i64 = 10;
 const APPLYING: &str = "its role is being removed from the layout";
 
 /// Writes the intent.
-pub(super) fn begin(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<Step, Waits> {
+pub(super) fn begin(
+    facts: &Facts<'_>,
+    core: &Core,
+    removal: &Removal,
+    id: NodeId,
+) -> Result<RemovalStep, Waits> {
     preconditions::check(facts, core, removal, id)?;
-    Ok(Step::keep(&enter(removal, Phase::Applying, facts.now), Reason::Applying, APPLYING))
+    Ok(RemovalStep::keep(&enter(removal, Phase::Applying, facts.now), Reason::Applying, APPLYING))
 }
 
 /// What became of earlier calls is read from the roles.
-pub(super) fn apply(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<Step, Waits> {
+pub(super) fn apply(
+    facts: &Facts<'_>,
+    core: &Core,
+    removal: &Removal,
+    id: NodeId,
+) -> Result<RemovalStep, Waits> {
     if !facts.member.retain.is_empty() {
-        let step = Step::keep(removal, Reason::Applying, "its claims are being protected from deletion");
+        let step =
+            RemovalStep::keep(removal, Reason::Applying, "its claims are being protected from deletion");
         return Ok(step.with(facts.member.retain.clone()));
     }
     let version = core.layout.version;
@@ -39,7 +50,11 @@ pub(super) fn apply(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeI
             ));
         }
         let next = Removal { layout_version: Some(version), ..enter(removal, Phase::Settling, facts.now) };
-        return Ok(Step::keep(&next, Reason::Settling, &format!("layout version {version} is settling")));
+        return Ok(RemovalStep::keep(
+            &next,
+            Reason::Settling,
+            &format!("layout version {version} is settling"),
+        ));
     }
     if let Err((reason, why)) = preconditions::check(facts, core, removal, id) {
         if is_anything_staged(core) {
@@ -48,7 +63,7 @@ pub(super) fn apply(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeI
                 format!("{why}; to cancel, withdraw the request and run `garage layout revert --yes`"),
             ));
         }
-        return Ok(Step::keep(&enter(removal, Phase::Waiting, facts.now), reason, &why));
+        return Ok(RemovalStep::keep(&enter(removal, Phase::Waiting, facts.now), reason, &why));
     }
     if facts.member.has_clients {
         return Err((Reason::Applying, "its clients are being sent to the other members".to_owned()));
@@ -56,7 +71,7 @@ pub(super) fn apply(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeI
     // Always the same node: a call without an answer may still run there, and two nodes would make the version twice.
     let at = evaluate::storage_nodes(core).find(|other| *other != id);
     let staged = preconditions::change(id);
-    Ok(Step::keep(removal, Reason::Applying, APPLYING).with([
+    Ok(RemovalStep::keep(removal, Reason::Applying, APPLYING).with([
         Action::UpdateLayout { at, base: version, changes: staged.clone(), staged: staged.clone() },
         Action::ApplyLayout { at, version: version.next(), staged },
     ]))
@@ -79,11 +94,16 @@ fn kept_its_database(facts: &Facts<'_>, core: &Core, removal: &Removal, id: Node
     Ok(())
 }
 
-pub(super) fn settle(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Result<Step, Waits> {
+pub(super) fn settle(
+    facts: &Facts<'_>,
+    core: &Core,
+    removal: &Removal,
+    id: NodeId,
+) -> Result<RemovalStep, Waits> {
     kept_its_database(facts, core, removal, id)?;
     let Some(why) = unsettled(core) else {
         let next = enter(removal, Phase::Moving, facts.now);
-        return Ok(Step::keep(
+        return Ok(RemovalStep::keep(
             &next,
             Reason::MovingData,
             "the layout has settled, but its data has yet to move",
@@ -93,7 +113,7 @@ pub(super) fn settle(facts: &Facts<'_>, core: &Core, removal: &Removal, id: Node
     // The skip acknowledges the version for every node that is down, so that must be this member alone.
     preconditions::nodes_up(facts, core, id)?;
     let waits = |removal: &Removal| {
-        Step::keep(removal, Reason::Settling, &format!("do not stop another node ({why})"))
+        RemovalStep::keep(removal, Reason::Settling, &format!("do not stop another node ({why})"))
     };
     if !lost {
         return Ok(waits(removal));

@@ -1,6 +1,6 @@
 //! The member under removal in Kubernetes: how it is stopped, and which records it leaves (D9, D11).
 
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::removal::{self, Removal, RemovedMember};
 use jiff::Timestamp;
@@ -23,23 +23,25 @@ pub(super) fn identity(node: &GarageNode) -> Option<NodeId> {
 }
 
 /// The member's Pods, including those that are terminating.
-pub(super) fn pods<'k>(kubernetes: &'k KubernetesView, pair: &Pair) -> Vec<&'k Pod> {
+pub(super) fn pods<'k>(kubernetes: &'k KubernetesView, member: &MemberName) -> Vec<&'k Pod> {
     kubernetes
         .pods
         .iter()
         .map(AsRef::as_ref)
-        .filter(|pod| site::pods::member_of(pod).as_ref() == Some(pair))
+        .filter(|pod| site::pods::member_of(pod).as_ref() == Some(member))
         .collect()
 }
 
 /// Checks that the operator can stop the member.
 pub(super) fn is_run_here(input: &Input<'_>, current: &Removal) -> Check {
-    current.pair().map_or(Ok(()), |pair| backend::of(&pair).check_removable(&input.observation.kubernetes))
+    current
+        .pair()
+        .map_or(Ok(()), |member| backend::of(&member).check_removable(&input.observation.kubernetes))
 }
 
 pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode>) -> Member {
     let kubernetes = &input.observation.kubernetes;
-    let Some((pair, id)) = current.pair().zip(kubernetes.cluster.id()) else {
+    let Some((member, id)) = current.pair().zip(kubernetes.cluster.id()) else {
         let why = "status.memberRemoval.current names no member".to_owned();
         return Member {
             has_clients: false,
@@ -50,22 +52,22 @@ pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode
             cleanup: Err(why),
         };
     };
-    let pods = pods(kubernetes, &pair);
+    let pods = pods(kubernetes, &member);
     // Without its tables it answers 403 on the connections that clients keep open. A restart ends them, where the site can spare
     // the member and would start it again.
     let may_restart = removal::needs_two_copies(&kubernetes.cluster).is_none()
         && own.and_then(removal::acknowledged).is_none();
     let served = pods.iter().find(|pod| may_restart && pod.metadata.uid == current.pod_uid).filter(|_| {
         let returns =
-            |site: &SiteState<'_>| site.members.all.get(&pair).is_some_and(|it| it.obstacle.is_none());
+            |site: &SiteState<'_>| site.members.all.get(&member).is_some_and(|it| it.obstacle.is_none());
         with_site(input, Timestamp::UNIX_EPOCH, returns) == Ok(true)
     });
     let Retirement { retain, stop, cleanup } =
-        backend::of(&pair).retirement(kubernetes, &id, own, current.node_id.is_some());
+        backend::of(&member).retirement(kubernetes, &id, own, current.node_id.is_some());
     // The GarageNode goes last: it names the claims, and Kubernetes deletes what it owns with it.
     let last = own.and_then(|own| delete(Kind::GarageNode, own));
     Member {
-        has_clients: clients::can_leave(kubernetes, &pair),
+        has_clients: clients::can_leave(kubernetes, &member),
         retain,
         disconnect: served.and_then(|pod| delete(Kind::Pod, *pod)),
         stop: stop.into_iter().collect(),
@@ -75,8 +77,8 @@ pub(super) fn read(input: &Input<'_>, current: &Removal, own: Option<&GarageNode
 }
 
 /// The identities that the processes of a member report.
-fn reported(input: &Input<'_>, pair: &Pair) -> Vec<NodeId> {
-    let runs = pods(&input.observation.kubernetes, pair)
+fn reported(input: &Input<'_>, member: &MemberName) -> Vec<NodeId> {
+    let runs = pods(&input.observation.kubernetes, member)
         .into_iter()
         .filter_map(site::members::identity::incarnation);
     runs.filter_map(|run| input.memory.identities.get(&run).copied()).collect()
@@ -84,23 +86,23 @@ fn reported(input: &Input<'_>, pair: &Pair) -> Vec<NodeId> {
 
 /// Whether a member that has no role runs with the identity that it had when it was removed.
 pub(super) fn runs_again(input: &Input<'_>, removed: &RemovedMember) -> bool {
-    let Some((pair, id)) = removed.pair().zip(removed.node_id) else { return false };
-    backend::of(&pair).may_have_returned(&input.observation.kubernetes)
-        && reported(input, &pair).contains(&id)
+    let Some((member, id)) = removed.pair().zip(removed.node_id) else { return false };
+    backend::of(&member).may_have_returned(&input.observation.kubernetes)
+        && reported(input, &member).contains(&id)
 }
 
 /// N122: stops a removed member that a new GarageCluster started before it could read the ledger. Its disks stay.
-pub(super) fn stop_again(input: &Input<'_>, pair: &Pair) -> Vec<Action> {
+pub(super) fn stop_again(input: &Input<'_>, member: &MemberName) -> Vec<Action> {
     let kubernetes = &input.observation.kubernetes;
     let (Ok(core), Some(id)) = (&input.observation.garage.core, kubernetes.cluster.id()) else {
         return Vec::new();
     };
     let mut nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
-    let own = nodes.find(|node| node.member().as_ref() == Some(pair)).map(AsRef::as_ref);
-    if reported(input, pair).iter().any(|id| core.layout.roles.contains_key(id)) {
+    let own = nodes.find(|node| node.member().as_ref() == Some(member)).map(AsRef::as_ref);
+    if reported(input, member).iter().any(|id| core.layout.roles.contains_key(id)) {
         return Vec::new();
     }
-    let first = backend::of(pair).stop_again(kubernetes, &id, own);
+    let first = backend::of(member).stop_again(kubernetes, &id, own);
     let is_generated = |node: &&GarageNode| node.owner_references().iter().any(|owner| owner.uid == id.uid);
     let last = own.filter(is_generated).and_then(|own| delete(Kind::GarageNode, own));
     if first.is_empty() { last.into_iter().collect() } else { first }

@@ -49,7 +49,7 @@ struct Facts<'a> {
     now: Time,
     timings: &'a Timings,
     garage: &'a GarageView,
-    /// The request stands.
+    /// The removal is still requested.
     requested: bool,
     /// The identity whose loss the administrator acknowledged.
     acknowledged: Option<NodeId>,
@@ -103,7 +103,7 @@ struct Member {
 
 /// What [`step`] decided.
 #[derive(Debug, Clone, PartialEq)]
-struct Step {
+struct RemovalStep {
     /// The next record; `None` if nothing was changed and nothing is requested.
     removal: Option<Removal>,
     condition: Option<Condition>,
@@ -111,7 +111,7 @@ struct Step {
     actions: Vec<Action>,
 }
 
-impl Step {
+impl RemovalStep {
     fn stay(removal: &Removal, reason: Reason, message: String) -> Self {
         Self {
             removal: Some(removal.clone()),
@@ -135,7 +135,7 @@ fn enter(removal: &Removal, phase: Phase, now: Time) -> Removal {
 }
 
 /// One reconciliation of a removal that has not ended.
-fn step(facts: &Facts<'_>, removal: &Removal) -> Step {
+fn step(facts: &Facts<'_>, removal: &Removal) -> RemovalStep {
     if !facts.requested
         && let Some(step) = end::withdraw(facts, removal)
     {
@@ -143,14 +143,14 @@ fn step(facts: &Facts<'_>, removal: &Removal) -> Step {
     }
     let step = advance(facts, removal).unwrap_or_else(|(reason, why)| match removal.phase {
         Phase::Waiting => {
-            Step::stay(removal, reason, format!("{} is not being removed yet: {why}", removal.member))
+            RemovalStep::stay(removal, reason, format!("{} is not being removed yet: {why}", removal.member))
         }
-        _ => Step::keep(removal, reason, &why),
+        _ => RemovalStep::keep(removal, reason, &why),
     });
     mark_stalled(facts, step)
 }
 
-fn advance(facts: &Facts<'_>, removal: &Removal) -> Result<Step, Waits> {
+fn advance(facts: &Facts<'_>, removal: &Removal) -> Result<RemovalStep, Waits> {
     if removal.phase == Phase::Waiting {
         facts.allowed.clone().map_err(|why| (Reason::Refused, why))?;
     }
@@ -201,7 +201,7 @@ fn is_lost(facts: &Facts<'_>, core: &Core, removal: &Removal, id: NodeId) -> Res
 }
 
 /// D12: a removal that makes no progress needs an administrator. The proof has its own measure of progress.
-fn mark_stalled(facts: &Facts<'_>, mut step: Step) -> Step {
+fn mark_stalled(facts: &Facts<'_>, mut step: RemovalStep) -> RemovalStep {
     let (Some(removal), Some(condition)) = (&step.removal, &mut step.condition) else { return step };
     // A refusal and another operation have their own alerts.
     let waits_for_the_site = removal.phase == Phase::Waiting

@@ -1,4 +1,4 @@
-//! Keeps `status.memberRemoval`: which requests count, which one is handled, and which members stay away (D1, D2, D11).
+//! Keeps `status.memberRemoval`: which requests count, which one is handled, and which members stay excluded (D1, D2, D11).
 
 use holdfast_crds::conditions::RemovalReason as Reason;
 use holdfast_crds::names::annotation::node::DRAIN;
@@ -49,7 +49,7 @@ fn nodes(kubernetes: &KubernetesView) -> impl Iterator<Item = &GarageNode> {
     kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values()).map(AsRef::as_ref)
 }
 
-/// Whether a removal is requested or in progress, so that every node must be asked for its own view and its figures.
+/// Whether a removal is requested or in progress, so that every node must be asked for its own view and its statistics.
 pub(crate) fn is_active(kubernetes: &KubernetesView) -> bool {
     let cluster = &kubernetes.cluster;
     cluster.removal_under_way().is_some() || !removal::requests(cluster, nodes(kubernetes)).is_empty()
@@ -132,8 +132,9 @@ fn current(kubernetes: &KubernetesView, record: &MemberRemoval, now: Time) -> Op
 fn at_rest(input: &Input<'_>, mut record: MemberRemoval, now: Time) -> Outcome {
     let Observation { kubernetes, garage } = input.observation;
     for removed in record.removed.iter_mut().filter(|removed| removed.excluded) {
-        removed.excluded =
-            removed.pair().is_some_and(|pair| backend::of(&pair).stays_excluded(kubernetes, removed.node_id));
+        removed.excluded = removed
+            .pair()
+            .is_some_and(|member| backend::of(&member).stays_excluded(kubernetes, removed.node_id));
     }
     // Restored claims are younger than the removal, so only their process shows whose they are.
     for removed in record.removed.iter_mut().filter(|it| !it.excluded && member::runs_again(input, it)) {
@@ -151,7 +152,7 @@ fn at_rest(input: &Input<'_>, mut record: MemberRemoval, now: Time) -> Outcome {
             record.removed.iter().any(|removed| removed.excluded && removed.member == it.member);
         // A member of the same name may have new data on the same disk.
         let is_back = !is_excluded
-            && (exists(it) || it.pair().is_some_and(|pair| backend::of(&pair).is_selected(kubernetes)));
+            && (exists(it) || it.pair().is_some_and(|member| backend::of(&member).is_selected(kubernetes)));
         match it.phase {
             Phase::Removed => !has_role && !is_back,
             Phase::Withdrawn => !has_role && it.node_id.is_some() && (exists(it) || !is_proven(it)),
@@ -165,7 +166,7 @@ fn at_rest(input: &Input<'_>, mut record: MemberRemoval, now: Time) -> Outcome {
     });
     record.current = current;
     let excluded = record.removed.iter().filter(|removed| removed.excluded).filter_map(RemovedMember::pair);
-    let actions = excluded.flat_map(|pair| member::stop_again(input, &pair)).collect();
+    let actions = excluded.flat_map(|member| member::stop_again(input, &member)).collect();
     Outcome { condition: condition.or_else(|| ignored(&record)), record: Some(record), actions }
 }
 

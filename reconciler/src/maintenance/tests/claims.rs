@@ -14,21 +14,21 @@ fn turns(world: &mut World, count: usize) -> (String, String) {
     for _ in 0..count {
         world.turn();
     }
-    world.said(NodeLocalOutOfService)
+    world.reported(NodeLocalOutOfService)
 }
 
 fn held() -> World {
     let mut world = World::on(Backend::Claims);
     world.turn_to(Phase::OutOfService);
-    world.hands_off = true;
-    assert_eq!(world.said(NodeLocalOutOfService).0, "SafeToService");
+    world.admin_is_idle = true;
+    assert_eq!(world.reported(NodeLocalOutOfService).0, "SafeToService");
     world
 }
 
 /// Its machine lost power, and the administrator asks for a hold without a proof.
 fn dead() -> World {
     let mut world = World::on(Backend::Claims);
-    (world.off, world.hands_off) = (Some(SERVICED.to_owned()), true);
+    (world.off, world.admin_is_idle) = (Some(SERVICED.to_owned()), true);
     world.annotate(OUT_OF_SERVICE, Some(MEMBER));
     world.annotate(ACKNOWLEDGE_UNVERIFIED, Some(&old().to_string()));
     assert_eq!(turns(&mut world, 8).0, "TerminationUnconfirmed");
@@ -51,7 +51,7 @@ fn a_member_that_is_scaled_up_during_its_hold_is_not_safe_until_it_has_stopped_a
 #[test]
 fn a_hold_can_take_the_place_of_a_replacement_that_waits() {
     let mut world = World::on(Backend::Claims);
-    (world.off, world.hands_off) = (Some(SERVICED.to_owned()), true);
+    (world.off, world.admin_is_idle) = (Some(SERVICED.to_owned()), true);
     world.annotate(REPLACE_IDENTITY, Some(&format!("{MEMBER}/{}", old())));
     turns(&mut world, 4);
     assert!(world.service().is_some_and(|it| !it.is_hold() && it.phase == Phase::Waiting));
@@ -69,7 +69,7 @@ fn a_hold_keeps_the_claims_of_a_stateful_set_that_would_delete_them() {
     world.kube.edit(Kind::StatefulSet, MEMBER, |set| {
         set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] = json!("Delete");
     });
-    let stop = world.pass().actions;
+    let stop = world.reconcile().actions;
     assert!(format!("{stop:?}").contains("whenScaled"), "{stop:?}");
     world.turn_to(Phase::OutOfService);
 }
@@ -105,7 +105,7 @@ fn the_boot_of_another_node_is_not_taken_for_a_restart_of_the_machine() {
         pod["metadata"]["deletionTimestamp"] = json!("2030-01-01T00:00:00Z");
     });
     let before = world.service().unwrap();
-    let after = world.pass().service.unwrap();
+    let after = world.reconcile().service.unwrap();
     assert_eq!((before.kubernetes_node.as_str(), after.kubernetes_node.as_str()), (SERVICED, "kn-1"));
     assert_eq!(after.process_ended_at, None);
 }
@@ -147,7 +147,7 @@ fn hold_unverified(world: &mut World) -> (String, String) {
 /// The member's Pod is gone, and its next one is never scheduled.
 fn pending(was_seen_to_end: bool) -> World {
     let mut world = World::on(Backend::Claims);
-    world.hands_off = true;
+    world.admin_is_idle = true;
     let uid = world.kube.get(Kind::Pod, POD).unwrap()["metadata"]["uid"].as_str().unwrap().to_owned();
     world.ended.extend(was_seen_to_end.then_some(uid));
     world.kube.remove(Kind::Pod, POD);
@@ -198,7 +198,7 @@ fn a_member_is_not_held_while_its_pod_has_the_last_copy_of_a_secret() {
 #[test]
 fn a_hold_without_a_proof_does_not_end_the_pod_that_keeps_a_deleted_claim() {
     let mut world = World::on(Backend::Claims);
-    (world.hands_off, world.proven) = (true, None);
+    (world.admin_is_idle, world.proven) = (true, None);
     world.kube.edit(Kind::PersistentVolumeClaim, &format!("data-{POD}"), |claim| {
         claim["metadata"]["deletionTimestamp"] = json!("2026-11-30T00:00:00Z");
     });
@@ -231,7 +231,7 @@ fn the_end_of_an_earlier_process_says_nothing_about_one_that_ran_while_the_site_
             it["spec"]["maintenance"] = json!({ "suspended": suspended });
         });
     };
-    world.hands_off = true;
+    world.admin_is_idle = true;
     suspend(&mut world, true);
     world.ended.push(world.kube.get(Kind::Pod, POD).unwrap()["metadata"]["uid"].as_str().unwrap().to_owned());
     world.kube.edit(Kind::Pod, POD, |pod| pod["metadata"]["uid"] = json!("the next Pod"));

@@ -15,7 +15,7 @@ fn a_cordon_delays_a_hold_only_if_it_is_on_another_members_node() {
     for _ in 0..10 {
         world.turn();
     }
-    let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
+    let (reason, message) = world.reported(ConditionType::NodeLocalOutOfService);
     assert!(
         reason == "WaitingForMembers" && message.contains("Node kn-1 is cordoned"),
         "{reason}: {message}"
@@ -24,6 +24,6 @@ fn a_cordon_delays_a_hold_only_if_it_is_on_another_members_node() {
 
     world.kube.edit(Kind::Node, STAYS[0], |node| node["spec"] = json!({}));
     world.turn_to(Phase::OutOfService);
-    let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
+    let (reason, message) = world.reported(ConditionType::NodeLocalOutOfService);
     assert!(reason == "SafeToService" && !message.contains("cordoned"), "{reason}: {message}");
 }

@@ -4,10 +4,10 @@
 
 mod claims;
 mod cordon;
+mod external_changes;
 mod factor;
-mod hands;
 mod returning;
+mod scenario;
 mod spent;
-mod story;
 mod successor;
 mod world;

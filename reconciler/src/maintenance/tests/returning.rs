@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::super::*;
-use super::world::{NEW, PAIR, SERVICED, STAYS, Wish, World, old};
+use super::world::{MEMBER, NEW, SERVICED, STAYS, Wish, World, old};
 use crate::act::Kind;
 use crate::site::tests::world::{NAME, id};
 
@@ -21,7 +21,7 @@ fn safe() -> World {
         world.turn();
     }
     assert_eq!(world.wish, Wish::Named, "{:?}", world.service());
-    world.hands_off = true;
+    world.admin_is_idle = true;
     world
 }
 
@@ -39,14 +39,18 @@ fn released_without_its_disk() -> World {
 #[test]
 fn a_member_without_its_marker_says_so_while_it_is_restored() {
     let mut world = released_without_its_disk();
-    let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
+    let (reason, message) = world.reported(ConditionType::NodeLocalOutOfService);
     assert_eq!(reason, "Restoring");
     assert!(MARKERS.iter().all(|marker| message.contains(marker)), "{message}");
     assert!(message.contains("Node kn-3") && message.contains("the events of Pod"), "{message}");
     world.turn();
-    assert_eq!(world.said(ConditionType::NodeLocalOutOfService).1, message, "it stays while nothing changes");
+    assert_eq!(
+        world.reported(ConditionType::NodeLocalOutOfService).1,
+        message,
+        "it stays while nothing changes"
+    );
     world.kube.disks.get_mut(SERVICED).unwrap().mounted = true;
-    world.hands_off = false;
+    world.admin_is_idle = false;
     world.finish(&"mounted");
 }
 
@@ -54,7 +58,7 @@ fn a_member_without_its_marker_says_so_while_it_is_restored() {
 #[test]
 fn a_site_whose_members_were_not_restarted_since_it_was_dangerous_makes_no_disk_safe() {
     let mut world = World::new();
-    world.hands_off = true;
+    world.admin_is_idle = true;
     let mode = |world: &mut World, mode: &str| {
         let mode = json!(mode);
         world.kube.edit(Kind::GarageCluster, NAME, |c| c["spec"]["replication"]["consistencyMode"] = mode);
@@ -70,10 +74,10 @@ fn a_site_whose_members_were_not_restarted_since_it_was_dangerous_makes_no_disk_
         world.proven = Some(world.garage.newest().version);
     };
     let held = |world: &mut World| {
-        world.annotate(OUT_OF_SERVICE, Some(PAIR));
+        world.annotate(OUT_OF_SERVICE, Some(MEMBER));
         world.turn_to(Phase::OutOfService);
         world.turn();
-        let (reason, _) = world.said(ConditionType::NodeLocalOutOfService);
+        let (reason, _) = world.reported(ConditionType::NodeLocalOutOfService);
         world.annotate(OUT_OF_SERVICE, None);
         world.turn_to(Phase::InService);
         world.proven = Some(world.garage.newest().version);
@@ -90,9 +94,9 @@ fn a_site_whose_members_were_not_restarted_since_it_was_dangerous_makes_no_disk_
 #[test]
 fn a_replacement_that_waits_for_such_a_member_says_so_too() {
     let mut world = released_without_its_disk();
-    world.annotate(REPLACE_IDENTITY, Some(&format!("{PAIR}/{}", old())));
+    world.annotate(REPLACE_IDENTITY, Some(&format!("{MEMBER}/{}", old())));
     world.turn();
-    let (reason, message) = world.said(ConditionType::NodeLocalIdentityReplaced);
+    let (reason, message) = world.reported(ConditionType::NodeLocalIdentityReplaced);
     assert_eq!(reason, "WaitingForNewProcess");
     assert!(MARKERS.iter().all(|marker| message.contains(marker)), "{message}");
 }
@@ -100,15 +104,15 @@ fn a_replacement_that_waits_for_such_a_member_says_so_too() {
 #[test]
 fn a_hold_of_such_a_member_says_it_too() {
     let mut world = World::new();
-    world.hands_off = true;
+    world.admin_is_idle = true;
     world.kube.disks.get_mut(SERVICED).unwrap().mounted = false;
     world.kube.objects.retain(|target, _| target.kind != Kind::Pod || !target.name.ends_with(SERVICED));
     for _ in 0..4 {
         world.turn();
     }
-    world.annotate(OUT_OF_SERVICE, Some(PAIR));
+    world.annotate(OUT_OF_SERVICE, Some(MEMBER));
     world.turn();
-    let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
+    let (reason, message) = world.reported(ConditionType::NodeLocalOutOfService);
     assert_eq!(reason, "WaitingForHealth");
     assert!(message.contains("is already down"), "{message}");
     assert!(MARKERS.iter().all(|marker| message.contains(marker)), "{message}");
@@ -125,21 +129,25 @@ fn a_member_that_left_its_pools_selector_during_the_hold_is_told_to_be_selected_
         world.turn();
     }
     assert_eq!(world.phase(), Some(Phase::Restoring));
-    let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
+    let (reason, message) = world.reported(ConditionType::NodeLocalOutOfService);
     assert_eq!(reason, "Restoring");
     assert!(message.contains("Node kn-3 is not selected by pool fast"), "{message}");
     assert!(message.contains("labels") && !message.contains("token"), "{message}");
     assert_eq!(world.label(SERVICED), None);
     world.turn();
-    assert_eq!(world.said(ConditionType::NodeLocalOutOfService).1, message, "it stays while nothing changes");
+    assert_eq!(
+        world.reported(ConditionType::NodeLocalOutOfService).1,
+        message,
+        "it stays while nothing changes"
+    );
     // A replacement that is asked for meanwhile changes nothing of it.
     let mut replaced = world.clone();
-    replaced.annotate(REPLACE_IDENTITY, Some(&format!("{PAIR}/{}", old())));
+    replaced.annotate(REPLACE_IDENTITY, Some(&format!("{MEMBER}/{}", old())));
     replaced.turn();
-    assert_eq!(replaced.said(ConditionType::NodeLocalOutOfService).1, message);
+    assert_eq!(replaced.reported(ConditionType::NodeLocalOutOfService).1, message);
     // The way out.
     world.kube.edit(Kind::Node, SERVICED, |node| node["metadata"]["labels"]["disk"] = "fast".into());
-    world.hands_off = false;
+    world.admin_is_idle = false;
     world.finish(&"selected again");
 }
 
@@ -163,24 +171,24 @@ fn a_member_whose_pool_is_gone_or_cannot_select_says_that() {
         for _ in 0..3 {
             world.turn();
         }
-        let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
+        let (reason, message) = world.reported(ConditionType::NodeLocalOutOfService);
         assert_eq!(reason, "Restoring");
         assert!(message.contains(word), "{word}: {message}");
     }
 }
 
-/// A person who reads a condition walks to a machine.
+/// An administrator acts on a machine because of what a condition says.
 #[test]
 fn an_identity_in_a_condition_has_its_node() {
     let mut world = World::new();
-    (world.hands_off, world.second_failure) = (true, true);
+    (world.admin_is_idle, world.second_failure) = (true, true);
     let [stays, _] = STAYS;
     world.kube.disks.get_mut(stays).unwrap().mounted = false;
     world.kube.objects.retain(|target, _| target.kind != Kind::Pod || !target.name.ends_with(stays));
     world.turn();
-    world.annotate(OUT_OF_SERVICE, Some(PAIR));
+    world.annotate(OUT_OF_SERVICE, Some(MEMBER));
     world.turn();
-    let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
+    let (reason, message) = world.reported(ConditionType::NodeLocalOutOfService);
     let named = format!("node fast/{stays} ({})", id(0x11).short());
     assert!(reason == "WaitingForHealth" && message.contains(&named), "{reason}: {message}");
 }
@@ -191,7 +199,7 @@ fn is_refused_beside(world: &mut World, key: &str, condition: ConditionType) {
     assert!(before.is_some());
     world.annotate(key, Some("fast/kn-3/x/y"));
     world.turn();
-    let (reason, message) = world.said(condition);
+    let (reason, message) = world.reported(condition);
     assert_eq!(reason, "Refused", "{message}");
     assert_eq!(world.service(), before, "what is finished stays on record");
 }
@@ -200,7 +208,7 @@ fn is_refused_beside(world: &mut World, key: &str, condition: ConditionType) {
 fn a_replacement_that_is_not_understood_is_refused_although_an_earlier_one_is_on_record() {
     let mut world = World::new();
     world.finish(&"once");
-    world.hands_off = true;
+    world.admin_is_idle = true;
     world.annotate(REPLACE_IDENTITY, None);
     world.turn();
     is_refused_beside(&mut world, REPLACE_IDENTITY, ConditionType::NodeLocalIdentityReplaced);
@@ -209,8 +217,8 @@ fn a_replacement_that_is_not_understood_is_refused_although_an_earlier_one_is_on
 #[test]
 fn a_hold_that_is_not_understood_is_refused_although_an_earlier_one_is_on_record() {
     let mut world = World::new();
-    world.hands_off = true;
-    world.annotate(OUT_OF_SERVICE, Some(PAIR));
+    world.admin_is_idle = true;
+    world.annotate(OUT_OF_SERVICE, Some(MEMBER));
     world.turn_to(Phase::OutOfService);
     world.annotate(OUT_OF_SERVICE, None);
     world.turn_to(Phase::InService);
@@ -227,11 +235,11 @@ fn a_second_disk_that_dies_during_a_hold_is_replaced_once_the_held_member_is_bac
     world.kube.disks.get_mut(STAYS[1]).unwrap().id = id(0xd4);
     world.annotate(REPLACE_IDENTITY, Some(&format!("fast/{}/{}", STAYS[1], id(0x22))));
     world.turn();
-    let (reason, message) = world.said(ConditionType::NodeLocalIdentityReplaced);
+    let (reason, message) = world.reported(ConditionType::NodeLocalIdentityReplaced);
     assert_eq!(reason, "WaitingForService");
     assert!(message.contains("until fast/kn-3 is InService"), "{message}");
     world.turn_to(Phase::Completed);
-    assert_eq!(world.said(ConditionType::NodeLocalIdentityReplaced).0, "Replaced");
+    assert_eq!(world.reported(ConditionType::NodeLocalIdentityReplaced).0, "Replaced");
     assert!(world.garage.newest().roles.contains_key(&id(0xd4)), "{:?}", world.garage.newest());
 }
 
@@ -239,10 +247,10 @@ fn a_second_disk_that_dies_during_a_hold_is_replaced_once_the_held_member_is_bac
 #[test]
 fn a_member_that_loses_its_label_while_its_hold_only_waits_gets_it_back() {
     let mut world = World::new();
-    (world.hands_off, world.proven) = (true, None);
-    world.annotate(OUT_OF_SERVICE, Some(PAIR));
+    (world.admin_is_idle, world.proven) = (true, None);
+    world.annotate(OUT_OF_SERVICE, Some(MEMBER));
     world.turn();
-    assert_eq!(world.said(ConditionType::NodeLocalOutOfService).0, "WaitingForProof");
+    assert_eq!(world.reported(ConditionType::NodeLocalOutOfService).0, "WaitingForProof");
     let labels = json!({"disk": "fast"});
     world.kube.put(
         Kind::Node,
@@ -252,21 +260,21 @@ fn a_member_that_loses_its_label_while_its_hold_only_waits_gets_it_back() {
         world.turn();
     }
     assert!(world.label(SERVICED).is_some());
-    assert_eq!(world.said(ConditionType::NodeLocalOutOfService).0, "WaitingForProof");
+    assert_eq!(world.reported(ConditionType::NodeLocalOutOfService).0, "WaitingForProof");
 }
 
 #[test]
 fn a_member_whose_hold_is_on_no_record_any_more_gets_no_label_before_the_annotation_goes() {
     let mut world = World::new();
-    world.hands_off = true;
-    world.annotate(OUT_OF_SERVICE, Some(PAIR));
+    world.admin_is_idle = true;
+    world.annotate(OUT_OF_SERVICE, Some(MEMBER));
     world.turn_to(Phase::OutOfService);
     world.kube.edit(Kind::GarageCluster, NAME, |cluster| cluster["status"] = json!({}));
     for _ in 0..12 {
         world.turn();
         assert_eq!(world.label(SERVICED), None, "somebody may have its disk in his hands");
     }
-    let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
+    let (reason, message) = world.reported(ConditionType::NodeLocalOutOfService);
     assert_eq!(reason, "WaitingForMembers");
     assert!(message.contains("remove the annotation to bring the member back"), "{message}");
     world.annotate(OUT_OF_SERVICE, None);
@@ -286,20 +294,20 @@ fn a_member_that_came_back_with_the_wrong_disk_is_held_again_until_nothing_of_it
             world.turn();
         }
         assert_eq!(world.phase(), Some(Phase::Restoring));
-        world.annotate(OUT_OF_SERVICE, Some(PAIR));
+        world.annotate(OUT_OF_SERVICE, Some(MEMBER));
         if mounted {
             // Its peers are slow to miss it, and its Pod tells nobody any more who it was.
             for _ in 0..12 {
                 world.advance(10);
                 world.garage.up.insert(id(NEW));
-                world.pass();
+                world.reconcile();
             }
             assert_eq!(world.phase(), Some(Phase::Terminating));
-            let message = world.said(ConditionType::NodeLocalOutOfService).1;
+            let message = world.reported(ConditionType::NodeLocalOutOfService).1;
             assert!(message.contains("still see it as up"), "{message}");
         }
         world.turn_to(Phase::OutOfService);
-        assert_eq!(world.said(ConditionType::NodeLocalOutOfService).0, "SafeToService");
+        assert_eq!(world.reported(ConditionType::NodeLocalOutOfService).0, "SafeToService");
         let disk = world.kube.disks.get_mut(SERVICED).unwrap();
         (disk.id, disk.mounted) = (old(), true);
         world.annotate(OUT_OF_SERVICE, None);
@@ -307,19 +315,19 @@ fn a_member_that_came_back_with_the_wrong_disk_is_held_again_until_nothing_of_it
     }
 }
 
-/// Both requests are never there together, so that a pass can come between the end of one and the other.
+/// The two requests are never set together, so a reconcile can run between them.
 #[test]
 fn a_member_whose_replacement_was_withdrawn_is_as_safe_as_the_hold_before_it_was() {
     let mut world = released_without_its_disk();
-    world.annotate(REPLACE_IDENTITY, Some(&format!("{PAIR}/{}", old())));
+    world.annotate(REPLACE_IDENTITY, Some(&format!("{MEMBER}/{}", old())));
     world.turn();
     assert_eq!(world.phase(), Some(Phase::Waiting));
     world.annotate(REPLACE_IDENTITY, None);
-    world.pass();
+    world.reconcile();
     assert_eq!(world.phase(), Some(Phase::Restoring));
-    world.annotate(OUT_OF_SERVICE, Some(PAIR));
+    world.annotate(OUT_OF_SERVICE, Some(MEMBER));
     world.turn_to(Phase::OutOfService);
-    assert_eq!(world.said(ConditionType::NodeLocalOutOfService).0, "SafeToService");
+    assert_eq!(world.reported(ConditionType::NodeLocalOutOfService).0, "SafeToService");
 }
 
 /// It said for good that the activation returns.
@@ -345,21 +353,21 @@ fn a_member_that_the_pools_leave_alone_says_why_it_does_not_return() {
         (collision, "the records of fast/kn-3 name different identities"),
     ] {
         let mut world = World::new();
-        world.hands_off = true;
-        world.annotate(OUT_OF_SERVICE, Some(PAIR));
+        world.admin_is_idle = true;
+        world.annotate(OUT_OF_SERVICE, Some(MEMBER));
         world.turn_to(Phase::OutOfService);
         world.kube.edit(Kind::Node, SERVICED, change);
         world.annotate(OUT_OF_SERVICE, None);
         for _ in 0..3 {
             world.turn();
         }
-        let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
+        let (reason, message) = world.reported(ConditionType::NodeLocalOutOfService);
         assert_eq!(reason, "Restoring");
         assert!(message.contains(word), "{word}: {message}");
     }
     let mut world = safe();
     world.kube.objects.retain(|target, _| target.kind != Kind::Node || target.name != SERVICED);
     world.turn();
-    let message = world.said(ConditionType::NodeLocalOutOfService).1;
+    let message = world.reported(ConditionType::NodeLocalOutOfService).1;
     assert!(message.contains("Node kn-3 does not exist; let its kubelet register it again"), "{message}");
 }

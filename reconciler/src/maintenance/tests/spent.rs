@@ -4,15 +4,15 @@ use serde_json::json;
 
 use super::super::requests::spent;
 use super::super::*;
-use super::world::{NEW, PAIR, World, old};
+use super::world::{MEMBER, NEW, World, old};
 use crate::act::Kind;
 use crate::site::tests::world::{NAME, World as Kube, id};
 
-/// A site that is being made from a manifest with a hold in it; nobody has looked at it yet.
+/// A site that is created from a manifest with a hold in it, before its first reconcile.
 fn made_from_git() -> Kube {
     let mut kube = Kube::new(&["kn-1", "kn-2", "kn-3"]);
     kube.edit(Kind::GarageCluster, NAME, |cluster| {
-        cluster["metadata"]["annotations"] = json!({(OUT_OF_SERVICE): PAIR});
+        cluster["metadata"]["annotations"] = json!({(OUT_OF_SERVICE): MEMBER});
         cluster.as_object_mut().unwrap().remove("status");
     });
     kube
@@ -23,8 +23,8 @@ fn a_hold_that_came_with_the_cluster_keeps_nobody_off_until_its_value_changes() 
     let mut kube = made_from_git();
     assert_eq!(held(&kube.kubernetes()), None);
     let remembered = spent(&kube.kubernetes());
-    assert_eq!(remembered.out_of_service.as_deref(), Some(PAIR));
-    // On record, and long after the first pass.
+    assert_eq!(remembered.out_of_service.as_deref(), Some(MEMBER));
+    // On record, and long after the first reconcile.
     kube.edit(Kind::GarageCluster, NAME, |cluster| {
         cluster["status"] = json!({"replicas": 0, "selector": "", "spentRequests": remembered});
     });
@@ -36,36 +36,36 @@ fn a_hold_that_came_with_the_cluster_keeps_nobody_off_until_its_value_changes() 
     assert_eq!(held(&kube.kubernetes()).unwrap().to_string(), "fast/kn-2");
 }
 
-/// Somebody deleted the GarageCluster during a hold, and Git made it anew.
+/// The GarageCluster was deleted during a hold, and recreated from Git.
 #[test]
-fn a_hold_of_a_disk_that_somebody_lived_on_stands_when_the_cluster_is_made_anew() {
+fn a_hold_of_a_disk_with_data_continues_when_the_cluster_is_recreated() {
     let mut kube = made_from_git();
     let cluster = kube.kubernetes().cluster;
     let claim = cluster.id().unwrap().host_path_claim_annotation(&"fast".parse().unwrap());
     kube.edit(Kind::Node, "kn-3", |node| node["metadata"]["annotations"] = json!({(claim): "{}"}));
     assert_eq!(spent(&kube.kubernetes()), SpentRequests::default());
-    assert_eq!(held(&kube.kubernetes()).unwrap().to_string(), PAIR);
+    assert_eq!(held(&kube.kubernetes()).unwrap().to_string(), MEMBER);
 }
 
 #[test]
-fn a_member_is_held_while_the_request_of_a_completed_replacement_stands_in_git() {
+fn a_member_is_held_while_the_request_of_a_completed_replacement_stays_in_git() {
     let mut world = World::new();
     world.finish(&"replaced");
-    let request = format!("{PAIR}/{}", old());
-    world.hands_off = true;
+    let request = format!("{MEMBER}/{}", old());
+    world.admin_is_idle = true;
     world.annotate(REPLACE_IDENTITY, Some(&request));
     world.turn();
-    assert_eq!(world.said(ConditionType::NodeLocalIdentityReplaced).0, "Replaced");
+    assert_eq!(world.reported(ConditionType::NodeLocalIdentityReplaced).0, "Replaced");
     world.proven = Some(world.garage.newest().version);
     world.annotate(OUT_OF_SERVICE, Some("fast/kn-2"));
     world.turn_to(Phase::OutOfService);
-    let (reason, message) = world.said(ConditionType::NodeLocalIdentityReplaced);
+    let (reason, message) = world.reported(ConditionType::NodeLocalIdentityReplaced);
     assert_eq!(reason, "Spent", "{message}");
     // And when the hold is over and on record.
     world.annotate(OUT_OF_SERVICE, None);
     world.turn_to(Phase::InService);
     world.turn();
-    assert_eq!(world.said(ConditionType::NodeLocalIdentityReplaced).0, "Spent");
+    assert_eq!(world.reported(ConditionType::NodeLocalIdentityReplaced).0, "Spent");
     assert_eq!(world.phase(), Some(Phase::InService));
     assert!(world.garage.newest().roles.contains_key(&id(NEW)));
 }

@@ -4,7 +4,7 @@ use rstest::rstest;
 use serde_json::json;
 
 use super::super::*;
-use super::world::{NEW, PAIR, SERVICED, World, old};
+use super::world::{MEMBER, NEW, SERVICED, World, old};
 use crate::act::Kind;
 use crate::site::tests::world::{Disk, NAME, id};
 use crate::testing::fixtures::faults::{Fault, sampled};
@@ -14,7 +14,7 @@ const REPLACED: ConditionType = ConditionType::NodeLocalIdentityReplaced;
 const POOLS: ConditionType = ConditionType::NodeLocalPoolsReady;
 
 fn request() -> String {
-    format!("{PAIR}/{}", old())
+    format!("{MEMBER}/{}", old())
 }
 
 fn add(world: &mut World, name: &str, identity: u8) {
@@ -36,7 +36,7 @@ fn remove(world: &mut World, name: &str) {
 /// The machine is gone with its Node, and somebody added others.
 fn gone(successors: &[(&str, u8)]) -> World {
     let mut world = World::new();
-    world.hands_off = true;
+    world.admin_is_idle = true;
     remove(&mut world, SERVICED);
     for (name, identity) in successors {
         add(&mut world, name, *identity);
@@ -45,8 +45,8 @@ fn gone(successors: &[(&str, u8)]) -> World {
     world
 }
 
-fn turn(world: &mut World, passes: u32) {
-    for _ in 0..passes {
+fn turn(world: &mut World, states: u32) {
+    for _ in 0..states {
         world.turn();
     }
 }
@@ -60,9 +60,9 @@ fn assert_taken_over(world: &mut World, about: &dyn std::fmt::Debug) {
         world.turn();
     }
     turn(world, 4);
-    let (reason, message) = world.said(REPLACED);
+    let (reason, message) = world.reported(REPLACED);
     assert_eq!(reason, "Replaced", "{about:?}: {message} {:?}", world.service());
-    assert_eq!(world.said(POOLS).0, "Converged", "{about:?}: {:?}", world.said(POOLS));
+    assert_eq!(world.reported(POOLS).0, "Converged", "{about:?}: {:?}", world.reported(POOLS));
     let roles = world.garage.newest().roles.clone();
     assert_eq!((roles.len(), roles.contains_key(&old())), (3, false), "{about:?}");
     assert!(roles[&id(NEW)].tags.contains(&format!("kubernetes-node:{SUCCESSOR}")), "{about:?}: {roles:?}");
@@ -80,7 +80,7 @@ fn assert_taken_over(world: &mut World, about: &dyn std::fmt::Debug) {
 #[test]
 fn the_only_member_without_a_role_takes_over_that_of_a_machine_that_is_gone_and_can_be_held_afterwards() {
     let mut world = gone(&[(SUCCESSOR, NEW)]);
-    let (reason, message) = world.said(POOLS);
+    let (reason, message) = world.reported(POOLS);
     assert_eq!(reason, "RemovalNotManaged", "{message}");
     assert!(message.contains(&format!("{REPLACE_IDENTITY}={}", request())), "{message}");
     assert!(world.garage.made.is_empty(), "nobody asked for it yet");
@@ -90,12 +90,12 @@ fn the_only_member_without_a_role_takes_over_that_of_a_machine_that_is_gone_and_
     world.proven = Some(world.garage.newest().version);
     world.annotate(OUT_OF_SERVICE, Some("fast/kn-4"));
     turn(&mut world, 12);
-    let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
+    let (reason, message) = world.reported(ConditionType::NodeLocalOutOfService);
     assert_eq!(reason, "SafeToService", "{message}");
     world.annotate(OUT_OF_SERVICE, None);
     turn(&mut world, 12);
     assert_eq!(world.phase(), Some(Phase::InService));
-    assert_eq!(world.said(POOLS).0, "Converged");
+    assert_eq!(world.reported(POOLS).0, "Converged");
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn without_exactly_one_successor_nothing_is_done_and_the_condition_says_what_to_
     let mut world = gone(successors);
     world.annotate(REPLACE_IDENTITY, Some(&request()));
     turn(&mut world, 6);
-    let (reason, message) = world.said(REPLACED);
+    let (reason, message) = world.reported(REPLACED);
     assert_eq!(reason, "NoSuccessor", "{message}");
     assert!(words.iter().all(|word| message.contains(word)), "{message}");
     assert!(world.garage.made.is_empty());
@@ -142,13 +142,13 @@ fn without_exactly_one_successor_nothing_is_done_and_the_condition_says_what_to_
 }
 
 #[test]
-fn a_machine_that_only_was_away_keeps_its_role() {
+fn a_machine_that_only_was_down_keeps_its_role() {
     let mut world = gone(&[(SUCCESSOR, 0xc5)]);
     add(&mut world, SERVICED, 0x33);
     world.annotate(REPLACE_IDENTITY, Some(&request()));
     turn(&mut world, 10);
     assert!(world.garage.newest().roles.contains_key(&old()));
-    let (reason, message) = world.said(REPLACED);
+    let (reason, message) = world.reported(REPLACED);
     assert!(
         ["WaitingForOldIdentity", "WaitingForLayoutRoles"].contains(&reason.as_str()),
         "{reason}: {message}"
@@ -163,7 +163,7 @@ fn an_old_machine_that_comes_back_after_its_role_was_given_away_gets_none_until_
     assert_taken_over(&mut world, &"before it comes back");
     add(&mut world, SERVICED, 0x33);
     turn(&mut world, 12);
-    let (reason, message) = world.said(POOLS);
+    let (reason, message) = world.reported(POOLS);
     assert_eq!(reason, "RemovalNotManaged", "{message}");
     assert!(message.contains("fast/kn-3 runs with an identity (3333333333333333)"), "{message}");
     assert_eq!(world.garage.newest().roles.len(), 3);
@@ -172,12 +172,12 @@ fn an_old_machine_that_comes_back_after_its_role_was_given_away_gets_none_until_
     world.kube.edit(Kind::GarageCluster, NAME, |cluster| cluster["status"]["nodeLocalService"] = json!(null));
     turn(&mut world, 6);
     assert_eq!(world.garage.newest().roles.len(), 3);
-    // Without its role and its labels it can be taken away for good.
+    // Without its role and its labels, it can be removed permanently.
     world.kube.edit(Kind::Node, SERVICED, |node| {
         node["metadata"]["labels"].as_object_mut().unwrap().remove("disk");
     });
     world.turn();
-    let (_, message) = world.said(POOLS);
+    let (_, message) = world.reported(POOLS);
     assert!(
         message.contains("kubectl delete garagenode -n objects site-a-node-local-fast-kn-3"),
         "{message}"
@@ -196,10 +196,14 @@ fn a_machine_that_comes_back_while_its_role_is_given_away_changes_nothing() {
         for _ in 0..40 {
             world.turn();
         }
-        assert_eq!(world.phase(), Some(Phase::Completed), "{phase:?}: {:?}", world.said(REPLACED));
+        assert_eq!(world.phase(), Some(Phase::Completed), "{phase:?}: {:?}", world.reported(REPLACED));
         assert!(!world.garage.newest().roles.contains_key(&old()), "{phase:?}");
         assert_eq!(world.garage.made.len(), 1, "{phase:?}");
-        assert!(world.said(POOLS).1.contains("whose role went to another member"), "{:?}", world.said(POOLS));
+        assert!(
+            world.reported(POOLS).1.contains("whose role went to another member"),
+            "{:?}",
+            world.reported(POOLS)
+        );
     }
 }
 
@@ -207,7 +211,7 @@ fn a_machine_that_comes_back_while_its_role_is_given_away_changes_nothing() {
 #[test]
 fn a_node_that_is_only_selected_no_longer_is_cleared_of_its_member() {
     let mut world = World::new();
-    world.hands_off = true;
+    world.admin_is_idle = true;
     world.off = Some(SERVICED.to_owned());
     world.kube.edit(Kind::Node, SERVICED, |node| {
         node["metadata"]["labels"].as_object_mut().unwrap().remove("disk");
@@ -228,24 +232,24 @@ fn a_node_that_is_only_selected_no_longer_is_cleared_of_its_member() {
 #[test]
 fn a_member_that_was_held_when_its_machine_died_is_succeeded_too() {
     let mut world = World::new();
-    world.hands_off = true;
-    world.annotate(OUT_OF_SERVICE, Some(PAIR));
+    world.admin_is_idle = true;
+    world.annotate(OUT_OF_SERVICE, Some(MEMBER));
     world.turn_to(Phase::OutOfService);
     remove(&mut world, SERVICED);
     add(&mut world, SUCCESSOR, NEW);
     world.annotate(OUT_OF_SERVICE, None);
     turn(&mut world, 6);
-    let (reason, message) = world.said(ConditionType::NodeLocalOutOfService);
+    let (reason, message) = world.reported(ConditionType::NodeLocalOutOfService);
     assert_eq!(reason, "Restoring");
     assert!(message.contains("'The new machine has another name'"), "{message}");
     world.annotate(REPLACE_IDENTITY, Some(&request()));
     assert_taken_over(&mut world, &"held before");
-    assert_eq!(world.said(ConditionType::NodeLocalOutOfService).0, "");
+    assert_eq!(world.reported(ConditionType::NodeLocalOutOfService).0, "");
 }
 
 /// With the tags of the dead node, as the runbook has it, the request takes it over; without them nobody knows whose role it was.
 #[test]
-fn a_role_that_a_person_gave_to_the_next_machine_is_taken_over_by_its_tags() {
+fn a_role_that_an_administrator_gave_to_the_next_machine_is_taken_over_by_its_tags() {
     let mut by_hand = gone(&[(SUCCESSOR, NEW)]);
     let role = by_hand.garage.newest().roles[&old()].clone();
     by_hand.garage.everywhere(|known| {
@@ -257,23 +261,23 @@ fn a_role_that_a_person_gave_to_the_next_machine_is_taken_over_by_its_tags() {
     for _ in 0..30 {
         world.turn();
     }
-    assert_eq!(world.said(REPLACED).0, "Replaced", "{:?}", world.said(REPLACED));
-    assert_eq!(world.said(POOLS).0, "Converged", "{:?}", world.said(POOLS));
+    assert_eq!(world.reported(REPLACED).0, "Replaced", "{:?}", world.reported(REPLACED));
+    assert_eq!(world.reported(POOLS).0, "Converged", "{:?}", world.reported(POOLS));
     assert_eq!(world.kube.of(Kind::GarageNode).len(), 3);
 
     by_hand.garage.everywhere(|known| known.roles.get_mut(&id(NEW)).unwrap().tags.clear());
     let mut world = by_hand;
     turn(&mut world, 6);
-    let (reason, message) = world.said(REPLACED);
+    let (reason, message) = world.reported(REPLACED);
     assert_eq!(reason, "NoSuccessor", "{message}");
     assert!(message.contains("there is nothing to replace"), "{message}");
-    let (_, message) = world.said(POOLS);
+    let (_, message) = world.reported(POOLS);
     let record = "site-a-node-local-fast-kn-3";
     assert!(message.contains(&format!("kubectl delete garagenode -n objects {record}")), "{message}");
     world.kube.objects.retain(|target, _| target.name != record);
     world.annotate(REPLACE_IDENTITY, None);
     turn(&mut world, 6);
-    assert_eq!((world.said(POOLS).0.as_str(), world.said(REPLACED).0.as_str()), ("Converged", ""));
+    assert_eq!((world.reported(POOLS).0.as_str(), world.reported(REPLACED).0.as_str()), ("Converged", ""));
 }
 
 /// Somebody tidied up first. The layout still knows whose role it was, and the condition has the annotation.
@@ -284,7 +288,7 @@ fn a_machine_whose_garage_node_was_deleted_too_is_succeeded_all_the_same() {
     // The site is not new.
     world.kube.edit(Kind::GarageCluster, NAME, |cluster| cluster["status"]["redundancy"] = json!({}));
     turn(&mut world, 4);
-    let (_, message) = world.said(POOLS);
+    let (_, message) = world.reported(POOLS);
     assert!(message.contains(&format!("{REPLACE_IDENTITY}={}", request())), "{message}");
     world.annotate(REPLACE_IDENTITY, Some(&request()));
     assert_taken_over(&mut world, &"without a GarageNode");
@@ -300,8 +304,8 @@ fn a_successor_that_is_gone_as_well_leaves_no_replacement_that_never_ends() {
     for _ in 0..10 {
         calm.turn();
     }
-    assert_eq!(calm.phase(), Some(Phase::Completed), "{:?}", calm.said(REPLACED));
-    let (_, message) = calm.said(POOLS);
+    assert_eq!(calm.phase(), Some(Phase::Completed), "{:?}", calm.reported(REPLACED));
+    let (_, message) = calm.reported(POOLS);
     assert!(message.contains(&format!("{REPLACE_IDENTITY}=fast/kn-4/{}", id(NEW))), "{message}");
 }
 
@@ -311,10 +315,10 @@ fn a_disk_that_was_moved_to_another_machine_keeps_its_role() {
     let mut world = gone(&[(SUCCESSOR, 0x33)]);
     world.annotate(REPLACE_IDENTITY, Some(&request()));
     turn(&mut world, 10);
-    let (reason, message) = world.said(REPLACED);
+    let (reason, message) = world.reported(REPLACED);
     assert_eq!(reason, "NoSuccessor", "{message}");
     assert!(message.contains("runs as fast/kn-4, so there is nothing to replace"), "{message}");
-    let (_, message) = world.said(POOLS);
+    let (_, message) = world.reported(POOLS);
     assert!(message.contains("its disk now belongs to fast/kn-4"), "{message}");
     let tags = &world.garage.newest().roles[&old()].tags;
     assert!(tags.contains(&format!("kubernetes-node:{SUCCESSOR}")), "{tags:?}");

@@ -24,7 +24,7 @@ use crate::{proof, site};
 
 /// The machine that is serviced, and the two that stay.
 pub const SERVICED: &str = "kn-3";
-pub const PAIR: &str = "fast/kn-3";
+pub const MEMBER: &str = "fast/kn-3";
 pub const STAYS: [&str; 2] = ["kn-1", "kn-2"];
 /// The identity that a new disk gets.
 pub const NEW: u8 = 0xc3;
@@ -67,12 +67,12 @@ pub struct World {
     /// What the proof has recorded of the nodes' databases.
     pub databases: Vec<DatabaseRecord>,
     pub wish: Wish,
-    /// A second node was taken by the test: the quorum is not the product's to answer for.
+    /// The test stopped a second node, so the operator is not responsible for the quorum.
     pub second_failure: bool,
     /// The Kubernetes Node is off, and its kubelet with it.
     pub off: Option<String>,
     /// The administrator does nothing for now.
-    pub hands_off: bool,
+    pub admin_is_idle: bool,
     /// The Pods that the watch saw end.
     pub ended: Vec<String>,
     /// When each process was up last.
@@ -111,7 +111,7 @@ impl World {
             wish: Wish::Safe,
             second_failure: false,
             off: None,
-            hands_off: false,
+            admin_is_idle: false,
             ended: Vec::new(),
             seen: BTreeMap::new(),
         };
@@ -127,12 +127,12 @@ impl World {
         for (name, node) in self.kube.map::<Node>(Kind::Node) {
             let wanted = if off.as_ref() == Some(&name) { "Unknown" } else { "True" };
             let conditions = node.status.as_ref().and_then(|status| status.conditions.as_ref());
-            let said = conditions.and_then(|all| all.first()).filter(|condition| condition.status == wanted);
-            let reported = said.and_then(|condition| condition.last_heartbeat_time.as_ref());
+            let ready = conditions.and_then(|all| all.first()).filter(|condition| condition.status == wanted);
+            let reported = ready.and_then(|condition| condition.last_heartbeat_time.as_ref());
             if reported.is_some_and(|at| wanted != "True" || now.duration_since(at.0).as_secs() < 300) {
                 continue;
             }
-            let changed = said.and_then(|condition| condition.last_transition_time.as_ref());
+            let changed = ready.and_then(|condition| condition.last_transition_time.as_ref());
             let changed = changed.map_or_else(|| time(since), |at| at.0).to_string();
             self.kube.edit(Kind::Node, &name, |node| {
                 node["status"]["conditions"] = json!([{"type": "Ready", "status": wanted,
@@ -209,7 +209,7 @@ impl World {
     }
 
     /// Reason and message of a condition.
-    pub fn said(&self, kind: ConditionType) -> (String, String) {
+    pub fn reported(&self, kind: ConditionType) -> (String, String) {
         let cluster = self.cluster();
         let conditions = cluster["status"]["conditions"].as_array().cloned().unwrap_or_default();
         let found = conditions.iter().find(|condition| condition["type"] == kind.as_str());
@@ -217,7 +217,7 @@ impl World {
         (text("reason"), text("message"))
     }
 
-    // ---- what a person does
+    // ---- the administrator's actions
 
     pub fn annotate(&mut self, key: &str, value: Option<&str>) {
         self.kube.edit(Kind::GarageCluster, NAME, |cluster| {
@@ -251,12 +251,12 @@ impl World {
 
     /// The administrator reads the conditions and does the next step.
     fn administrate(&mut self) {
-        if self.hands_off {
+        if self.admin_is_idle {
             return;
         }
-        let (hold, _) = self.said(ConditionType::NodeLocalOutOfService);
-        let (replaced, why) = self.said(ConditionType::NodeLocalIdentityReplaced);
-        let (pools, wanted) = self.said(ConditionType::NodeLocalPoolsReady);
+        let (hold, _) = self.reported(ConditionType::NodeLocalOutOfService);
+        let (replaced, why) = self.reported(ConditionType::NodeLocalIdentityReplaced);
+        let (pools, wanted) = self.reported(ConditionType::NodeLocalPoolsReady);
         // The record of a replacement that is done goes with the next request, and the refusal says it then.
         let current = format!("the current identity is {}", id(NEW).short());
         match self.wish {
@@ -303,25 +303,25 @@ impl World {
         }
     }
 
-    fn live(&self, pair: &Pair) -> LiveObjects {
-        if let Some(name) = pair.garage_node() {
+    fn live(&self, member: &MemberName) -> LiveObjects {
+        if let Some(name) = member.garage_node() {
             let view = self.kube.kubernetes();
             let pods = view.pods.iter().filter(|pod| site::pods::garage_node(pod) == Some(name));
             let pods: Vec<Pod> = pods.map(|pod| Pod::clone(pod)).collect();
-            let machine = crate::backend::claims::live::machine(&view, pair, &pods);
+            let machine = crate::backend::claims::live::machine(&view, member, &pods);
             let node = machine
                 .as_ref()
                 .and_then(|name| view.nodes.get(name))
                 .map(|node| Box::new(Node::clone(node)));
             let stateful_set = Ok(view.stateful_sets.get(name).map(|set| Box::new((**set).clone())));
             let on_claims = Some(crate::backend::live::OnClaims { stateful_set, machine });
-            return LiveObjects { pair: pair.clone(), node: Ok(node), pods: Ok(pods), on_claims };
+            return LiveObjects { pair: member.clone(), node: Ok(node), pods: Ok(pods), on_claims };
         }
-        let node = self.kube.map::<Node>(Kind::Node).remove(pair.node.as_str());
+        let node = self.kube.map::<Node>(Kind::Node).remove(member.node.as_str());
         let pods = self.kube.map::<Pod>(Kind::Pod).into_iter();
-        let pods = pods.filter(|(name, _)| name.ends_with(pair.node.as_str()));
+        let pods = pods.filter(|(name, _)| name.ends_with(member.node.as_str()));
         LiveObjects {
-            pair: pair.clone(),
+            pair: member.clone(),
             node: Ok(node.map(|node| Box::new(Node::clone(&node)))),
             pods: Ok(pods.map(|(_, pod)| Pod::clone(&pod)).collect()),
             on_claims: None,
@@ -372,8 +372,8 @@ impl World {
         json_patch::patch(&mut copy, patch).is_ok()
     }
 
-    /// One whole pass, as the shell does it.
-    pub fn pass(&mut self) -> ServiceStep {
+    /// One whole reconcile, as the controller runs it.
+    pub fn reconcile(&mut self) -> ServiceStep {
         self.garage.crashed = false;
         let raw = self.cluster().clone();
         let mut kubernetes = self.kube.kubernetes();
@@ -402,7 +402,7 @@ impl World {
         };
         let pools = crate::operate::step(&input, time(self.now));
         let proof = self.proof();
-        let live = looked_at(&cluster).map(|pair| self.live(&pair));
+        let live = live_member(&cluster).map(|member| self.live(&member));
         let now = Time::new(time(self.now));
         let input = Input {
             observation: &observation,
@@ -427,7 +427,7 @@ impl World {
             crate::controllers::cluster::add_to_status(&decided, &mut parts).unwrap();
         }
         parts.name_places(&Places::read(&observation, &memory));
-        self.check_what_is_said(&decided);
+        self.check_conditions(&decided);
         let due = plan_status(&raw["status"], &parts, Some(1), time(self.now));
         if let Some(due) = due {
             let version = raw["metadata"]["resourceVersion"].as_str().unwrap();
@@ -457,9 +457,9 @@ impl World {
 
     // ---- what must never be
 
-    fn check_what_is_said(&self, decided: &ServiceStep) {
-        let said = decided.out_of_service.as_ref();
-        if said.is_some_and(Condition::is_true) {
+    fn check_conditions(&self, decided: &ServiceStep) {
+        let reported = decided.out_of_service.as_ref();
+        if reported.is_some_and(Condition::is_true) {
             let node = decided.service.as_ref().unwrap().kubernetes_node.as_str();
             assert_eq!(self.label(node), None, "safe with its label");
             assert!(!self.has_pod(node), "safe with its Pod");
@@ -511,14 +511,14 @@ impl World {
             }
             self.turn();
         }
-        panic!("no {phase:?}: {:?}", self.said(ConditionType::NodeLocalOutOfService));
+        panic!("no {phase:?}: {:?}", self.reported(ConditionType::NodeLocalOutOfService));
     }
 
-    /// The administrator looks, time goes on, and the reconciler passes.
+    /// The administrator reacts, time advances, and one reconcile runs.
     pub fn turn(&mut self) -> ServiceStep {
         self.administrate();
         self.advance(10);
-        let decided = self.pass();
+        let decided = self.reconcile();
         self.check();
         decided
     }
@@ -528,7 +528,7 @@ impl World {
         self.wish == Wish::Done && self.phase() == Some(Phase::Completed)
     }
 
-    /// Turns until the story is at its end and nothing is left to do.
+    /// Runs the scenario until nothing is left to do.
     pub fn finish(&mut self, about: &dyn std::fmt::Debug) {
         let mut quiet = 0;
         for _ in 0..150 {
@@ -545,9 +545,9 @@ impl World {
                 "{about:?}: {:?} {:?}\n{:?}\n{:?}\n{:?}\n{:?}",
                 self.wish,
                 self.service(),
-                self.said(ConditionType::NodeLocalOutOfService),
-                self.said(ConditionType::NodeLocalIdentityReplaced),
-                self.said(ConditionType::NodeLocalPoolsReady),
+                self.reported(ConditionType::NodeLocalOutOfService),
+                self.reported(ConditionType::NodeLocalIdentityReplaced),
+                self.reported(ConditionType::NodeLocalPoolsReady),
                 self.garage.nodes,
             )
         };
@@ -571,6 +571,6 @@ impl World {
         assert_eq!(record["status"]["nodeId"], wanted, "{}", state());
         let is_pinned = record["metadata"]["annotations"].to_string().contains(&wanted);
         assert_eq!(is_pinned, self.backend == Backend::Pool, "{}", state());
-        assert_eq!(self.said(ConditionType::NodeLocalPoolsReady).0, "Converged", "{}", state());
+        assert_eq!(self.reported(ConditionType::NodeLocalPoolsReady).0, "Converged", "{}", state());
     }
 }

@@ -45,7 +45,7 @@ impl Site {
 
     /// One reconcile, in which Garage takes a requested snapshot at once.
     fn answered(&mut self) -> RolloutDecision {
-        let step = self.pass();
+        let step = self.reconcile();
         if let Some((run, _)) = &step.copy {
             self.copies.insert(run.clone(), Copied::Made { at: at(self.now) });
         }
@@ -72,11 +72,11 @@ fn an_image_is_prepared_when_every_member_has_a_snapshot_and_is_then_rolled_out(
     site.prepare();
     // The operator restarts.
     site.copies.clear();
-    let step = site.pass();
+    let step = site.reconcile();
     assert_eq!((step.copy, step.record.snapshots.len(), step.record.prepared_image), (None, 3, None));
     assert_eq!(site.next(), "pod-1");
     site.pools.upgrade.pending.clear();
-    assert_eq!(site.pass().record.snapshots, []);
+    assert_eq!(site.reconcile().record.snapshots, []);
 }
 
 #[rstest]
@@ -95,7 +95,7 @@ fn a_member_that_cannot_take_a_snapshot_keeps_the_image_out_and_is_named(
     site.pools.by_hand = on_delete;
     block(site.pending(2));
     for _ in 0..20 {
-        let step = site.pass();
+        let step = site.reconcile();
         assert_eq!((step.condition.reason, step.copy, site.is_prepared()), (Reason::Waiting, None, false));
         for words in ["fast/kn-3", words, "upgrade-without-snapshot"] {
             assert!(step.condition.message.contains(words), "{words}: {}", step.condition.message);
@@ -103,7 +103,10 @@ fn a_member_that_cannot_take_a_snapshot_keeps_the_image_out_and_is_named(
     }
     site.all_pending();
     site.prepare();
-    assert_eq!(site.pass().condition.reason, if on_delete { Reason::OnDelete } else { Reason::RollingOut });
+    assert_eq!(
+        site.reconcile().condition.reason,
+        if on_delete { Reason::OnDelete } else { Reason::RollingOut }
+    );
 }
 
 #[test]
@@ -123,13 +126,13 @@ fn the_rest_of_a_change_waits_for_the_snapshots_unless_they_are_blocked() {
     site.change();
     site.copies.insert("old-1".to_owned(), Copied::Making);
     for _ in 0..50 {
-        assert_eq!((site.pass().copy, site.phase()), (None, None));
+        assert_eq!((site.reconcile().copy, site.phase()), (None, None));
     }
     site.copies.clear();
     site.pending(0).space = Space::Unusable("/tmp".to_owned());
     // The template has a version that the spec no longer asks for.
     site.members()[2].changes_version = true;
-    assert_eq!((site.pass().condition.reason, site.phase()), (Reason::Waiting, None));
+    assert_eq!((site.reconcile().condition.reason, site.phase()), (Reason::Waiting, None));
     site.members()[2].changes_version = false;
     assert_eq!(site.next(), "pod-1");
 }
@@ -140,7 +143,7 @@ fn snapshots_are_repeated_while_members_wait_for_the_new_version() {
     site.pools.by_hand = true;
     site.prepare();
     site.now += 11 * HOUR;
-    assert_eq!(site.pass().copy, None);
+    assert_eq!(site.reconcile().copy, None);
     site.now += HOUR;
     let asked: Vec<String> = (0..10).filter_map(|_| Some(site.answered().copy?.0)).collect();
     assert_eq!(asked, ["old-1", "old-2", "old-3"]);
@@ -151,9 +154,9 @@ fn a_snapshot_that_expired_while_another_member_was_held_is_taken_again() {
     let mut site = Site::upgraded();
     site.answered();
     site.pending(2).run = None;
-    site.pass();
+    site.reconcile();
     site.now += 25 * HOUR;
-    site.pass();
+    site.reconcile();
     site.all_pending();
     site.prepare();
 }
@@ -171,7 +174,7 @@ fn a_member_without_space_for_another_snapshot_is_restarted_only_with_a_usable_o
     site.prepare();
     site.now += hours * HOUR;
     (site.pending(0).space, site.pending(0).is_waived) = (Space::Missing(1), is_waived);
-    site.pass();
+    site.reconcile();
     assert_eq!(site.phase(), continues.then_some(Phase::Leaving));
 }
 
@@ -181,7 +184,7 @@ fn a_waiver_ends_the_wait_for_a_snapshot_that_never_finishes() {
     site.prepare();
     site.now += 2 * HOUR;
     site.copies.insert("old-1".to_owned(), Copied::Busy { at: at(site.now) });
-    assert_eq!((site.pass().delete, site.phase()), (None, None));
+    assert_eq!((site.reconcile().delete, site.phase()), (None, None));
     site.pending(0).is_waived = true;
     assert_eq!(site.next(), "pod-1");
 }
@@ -196,7 +199,7 @@ fn a_snapshot_that_outlasts_the_rpc_timeout_counts_only_when_it_has_ended(#[case
     let (mut locked_until, mut started) = (0, 0);
     while !site.is_prepared() {
         assert!(site.now < 4 * takes + HOUR, "the upgrade never begins");
-        let Some((run, _)) = site.pass().copy else { continue };
+        let Some((run, _)) = site.reconcile().copy else { continue };
         let asked = site.now;
         let answer = if asked < locked_until {
             Snapshot::Locked
@@ -230,5 +233,5 @@ fn a_timeout_alone_is_never_a_snapshot() {
     site.pools.upgrade.pending.truncate(1);
     site.copies.insert("old-1".to_owned(), Copied::Ended { until: at(site.now) });
     site.pending(0).run = Some("restarted".to_owned());
-    assert!(site.pass().copy.is_some() && !site.is_prepared());
+    assert!(site.reconcile().copy.is_some() && !site.is_prepared());
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::claims::Volumes;
-use holdfast_crds::ids::{Pair, PoolName};
+use holdfast_crds::ids::{MemberName, PoolName};
 use holdfast_crds::names::{ClusterId, DiskLayout};
 use holdfast_crds::spec::RefillSpeed;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -185,7 +185,7 @@ impl Pool {
 #[derive(Debug, Clone)]
 pub(crate) struct OnClaims {
     /// Its name.
-    pub(crate) pair: Pair,
+    pub(crate) member_name: MemberName,
     /// The UID of its GarageNode.
     pub(crate) uid: String,
     /// The generation of its GarageNode.
@@ -227,7 +227,7 @@ pub(crate) struct OnClaims {
 impl OnClaims {
     /// The name of its GarageNode and of its StatefulSet.
     pub(crate) fn name(&self) -> &str {
-        self.pair.node.as_str()
+        self.member_name.node.as_str()
     }
 
     /// The mount paths of its volumes.

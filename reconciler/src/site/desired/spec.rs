@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::conditions::PoolsReason;
 use holdfast_crds::extras;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::{clean_path, tag};
 use holdfast_crds::spec::{LayoutPolicy, PodFields, SecretKeyRef, SiteRole, UpdateStrategyType};
 use holdfast_crds::status::ServicePhase;
@@ -104,7 +104,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// The member that returns from a hold just now.
-    pub(crate) fn returning_member(&self) -> Option<Pair> {
+    pub(crate) fn returning_member(&self) -> Option<MemberName> {
         self.cluster.service().filter(|service| service.phase == ServicePhase::Restoring)?.pair()
     }
 

@@ -1,6 +1,6 @@
 //! The identity that a member's process reports, and what its role says about it.
 
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::ResourceExt as _;
 
@@ -46,7 +46,7 @@ pub fn forget(kubernetes: &KubernetesView, memory: &mut Memory) {
 
 /// The pair whose pins a refill is moving just now, with the old and the new identity. Where a role goes to another pair, no pin
 /// moves: the records of both follow the layout.
-pub fn replacement(input: &Input<'_>) -> Option<(Pair, NodeId, Option<NodeId>)> {
+pub fn replacement(input: &Input<'_>) -> Option<(MemberName, NodeId, Option<NodeId>)> {
     let service = input.observation.kubernetes.cluster.service();
     let service = service.filter(|service| service.moves_identity() && service.successor_node.is_none())?;
     let replacement = service.replacement.as_ref()?;
@@ -54,7 +54,7 @@ pub fn replacement(input: &Input<'_>) -> Option<(Pair, NodeId, Option<NodeId>)> 
 }
 
 /// The pair whose role another one takes over just now, and that one.
-pub fn succession(input: &Input<'_>) -> Option<(Pair, Pair)> {
+pub fn succession(input: &Input<'_>) -> Option<(MemberName, MemberName)> {
     let service = input.observation.kubernetes.cluster.service();
     let service = service.filter(|service| service.moves_identity())?;
     Some((service.pair()?, service.successor()?))

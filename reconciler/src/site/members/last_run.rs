@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
@@ -16,7 +16,7 @@ use crate::site::pods;
 /// Records which Pod of each member started Garage last, and which one waits since that process exited.
 pub(crate) fn plan(view: &KubernetesView) -> Vec<Action> {
     let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
-    let nodes: BTreeMap<Pair, _> = nodes.filter_map(|node| Some((node.member()?, node))).collect();
+    let nodes: BTreeMap<MemberName, _> = nodes.filter_map(|node| Some((node.member()?, node))).collect();
     let record = |pod: &Pod| {
         let node = nodes.get(&pods::member_of(pod)?)?;
         let (status, uid) = (node.status.as_ref()?, pod.uid()?);
@@ -49,7 +49,7 @@ pub(crate) fn plan(view: &KubernetesView) -> Vec<Action> {
 }
 
 /// Whether the last process of a member has exited. `pods` are all of its Pods.
-pub(crate) fn has_ended(view: &KubernetesView, member: &Pair, pods: &[Pod]) -> bool {
+pub(crate) fn has_ended(view: &KubernetesView, member: &MemberName, pods: &[Pod]) -> bool {
     let mut nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values());
     let node = nodes.find(|node| node.member().as_ref() == Some(member));
     let Some(status) = node.and_then(|node| node.status.as_ref()) else { return false };

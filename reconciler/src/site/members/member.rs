@@ -4,13 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use serde_json::{Map, Value};
 
 use super::identity;
-use super::obstacle::{Cause, Obstacle};
 use super::obstacle::{Cause, Obstacle};
 use super::record::Record;
 use crate::observe::Role;
@@ -23,7 +22,7 @@ use crate::site::{Incarnation, Input};
 #[derive(Default)]
 pub(crate) struct Roster<'a> {
     /// The members, by name.
-    pub(crate) all: BTreeMap<Pair, Member<'a>>,
+    pub(crate) all: BTreeMap<MemberName, Member<'a>>,
     /// Two records of an identity differ: no member is started and the layout is not changed.
     pub(crate) stopped: bool,
     /// The spec contradicts itself: the layout is not changed.
@@ -47,16 +46,16 @@ pub(crate) struct Profile {
     /// Where the manual describes a new data disk beside the old metadata.
     pub(crate) new_data_disk: &'static str,
     /// R12: why a member whose identity was replaced gets no role, with the next step.
-    pub(crate) replaced_identity: fn(&Pair, NodeId) -> String,
+    pub(crate) replaced_identity: fn(&MemberName, NodeId) -> String,
     /// The next step if a member is permanently lost; `None` if that follows from the tags of its role.
-    pub(crate) if_lost: Option<fn(&Pair) -> String>,
+    pub(crate) if_lost: Option<fn(&MemberName) -> String>,
 }
 
 /// One member.
 #[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct Member<'a> {
     /// Its name.
-    pub(crate) pair: Pair,
+    pub(crate) name: MemberName,
     /// What its backend says about all of its members.
     pub(crate) profile: &'static Profile,
     /// Its GarageNode.
@@ -164,7 +163,7 @@ impl Member<'_> {
     pub(crate) fn machine_down(&self) -> Option<Problem> {
         let ready = ready_condition(self.node.filter(|_| !self.held)?)?;
         let node = self.node_name().filter(|_| ready.status != "True")?;
-        let message = format!("Node {node} of member {} is down: it is not Ready", self.pair);
+        let message = format!("Node {node} of member {} is down: it is not Ready", self.name);
         Some(Problem::new(PoolsReason::NodeNotReady, message))
     }
 
@@ -176,8 +175,8 @@ impl Member<'_> {
 
 impl<'a> Roster<'a> {
     /// Whether the operator would start a new Pod of this member.
-    pub(crate) fn starts(&self, pair: &Pair) -> bool {
-        !self.stopped && self.all.get(pair).is_some_and(|member| !member.is_left_alone())
+    pub(crate) fn starts(&self, member_name: &MemberName) -> bool {
+        !self.stopped && self.all.get(member_name).is_some_and(|member| !member.is_left_alone())
     }
 
     /// Adds a member. One that has the identity of another stops all work on the site (N9).
@@ -187,9 +186,9 @@ impl<'a> Roster<'a> {
         let same = |other: &&Member<'_>| !other.replacing && claimed(other) == id;
         if let Some((id, other)) = id.zip(self.all.values().find(same)) {
             self.stopped = true;
-            problems.push(same_identity(&other.pair, &member.pair, id));
+            problems.push(same_identity(&other.name, &member.name, id));
         }
-        self.all.insert(member.pair.clone(), member);
+        self.all.insert(member.name.clone(), member);
     }
 }
 
@@ -204,10 +203,10 @@ pub(crate) enum Recorded {
 }
 
 /// Compares the records of a member, each given with its name (N9).
-pub(crate) fn recorded(pair: &Pair, known: &[(&'static str, NodeId)], input: &Input<'_>) -> Recorded {
+pub(crate) fn recorded(member: &MemberName, known: &[(&'static str, NodeId)], input: &Input<'_>) -> Recorded {
     let ids: BTreeSet<NodeId> = known.iter().map(|(_, id)| *id).collect();
     if let Some((replaced, from, to)) = identity::replacement(input)
-        && replaced == *pair
+        && replaced == *member
         && ids.iter().all(|id| *id == from || Some(*id) == to)
     {
         return Recorded::Moving(to.unwrap_or(from));
@@ -219,14 +218,14 @@ pub(crate) fn recorded(pair: &Pair, known: &[(&'static str, NodeId)], input: &In
     Recorded::Differing(Problem::new(
         PoolsReason::IdentityCollision,
         format!(
-            "the records of {pair} name different identities: {}. The operator takes no action until you correct them",
+            "the records of {member} name different identities: {}. The operator takes no action until you correct them",
             told.join(", "),
         ),
     ))
 }
 
 /// Two members with one identity.
-pub(crate) fn same_identity(one: &Pair, other: &Pair, id: NodeId) -> Problem {
+pub(crate) fn same_identity(one: &MemberName, other: &MemberName, id: NodeId) -> Problem {
     Problem::new(
         PoolsReason::IdentityCollision,
         format!(
@@ -238,7 +237,7 @@ pub(crate) fn same_identity(one: &Pair, other: &Pair, id: NodeId) -> Problem {
 }
 
 /// `a is`, `a and b are`.
-pub(crate) fn list(items: &BTreeSet<Pair>, one: &str, many: &str) -> String {
+pub(crate) fn list(items: &BTreeSet<MemberName>, one: &str, many: &str) -> String {
     let names: Vec<String> = items.iter().map(ToString::to_string).collect();
     format!("{} {}", names.join(", "), if names.len() == 1 { one } else { many })
 }

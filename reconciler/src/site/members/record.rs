@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::annotation;
 use holdfast_crds::node::{self, GarageNode, Refill};
+use holdfast_crds::requests::RemovalRequestKind;
 use serde::Deserialize as _;
 use serde_json::Value;
 
@@ -23,30 +24,33 @@ pub struct Record {
     /// Its name.
     pub name: String,
     /// The pair it stands for.
-    pub pair: Pair,
+    pub pair: MemberName,
     /// This operator is asked to remove the member, so its removal annotations are not those of another operator.
     pub(crate) is_to_be_removed: bool,
 }
 
 /// The records of the pool members, by name; `None` where the GarageNodes could not be read.
-pub fn read_all(kubernetes: &KubernetesView) -> Option<BTreeMap<Pair, Record>> {
+pub fn read_all(kubernetes: &KubernetesView) -> Option<BTreeMap<MemberName, Record>> {
     read_some(kubernetes, GarageNode::pair)
 }
 
 /// The records of all storage members, those on claims included.
-pub(crate) fn read_both_kinds(kubernetes: &KubernetesView) -> Option<BTreeMap<Pair, Record>> {
+pub(crate) fn read_both_kinds(kubernetes: &KubernetesView) -> Option<BTreeMap<MemberName, Record>> {
     read_some(kubernetes, GarageNode::member)
 }
 
 fn read_some(
     kubernetes: &KubernetesView,
-    name: fn(&GarageNode) -> Option<Pair>,
-) -> Option<BTreeMap<Pair, Record>> {
+    name: fn(&GarageNode) -> Option<MemberName>,
+) -> Option<BTreeMap<MemberName, Record>> {
     let read = |node: &Arc<GarageNode>| {
-        let pair = name(node)?;
+        let member = name(node)?;
         let value = serde_json::to_value(node.as_ref()).ok()?;
         let is_to_be_removed = holdfast_crds::removal::is_ours(&kubernetes.cluster, node);
-        Some((pair.clone(), Record { value, name: node.metadata.name.clone()?, pair, is_to_be_removed }))
+        Some((
+            member.clone(),
+            Record { value, name: node.metadata.name.clone()?, pair: member, is_to_be_removed },
+        ))
     };
     Some(kubernetes.garage_nodes.as_ref()?.values().filter_map(read).collect())
 }
@@ -123,15 +127,10 @@ impl Record {
     /// The annotation with which another operator works on this member.
     pub fn external_operation(&self) -> Option<&'static str> {
         let set = |key: &str| self.annotation(key).is_some_and(|value| !value.is_empty() && value != "false");
-        if self.is_to_be_removed {
-            None
-        } else if set(annotation::node::DRAIN) {
-            Some("drain")
-        } else if set(annotation::node::ACKNOWLEDGE_LOST_SOURCE) {
-            Some("acknowledge-lost-source")
-        } else {
-            None
-        }
+        let key = RemovalRequestKind::all()
+            .map(RemovalRequestKind::key)
+            .find(|key| !self.is_to_be_removed && set(key))?;
+        Some(key.trim_start_matches(holdfast_crds::names::PREFIX))
     }
 
     /// Whether its maintenance is suspended.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::label;
 use holdfast_crds::removal::{RemovalPhase, RemovedMember};
 use k8s_openapi::api::core::v1::Pod;
@@ -30,7 +30,7 @@ fn old_claims(view: &KubernetesView, member: &RemovedMember) -> Vec<String> {
 }
 
 /// The members that are not run.
-pub(crate) fn excluded(view: &KubernetesView) -> BTreeSet<Pair> {
+pub(crate) fn excluded(view: &KubernetesView) -> BTreeSet<MemberName> {
     let with_claims = removed(view).iter().filter(|member| !old_claims(view, member).is_empty());
     with_claims.filter_map(RemovedMember::pair).chain(view.cluster.excluded_members()).collect()
 }
@@ -69,7 +69,7 @@ pub(crate) fn in_the_way(view: &KubernetesView, name: &str) -> Option<Problem> {
 }
 
 /// Whether this member is being removed, so that it is meant to have no role.
-pub(crate) fn is_leaving(view: &KubernetesView, member: &Pair) -> bool {
+pub(crate) fn is_leaving(view: &KubernetesView, member: &MemberName) -> bool {
     view.cluster.removal_under_way().is_some_and(|removal| removal.pair().as_ref() == Some(member))
 }
 
@@ -87,7 +87,7 @@ pub(crate) fn is_pod_leaving(view: &KubernetesView, pod: &Pod) -> bool {
 /// Names the removed members that the spec still describes.
 pub(crate) fn note(condition: &mut Condition, view: &KubernetesView) {
     let described = removed(view).iter().filter(|member| member.excluded).filter_map(RemovedMember::pair);
-    let described: BTreeSet<Pair> = described.collect();
+    let described: BTreeSet<MemberName> = described.collect();
     if condition.is_true() && !described.is_empty() {
         let who = list(&described, "was", "were");
         condition.message = format!(

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use k8s_openapi::api::core::v1::{
     Affinity, Node, NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm, PodSpec, Taint, Toleration,
     TopologySpreadConstraint,
@@ -39,7 +39,7 @@ impl Rules {
     pub(crate) fn excluding(
         &self,
         view: &KubernetesView,
-        member: &Pair,
+        member: &MemberName,
         node: &Node,
     ) -> Option<&'static str> {
         if !self.selects(node) {
@@ -79,7 +79,7 @@ impl Rules {
         &self,
         rule: &TopologySpreadConstraint,
         view: &KubernetesView,
-        member: &Pair,
+        member: &MemberName,
         node: &Node,
     ) -> bool {
         if rule.when_unsatisfiable != "DoNotSchedule" || rule.match_label_keys.is_some() {
@@ -107,7 +107,7 @@ impl Rules {
 }
 
 /// Whether a Pod that the term names runs in the same topology domain as the Node.
-fn meets_another(term: &PodAffinityTerm, view: &KubernetesView, member: &Pair, node: &Node) -> bool {
+fn meets_another(term: &PodAffinityTerm, view: &KubernetesView, member: &MemberName, node: &Node) -> bool {
     let listed = term.namespaces.as_deref().unwrap_or_default();
     let names_the_site = view.cluster.namespace().is_some_and(|own| listed.contains(&own))
         || term.namespace_selector.as_ref().map_or(listed.is_empty(), |it| *it == LabelSelector::default());
@@ -124,15 +124,15 @@ fn meets_another(term: &PodAffinityTerm, view: &KubernetesView, member: &Pair, n
 fn nodes_of_others<'v>(
     selector: Option<&LabelSelector>,
     view: &'v KubernetesView,
-    member: &Pair,
+    member: &MemberName,
 ) -> impl Iterator<Item = &'v Node> {
     let scheduled = view.pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
     let mut all: Vec<_> = scheduled
         .filter_map(|pod| Some((pods::member_of(pod), pod.labels(), pods::node_name(pod)?)))
         .collect();
-    let placed: BTreeSet<Pair> = all.iter().filter_map(|(member, ..)| member.clone()).collect();
+    let placed: BTreeSet<MemberName> = all.iter().filter_map(|(member, ..)| member.clone()).collect();
     all.extend(view.stateful_sets.iter().filter_map(|(name, set)| {
-        let member = Pair::on_claims(name).filter(|it| !placed.contains(it))?;
+        let member = MemberName::on_claims(name).filter(|it| !placed.contains(it))?;
         let labels = set.spec.as_ref()?.template.metadata.as_ref()?.labels.as_ref()?;
         let node = view.garage_nodes.as_ref()?.get(name)?.status.as_ref()?.kubernetes_node.as_deref()?;
         Some((Some(member), labels, node))

@@ -1,7 +1,7 @@
 //! Explains why a member that should run has no process yet, as far as its Pod shows it.
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerState, Pod};
 use kube::ResourceExt as _;
@@ -26,13 +26,13 @@ pub(crate) fn grace_left(since: Option<Timestamp>, now: Timestamp) -> Option<Sig
 }
 
 /// A member that is held. `ended`: its process was seen to end.
-pub(crate) fn held(pair: &Pair, ended: bool) -> Problem {
+pub(crate) fn held(member: &MemberName, ended: bool) -> Problem {
     if ended {
         let what = "is out of service; check NodeLocalOutOfService before you touch its disk";
-        Problem::new(PoolsReason::OutOfService, format!("{pair} {what}"))
+        Problem::new(PoolsReason::OutOfService, format!("{member} {what}"))
     } else {
         let what = "is being taken out of service; do not touch its disk yet";
-        Problem::new(PoolsReason::Stopping, format!("{pair} {what}"))
+        Problem::new(PoolsReason::Stopping, format!("{member} {what}"))
     }
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn scheduler_says(pod: &Pod) -> String {
 }
 
 /// A process that runs but has not reported its identity.
-pub(crate) fn unidentified(pair: &Pair, pod: &Pod, process: &Process) -> Option<Problem> {
+pub(crate) fn unidentified(member: &MemberName, pod: &Pod, process: &Process) -> Option<Problem> {
     if process.id.is_some() {
         return None;
     }
@@ -52,9 +52,9 @@ pub(crate) fn unidentified(pair: &Pair, pod: &Pod, process: &Process) -> Option<
     Some(match runs.filter(|version| !version.is_from(2, 0)) {
         Some(old) => Problem::new(
             PoolsReason::ConfigurationInvalid,
-            format!("{pair} runs Garage {old}, but the oldest supported version is 2.0.0: set spec.image"),
+            format!("{member} runs Garage {old}, but the oldest supported version is 2.0.0: set spec.image"),
         ),
-        None => waits(format!("Pod {} of {pair} has not reported its identity", pod.name_any())),
+        None => waits(format!("Pod {} of {member} has not reported its identity", pod.name_any())),
     })
 }
 
@@ -72,7 +72,7 @@ pub(crate) enum NotRunning {
 }
 
 /// Reports a Node that cannot pull the operator's image, which every new Pod of a pool runs first (N23).
-fn without_own_image(pair: &Pair, node: &str, pod: &Pod) -> Option<Problem> {
+fn without_own_image(member: &MemberName, node: &str, pod: &Pod) -> Option<Problem> {
     let inits = pod.status.as_ref()?.init_container_statuses.as_ref()?;
     let ours = inits.iter().find(|init| init.name == POSTPONE_LIFECYCLE)?;
     let reason = ours.state.as_ref()?.waiting.as_ref()?.reason.as_deref()?;
@@ -86,14 +86,14 @@ fn without_own_image(pair: &Pair, node: &str, pod: &Pod) -> Option<Problem> {
                 node,
                 ours.image,
                 pod.name_any(),
-                pair,
+                member,
             ),
         )
     })
 }
 
 /// A container that the kubelet cannot create, for lack of its image or of something that its environment names.
-fn not_created(pair: &Pair, node: &str, pod: &Pod) -> Option<Problem> {
+fn not_created(member: &MemberName, node: &str, pod: &Pod) -> Option<Problem> {
     let status = pod.status.as_ref()?;
     let mut containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
     let name = pod.name_any();
@@ -103,20 +103,20 @@ fn not_created(pair: &Pair, node: &str, pod: &Pod) -> Option<Problem> {
         if reason.contains("Image") {
             let field = if container.name == "garage" { "spec.image" } else { "the image of that container" };
             Some(waits(format!(
-                "Node {node} cannot pull the image {} ({reason}) for container {} in Pod {name} of {pair}: correct {field}, or add \
+                "Node {node} cannot pull the image {} ({reason}) for container {} in Pod {name} of {member}: correct {field}, or add \
                  its pull secret to spec.imagePullSecrets",
                 container.image, container.name
             )))
         } else {
             let why = waiting.message.as_deref().filter(|_| reason == "CreateContainerConfigError")?;
-            Some(waits(format!("Pod {name} of {pair} on Node {node} is not running: {why}")))
+            Some(waits(format!("Pod {name} of {member} on Node {node} is not running: {why}")))
         }
     })
 }
 
 /// Reads the status of a Pod that is scheduled on `node` and does not run Garage.
-pub(crate) fn not_running(pair: &Pair, profile: &Profile, node: &str, pod: &Pod) -> NotRunning {
-    if let Some(problem) = without_own_image(pair, node, pod).or_else(|| not_created(pair, node, pod)) {
+pub(crate) fn not_running(member: &MemberName, profile: &Profile, node: &str, pod: &Pod) -> NotRunning {
+    if let Some(problem) = without_own_image(member, node, pod).or_else(|| not_created(member, node, pod)) {
         return NotRunning::Known(problem);
     }
     let status = pod.status.as_ref();
@@ -153,7 +153,7 @@ pub(crate) fn not_running(pair: &Pair, profile: &Profile, node: &str, pod: &Pod)
         return NotRunning::Known(Problem::new(
             PoolsReason::WaitingForMembers,
             format!(
-                "Garage in Pod {} of {pair} on Node {node} ran out of memory (OOMKilled): raise its memory limit. During a \
+                "Garage in Pod {} of {member} on Node {node} ran out of memory (OOMKilled): raise its memory limit. During a \
                  refill, a lower refillSpeed needs less",
                 pod.name_any(),
             ),
@@ -164,7 +164,7 @@ pub(crate) fn not_running(pair: &Pair, profile: &Profile, node: &str, pod: &Pod)
         return NotRunning::Known(Problem::new(
             PoolsReason::WaitingForMembers,
             format!(
-                "Garage in Pod {pod} of {pair} on Node {} ended with exit code {}: read its log (kubectl \
+                "Garage in Pod {pod} of {member} on Node {} ended with exit code {}: read its log (kubectl \
                  logs -n {} {pod} --previous). If you installed a new data disk and kept the old metadata, \
                  see {steps}",
                 node,
@@ -174,6 +174,6 @@ pub(crate) fn not_running(pair: &Pair, profile: &Profile, node: &str, pod: &Pod)
             ),
         ));
     }
-    let problem = waits(format!("Pod {} of {pair} on Node {node} is not running", pod.name_any()));
+    let problem = waits(format!("Pod {} of {member} on Node {node} is not running", pod.name_any()));
     if made { NotRunning::Known(problem) } else { NotRunning::Mounting { problem, since } }
 }

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::claims::GroupMember;
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::{ClusterId, tag};
 use holdfast_crds::removal::{MAX_REMOVED, RemovedMember};
 use serde::{Deserialize, Serialize};
@@ -110,7 +110,7 @@ impl<'a> Lineage<'a> {
     }
 
     /// The identity with a role that the ledger has for this member.
-    pub(crate) fn identity_of(&self, member: &Pair, core: &Core) -> Option<NodeId> {
+    pub(crate) fn identity_of(&self, member: &MemberName, core: &Core) -> Option<NodeId> {
         let (wanted, members) = (member.to_string(), self.members());
         let mut own =
             members.iter().filter(|(id, (name, _))| *name == wanted && core.layout.roles.contains_key(id));
@@ -130,7 +130,7 @@ fn identities(input: &Input<'_>) -> BTreeSet<NodeId> {
 }
 
 /// The identity that each member's process reports.
-fn running(input: &Input<'_>) -> BTreeMap<Pair, NodeId> {
+fn running(input: &Input<'_>) -> BTreeMap<MemberName, NodeId> {
     let pods = input.observation.kubernetes.pods.iter();
     let reported =
         |pod| Some((pods::member_of(pod)?, *input.memory.identities.get(&identity::incarnation(pod)?)?));
@@ -316,7 +316,7 @@ fn unwritten(lineage: &Lineage<'_>, past: &Past, members: &Roster<'_>, core: &Co
     let written = lineage.members();
     for member in members.all.values().filter(|member| !member.skipped) {
         let Some(id) = member.identity().filter(|id| core.layout.roles.contains_key(id)) else { continue };
-        let wanted = fact(id, Statement::Member(member.pair.to_string()));
+        let wanted = fact(id, Statement::Member(member.name.to_string()));
         if written.get(&id).is_none_or(|(_, last)| **last != wanted) {
             all.push(wanted);
         }

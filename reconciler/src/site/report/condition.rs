@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{ONE_SHOT, PREFIX, annotation};
 use jiff::SignedDuration;
 
@@ -100,7 +100,7 @@ pub(crate) fn note_small(condition: &mut Condition, members: &Roster<'_>, garage
     let small = members.all.values().filter(is_small).take(NAMED);
     // Of members with different backends, the one with the most to say decides the advice.
     let profile = small.clone().map(|member| member.profile).max_by_key(|it| it.lower_capacity.len());
-    let small: BTreeSet<Pair> = small.map(|member| member.pair.clone()).collect();
+    let small: BTreeSet<MemberName> = small.map(|member| member.name.clone()).collect();
     if let Some(profile) = profile.filter(|_| condition.reason == PoolsReason::Converged) {
         let (whose, how) = (profile.capacity_owner, profile.lower_capacity);
         let _ = write!(
@@ -117,11 +117,11 @@ pub(crate) fn note_apart(condition: &mut Condition, apart: &[Apart<'_>]) {
     if condition.reason == PoolsReason::Converged
         && let Some((viewer, unseen)) = apart.first()
     {
-        let unseen: BTreeSet<Pair> = unseen.iter().map(|member| member.pair.clone()).collect();
+        let unseen: BTreeSet<MemberName> = unseen.iter().map(|member| member.name.clone()).collect();
         let _ = write!(
             condition.message,
             "; {} does not see {} up yet, and the operator is telling it where to find {}",
-            viewer.pair,
+            viewer.name,
             list(&unseen, "", "").trim_end(),
             if unseen.len() == 1 { "it" } else { "them" },
         );
@@ -157,7 +157,10 @@ pub const fn is_failure(reason: PoolsReason) -> bool {
 
 /// Another operator's operations on a member or the layout. While there is one, no Node is activated and no layout is
 /// written (N4).
-pub(crate) fn external_operations(cluster: &ClusterView, records: &BTreeMap<Pair, Record>) -> Vec<Problem> {
+pub(crate) fn external_operations(
+    cluster: &ClusterView,
+    records: &BTreeMap<MemberName, Record>,
+) -> Vec<Problem> {
     let mut operations: Vec<Problem> = cluster
         .other_operations()
         .into_iter()
@@ -171,12 +174,12 @@ pub(crate) fn external_operations(cluster: &ClusterView, records: &BTreeMap<Pair
             )
         })
         .collect();
-    for (pair, record) in records {
+    for (member, record) in records {
         if let Some(what) = record.external_operation() {
             operations.push(Problem::new(
                 PoolsReason::RemovalNotManaged,
                 format!(
-                    "GarageNode {} ({pair}) has the annotation {what}, which another operator must handle",
+                    "GarageNode {} ({member}) has the annotation {what}, which another operator must handle",
                     record.name
                 ),
             ));
@@ -195,7 +198,7 @@ pub(crate) fn waiting(
     let mut silent = false;
     // MemberRemoved reports on the member that is being removed.
     let stays = |member: &&Member<'_>| {
-        !crate::site::members::removed::is_leaving(&input.observation.kubernetes, &member.pair)
+        !crate::site::members::removed::is_leaving(&input.observation.kubernetes, &member.name)
     };
     for member in members.all.values().filter(stays) {
         if member.record.is_some_and(Record::is_suspended) {
@@ -203,7 +206,7 @@ pub(crate) fn waiting(
                 PoolsReason::Suspended,
                 format!(
                     "{} is suspended: the operator changes nothing and launches no repair there",
-                    member.pair
+                    member.name
                 ),
             ));
             continue;
@@ -235,7 +238,7 @@ pub(crate) fn waiting(
                     problems.push(member.machine_down().unwrap_or_else(|| {
                         Problem::new(
                             PoolsReason::WaitingForMembers,
-                            format!("{} ({}) {what}", member.pair, id.short()),
+                            format!("{} ({}) {what}", member.name, id.short()),
                         )
                     }));
                 }
@@ -254,10 +257,12 @@ pub(crate) fn waiting(
 /// A process under another identity than recorded (N10): nothing is inferred from it.
 fn different_identity(member: &Member<'_>, input: &Input<'_>) -> Option<Problem> {
     let (recorded, actual) = member.other_identity()?;
-    if crate::site::members::identity::replacement(input).is_some_and(|(pair, ..)| pair == member.pair) {
+    if crate::site::members::identity::replacement(input)
+        .is_some_and(|(member_name, ..)| member_name == member.name)
+    {
         return Some(Problem::new(
             PoolsReason::WaitingForReplacement,
-            format!("the identity of {} is being replaced", member.pair),
+            format!("the identity of {} is being replaced", member.name),
         ));
     }
     Some(Problem::new(
@@ -266,11 +271,11 @@ fn different_identity(member: &Member<'_>, input: &Input<'_>) -> Option<Problem>
             "{} reports an identity ({}) that differs from its recorded one ({}), so it is kept out of the \
              layout. If you wiped or replaced its disk on purpose, set the annotation {}={}/{recorded}. \
              Otherwise, put the correct disk back",
-            member.pair,
+            member.name,
             actual.short(),
             recorded.short(),
             annotation::cluster::REPLACE_IDENTITY,
-            member.pair,
+            member.name,
         ),
     ))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::conditions::{Condition, ConditionType, NodeReadyReason};
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation;
 use holdfast_crds::node::Refill;
 use jiff::Timestamp;
@@ -26,7 +26,7 @@ pub(crate) fn plan(
     site: &Site,
     members: &Roster<'_>,
     input: &Input<'_>,
-    refills: &BTreeMap<Pair, Option<Refill>>,
+    refills: &BTreeMap<MemberName, Option<Refill>>,
     now: Timestamp,
     actions: &mut Vec<Action>,
 ) {
@@ -39,7 +39,7 @@ pub(crate) fn plan(
             continue;
         };
         let mut wanted = fill(member, record, input, now);
-        if let Some(refill) = refills.get(&member.pair) {
+        if let Some(refill) = refills.get(&member.name) {
             wanted.insert("refill".into(), replacing(&record.value["status"]["refill"], &json!(refill)));
         }
         let changed = difference(&record.value["status"], wanted);
@@ -57,8 +57,8 @@ fn fill(member: &Member<'_>, record: &Record, input: &Input<'_>, now: Timestamp)
     let core = input.observation.garage.core.as_ref().ok();
     let mut status = Map::new();
     // A contradicting identity changes nothing here; a refill writes it itself, last.
-    let refilling =
-        crate::site::members::identity::replacement(input).is_some_and(|(pair, ..)| pair == member.pair);
+    let refilling = crate::site::members::identity::replacement(input)
+        .is_some_and(|(member_name, ..)| member_name == member.name);
     let id = if refilling { None } else { member.identity() };
     if let Some(id) = id
         && record.node_id() != Some(id)
@@ -165,7 +165,7 @@ fn readiness(member: &Member<'_>, connected: bool, in_layout: bool) -> Condition
                 actual.short(),
                 recorded.short(),
                 annotation::cluster::REPLACE_IDENTITY,
-                member.pair,
+                member.name,
             ),
         );
     }

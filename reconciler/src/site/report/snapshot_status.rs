@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::snapshots::{self, NONE_TAKEN, SnapshotState, Snapshots};
 use holdfast_crds::status::Time;
 use jiff::Timestamp;
@@ -95,13 +95,13 @@ pub(crate) fn note(condition: &mut Condition, site: &Site, members: &Roster<'_>,
     if condition.reason != PoolsReason::Converged {
         return;
     }
-    let (mut failing, mut tight) = (Vec::new(), BTreeSet::<Pair>::new());
+    let (mut failing, mut tight) = (Vec::new(), BTreeSet::<MemberName>::new());
     for member in members.all.values() {
         let Some(snapshots) = observe(member, observation) else { continue };
         match snapshots.state {
-            SnapshotState::Failing => failing.push((&member.pair, snapshots.last_at)),
+            SnapshotState::Failing => failing.push((&member.name, snapshots.last_at)),
             SnapshotState::Scheduled if is_tight(member, snapshots.node_id, observation) => {
-                tight.insert(member.pair.clone());
+                tight.insert(member.name.clone());
             }
             _ => {}
         }

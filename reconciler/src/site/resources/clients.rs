@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::names::label;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
@@ -55,13 +55,13 @@ pub fn is_sent_to(pod: &Pod) -> bool {
 }
 
 /// Whether clients are sent to a member and can be sent to another one.
-pub fn can_leave(kubernetes: &KubernetesView, pair: &Pair) -> bool {
+pub fn can_leave(kubernetes: &KubernetesView, member: &MemberName) -> bool {
     let (own, others): (Vec<&Pod>, Vec<&Pod>) = kubernetes
         .pods
         .iter()
         .map(|pod| &**pod)
         .filter(|pod| is_sent_to(pod))
-        .partition(|pod| pods::member_of(pod).as_ref() == Some(pair));
+        .partition(|pod| pods::member_of(pod).as_ref() == Some(member));
     !own.is_empty() && !others.is_empty()
 }
 

@@ -69,7 +69,7 @@ pub(crate) fn plan(
     for member in members.all.values().filter(|member| !member.skipped) {
         let Some(id) = member.identity() else { continue };
         if cluster.gave_its_role_away(id) && !core.layout.roles.contains_key(&id) {
-            let why = (member.profile.replaced_identity)(&member.pair, id);
+            let why = (member.profile.replaced_identity)(&member.name, id);
             problems.push(Problem::new(PoolsReason::RemovalNotManaged, why));
             continue;
         }
@@ -106,7 +106,8 @@ pub(crate) fn plan(
     if let Some(service) = cluster.service_in_progress() {
         let waits = !due.is_empty();
         // A member that returns from a hold after another client removed its role waits for nothing else.
-        let returning = cluster.returning_member().and_then(|pair| members.all.get(&pair)?.identity());
+        let returning =
+            cluster.returning_member().and_then(|member_name| members.all.get(&member_name)?.identity());
         due.retain(|change| Some(change.id) == returning && !core.layout.roles.contains_key(&change.id));
         if due.is_empty() || !staged_in_vain {
             if waits {
@@ -248,12 +249,12 @@ pub(crate) fn plan(
 /// The advice for a storage node whose machine is permanently lost.
 fn replacement_of(id: NodeId, role: &Role, members: &Roster<'_>) -> String {
     let mut recorded = members.all.values().filter(|member| member.recorded == Some(id));
-    if let Some(advice) = recorded.find_map(|member| Some(member.profile.if_lost?(&member.pair))) {
+    if let Some(advice) = recorded.find_map(|member| Some(member.profile.if_lost?(&member.name))) {
         return advice;
     }
     let tagged = |prefix: &str| role.tags.iter().find_map(|tag| tag.strip_prefix(prefix));
-    let pair = tagged(tag::NODE_LOCAL_POOL).zip(tagged(tag::KUBERNETES_NODE));
-    pair.map_or_else(
+    let member_name = tagged(tag::NODE_LOCAL_POOL).zip(tagged(tag::KUBERNETES_NODE));
+    member_name.map_or_else(
         || "if its machine is permanently gone, replace its role manually".to_owned(),
         |(pool, node)| {
             format!(

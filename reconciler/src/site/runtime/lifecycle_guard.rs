@@ -75,24 +75,24 @@ pub(crate) fn note(
     now: Timestamp,
 ) {
     let mut unprotected = members.all.values().filter_map(|member| {
-        let (pair, pod) = (&member.pair, member.pod?);
+        let (member_name, pod) = (&member.name, member.pod?);
         let name = pod.name_any();
         // The init container writes a termination message only if it failed.
         if let Some(report) = last_run(pod)?.message.as_deref().filter(|report| !report.is_empty()) {
             let report: String = report.chars().take(REPORT).collect();
             return Some(format!(
-                "{POSTPONE_LIFECYCLE} failed in Pod {name} of {pair} ({report:?}), so after downtime over midnight that member may \
+                "{POSTPONE_LIFECYCLE} failed in Pod {name} of {member_name} ({report:?}), so after downtime over midnight that member may \
                  delete objects in buckets with lifecycle rules: fix the cause before the member restarts"
             ));
         }
         expired(member, input, now).filter(|_| !may_replace(site, member)).map(|_| match &member.obstacle {
             Some(obstacle) => format!(
-                "leave the crash loop of {pair} unfixed until its Pod can be replaced, or that member may delete objects in buckets \
+                "leave the crash loop of {member_name} unfixed until its Pod can be replaced, or that member may delete objects in buckets \
                  with lifecycle rules; {}",
                 obstacle.message
             ),
             None => format!(
-                "delete Pod {name} of {pair} before you fix its crash loop, so that {POSTPONE_LIFECYCLE} runs again: otherwise that \
+                "delete Pod {name} of {member_name} before you fix its crash loop, so that {POSTPONE_LIFECYCLE} runs again: otherwise that \
                  member may delete objects in buckets with lifecycle rules"
             ),
         })

@@ -9,7 +9,7 @@ pub mod single;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::ids::{NodeId, Pair};
+use holdfast_crds::ids::{MemberName, NodeId};
 use holdfast_crds::node::{ChangedVariable, Refill};
 use holdfast_crds::spec::RefillSpeed;
 use holdfast_crds::status::Time;
@@ -238,7 +238,7 @@ pub(crate) fn plan(
     input: &Input<'_>,
     now: Timestamp,
     step: &mut SitePlan,
-) -> BTreeMap<Pair, Option<Refill>> {
+) -> BTreeMap<MemberName, Option<Refill>> {
     let (clients, requests) = Clients::sample(&input.memory.requests, &input.observation.garage.requests);
     step.requests = requests;
     let mut refills = BTreeMap::new();
@@ -281,7 +281,7 @@ pub(crate) fn plan(
             step.wake_within(SOON);
         }
         if next != known {
-            refills.insert(member.pair.clone(), next);
+            refills.insert(member.name.clone(), next);
         }
     }
     refills

@@ -390,7 +390,7 @@ fn a_held_member_is_skipped_by_activation() {
         n["metadata"]["labels"].as_object_mut().unwrap().remove(label);
     });
     world.held =
-        Some(holdfast_crds::ids::Pair { pool: "fast".parse().unwrap(), node: "kn-1".parse().unwrap() });
+        Some(holdfast_crds::ids::MemberName { pool: "fast".parse().unwrap(), node: "kn-1".parse().unwrap() });
     world.settle();
     assert!(world.get(Kind::Node, "kn-1").unwrap()["metadata"]["labels"][label].is_null());
     shows(&world, PoolsReason::Stopping, &["fast/kn-1 is being taken out of service"]);

@@ -225,7 +225,7 @@ fn an_old_token_is_reported_where_the_operator_restarts_no_member(
 #[test]
 fn a_changed_token_waits_for_a_held_member() {
     let (mut site, held) = (Site::new(true), "site-a-storage-1");
-    site.world.held = holdfast_crds::ids::Pair::on_claims(held);
+    site.world.held = holdfast_crds::ids::MemberName::on_claims(held);
     site.world.edit(Kind::StatefulSet, held, |set| set["spec"]["replicas"] = json!(0));
     site.first = Some(First { what: "it is held".to_owned(), is_under_way: true, waits_for: None });
     site.set(ADMIN, "second");

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::previous::{CLAIM_FINALIZER, CLUSTER_FINALIZER, NODE_FINALIZER};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::v1beta2::GarageCluster;
@@ -79,7 +79,11 @@ fn is_adopted(cluster: &GarageCluster) -> bool {
 }
 
 /// Releases the deleted claims and GarageNodes of a running site, and keeps `status.managedPVCs` true.
-pub(crate) fn plan(observation: &Observation, records: &BTreeMap<Pair, Record>, actions: &mut Vec<Action>) {
+pub(crate) fn plan(
+    observation: &Observation,
+    records: &BTreeMap<MemberName, Record>,
+    actions: &mut Vec<Action>,
+) {
     let view = &observation.kubernetes;
     if !is_adopted(&view.cluster) {
         return;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use k8s_openapi::api::core::v1::Pod;
 
 pub use crate::compat::member::keep_images as keep;
@@ -25,20 +25,21 @@ pub(crate) fn is_another_version(one: &str, other: &str) -> bool {
 /// The newest Garage that is known to have run as each member.
 pub(crate) fn newest(
     kubernetes: &KubernetesView,
-    records: &BTreeMap<Pair, Record>,
-) -> BTreeMap<Pair, Version> {
-    let recorded = records.iter().filter_map(|(pair, record)| Some((pair.clone(), record.newest_version()?)));
+    records: &BTreeMap<MemberName, Record>,
+) -> BTreeMap<MemberName, Version> {
+    let recorded =
+        records.iter().filter_map(|(member, record)| Some((member.clone(), record.newest_version()?)));
     let running = kubernetes.pods.iter().filter(|pod| pods::is_member_pod(pod)).filter_map(|pod| ran(pod));
-    let mut newest: BTreeMap<Pair, Version> = BTreeMap::new();
-    for (pair, version) in recorded.chain(running) {
-        let known = newest.entry(pair).or_insert_with(|| version.clone());
+    let mut newest: BTreeMap<MemberName, Version> = BTreeMap::new();
+    for (member, version) in recorded.chain(running) {
+        let known = newest.entry(member).or_insert_with(|| version.clone());
         *known = version.max(known.clone());
     }
     newest
 }
 
 /// The version that ran in a member's Pod, according to its image. A process that has exited has used the disk too.
-fn ran(pod: &Pod) -> Option<(Pair, Version)> {
+fn ran(pod: &Pod) -> Option<(MemberName, Version)> {
     Some((pods::member_of(pod)?, started(pod)?))
 }
 

@@ -71,7 +71,7 @@ fn member_facts(member: &Member<'_>, core: Option<&Core>) -> rollout::Member {
     // Its Pod may have started since the cache was updated.
     let is_seen = member.recorded.is_some_and(|id| core.is_some_and(|core| evaluate::is_up(core, id)));
     rollout::Member {
-        pair: member.pair.clone(),
+        pair: member.name.clone(),
         pod: pod
             .map(|pod| PodName { name: pod.name_any(), uid: pod.metadata.uid.clone().unwrap_or_default() }),
         is_current: pod.is_some() && member.is_current,

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_crds::conditions::PoolsReason;
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::running::{Difference, RunningConfig};
 use holdfast_crds::spec::ConsistencyMode;
 use holdfast_crds::v1beta2::GarageCluster;
@@ -96,7 +96,7 @@ pub(crate) fn observe(view: &KubernetesView) -> Option<RunningConfig> {
 pub(crate) fn keep(
     site: &mut Site,
     view: &KubernetesView,
-    records: &BTreeMap<Pair, Record>,
+    records: &BTreeMap<MemberName, Record>,
     problems: &mut Vec<Problem>,
 ) {
     if site.by_hand || !records.values().any(Record::has_data) {

@@ -63,7 +63,7 @@ fn pending(member: &Member<'_>, observation: &Observation) -> Option<Pending> {
     let waiting =
         container.and_then(|container| container.state.as_ref()?.waiting.as_ref()?.reason.as_deref());
     Some(Pending {
-        pair: member.pair.clone(),
+        pair: member.name.clone(),
         node,
         image: next.to_owned(),
         run: run.map(|run| format!("{}/{}", run.pod_uid, run.restarts)),

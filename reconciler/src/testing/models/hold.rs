@@ -9,7 +9,7 @@
 //! still sees its process.
 
 use holdfast_crds::conditions::OutOfServiceReason;
-use holdfast_crds::ids::{MemberRef, NodeId, Pair};
+use holdfast_crds::ids::{MemberName, MemberRef, NodeId};
 use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase, Time};
 use rstest::rstest;
 use stateright::{Model, Property};
@@ -60,7 +60,7 @@ struct Pod {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Pass {
+enum Reconcile {
     Decided { next: Stored<NodeLocalService>, stops: bool, safe: bool },
     Written,
 }
@@ -107,7 +107,7 @@ struct World {
     /// When it last missed one that this member has.
     lacking: Option<i64>,
     stored: Stored<NodeLocalService>,
-    pass: Option<Pass>,
+    reconcile: Option<Reconcile>,
     faults: u8,
     wishes: u8,
     /// The last decision, against what was true then.
@@ -132,14 +132,14 @@ enum Action {
     ActIsLost,
     /// The pools do what they do for a member that is not held.
     Activates,
-    /// Another hand puts the label back.
+    /// Another client starts the member.
     StartedExternally,
     Workload,
     Kubelet,
     DeletedByForce,
     /// The process of a member that was broken before.
     Hangs,
-    /// A person restarts the machine.
+    /// An administrator restarts the machine.
     Restarts,
     Cut,
     Linked,
@@ -158,7 +158,7 @@ enum Action {
 }
 
 struct Hold {
-    member: Pair,
+    member: MemberName,
     bug: Bug,
     bounds: Bounds,
 }
@@ -313,7 +313,7 @@ impl Hold {
         let decided = plan(&self.facts(world), &service);
         let safe = decided.condition.as_ref().is_some_and(Condition::is_true);
         let stopped =
-            decided.condition.as_ref().is_some_and(|said| said.reason == OutOfServiceReason::Stopped);
+            decided.condition.as_ref().is_some_and(|reported| reported.reason == OutOfServiceReason::Stopped);
         let switch = if self.is_on_claims() { Kind::StatefulSet } else { Kind::Node };
         let stops = match decided.actions.as_slice() {
             [] => false,
@@ -326,11 +326,11 @@ impl Hold {
         world.stopped_beside_a_cordon |= stops && world.cordoned && world.up;
         let next = Stored::new(decided.service);
         if stops || safe || next != world.stored {
-            world.pass = Some(Pass::Decided { next, stops, safe });
+            world.reconcile = Some(Reconcile::Decided { next, stops, safe });
         }
     }
 
-    /// Whether it is tried from here how things end. No seeded bug is looked for there.
+    /// Whether liveness is checked from this state. Runs with a seeded bug skip that.
     fn is_tried(&self, world: &World) -> bool {
         self.bug == Bug::None && world.now >= self.bounds.end && is_sample(world)
     }
@@ -338,7 +338,7 @@ impl Hold {
     /// Nothing fails any more. Asked: it becomes safe. Not asked: it is back in service.
     fn settles(&self, world: &World, asked: bool) -> bool {
         let mut world = world.clone();
-        (world.asked, world.others, world.pass, world.lacking) = (asked, true, None, None);
+        (world.asked, world.others, world.reconcile, world.lacking) = (asked, true, None, None);
         world.cordoned = false;
         for _ in 0..16 {
             for action in [
@@ -356,7 +356,7 @@ impl Hold {
             }
             for _ in 0..3 {
                 for action in [Action::Reads, Action::Writes, Action::Acts] {
-                    let safe = matches!(&world.pass, Some(Pass::Decided { safe: true, .. }));
+                    let safe = matches!(&world.reconcile, Some(Reconcile::Decided { safe: true, .. }));
                     if asked && safe {
                         return true;
                     }
@@ -411,7 +411,7 @@ impl Model for Hold {
             counted: 0,
             lacking: None,
             stored: Stored::new(None),
-            pass: None,
+            reconcile: None,
             faults: self.bounds.faults,
             wishes: 2,
             unsafe_true: false,
@@ -456,7 +456,7 @@ impl Model for Hold {
             Action::Tick => {
                 // The grace of a kubelet; and a kubelet that is back reports.
                 let overdue = !world.hangs && world.orphan.is_some_and(|since| now > since);
-                if overdue || world.pass.is_some() {
+                if overdue || world.reconcile.is_some() {
                     return None;
                 }
                 world.now += 1;
@@ -475,25 +475,27 @@ impl Model for Hold {
                 world.wishes -= 1;
             }
             Action::Reads => {
-                if world.pass.is_some() {
+                if world.reconcile.is_some() {
                     return None;
                 }
                 self.reads(&mut world);
             }
             Action::Writes | Action::WriteFailsBefore | Action::WriteFailsAfter => {
-                let Some(Pass::Decided { next, stops, .. }) = world.pass.take() else { return None };
+                let Some(Reconcile::Decided { next, stops, .. }) = world.reconcile.take() else {
+                    return None;
+                };
                 if action != Action::WriteFailsBefore {
                     world.stored = next;
                 }
-                world.pass = (stops && action == Action::Writes).then_some(Pass::Written);
+                world.reconcile = (stops && action == Action::Writes).then_some(Reconcile::Written);
                 world.faults -= u8::from(action != Action::Writes);
             }
             Action::Acts => {
-                world.pass.take_if(|pass| *pass == Pass::Written)?;
+                world.reconcile.take_if(|reconcile| *reconcile == Reconcile::Written)?;
                 world.is_on = false;
             }
             Action::ActIsLost => {
-                world.pass.take_if(|pass| *pass == Pass::Written)?;
+                world.reconcile.take_if(|reconcile| *reconcile == Reconcile::Written)?;
                 world.faults -= 1;
             }
             Action::Activates if !world.is_on && !world.service().is_some_and(NodeLocalService::is_off) => {
@@ -604,7 +606,7 @@ impl Model for Hold {
                 !model.is_tried(world) || model.settles(world, false)
             }),
             Property::sometimes("the disk may be touched", |_, world: &World| {
-                matches!(&world.pass, Some(Pass::Decided { safe: true, .. }))
+                matches!(&world.reconcile, Some(Reconcile::Decided { safe: true, .. }))
             }),
             Property::sometimes("a termination is not confirmed", |_, world: &World| {
                 world.service().is_some_and(|service| service.termination_unconfirmed_since.is_some())
@@ -627,16 +629,16 @@ impl Model for Hold {
 }
 
 #[rstest]
-#[case::in_a_pool(Pair::in_pool("fast", "kn-3").unwrap())]
-#[case::on_claims(Pair::on_claims("site-storage-2").unwrap())]
-fn a_disk_is_safe_to_touch_only_while_nothing_runs_on_it_and_every_hold_ends(#[case] member: Pair) {
+#[case::in_a_pool(MemberName::in_pool("fast", "kn-3").unwrap())]
+#[case::on_claims(MemberName::on_claims("site-storage-2").unwrap())]
+fn a_disk_is_safe_to_touch_only_while_nothing_runs_on_it_and_every_hold_ends(#[case] member: MemberName) {
     check(&format!("hold of {member}"), Hold { member, bug: Bug::None, bounds: Bounds::of(2, 1) }, 20_000);
 }
 
 #[rstest]
-#[case::in_a_pool(Pair::in_pool("fast", "kn-3").unwrap())]
-#[case::on_claims(Pair::on_claims("site-storage-2").unwrap())]
-fn the_model_of_the_hold_finds_each_seeded_bug(#[case] member: Pair) {
+#[case::in_a_pool(MemberName::in_pool("fast", "kn-3").unwrap())]
+#[case::on_claims(MemberName::on_claims("site-storage-2").unwrap())]
+fn the_model_of_the_hold_finds_each_seeded_bug(#[case] member: MemberName) {
     for (bug, faults, property) in [
         (Bug::TrustsTheFirstHeartbeat, 2, SAFE),
         (Bug::TrustsVanishedPods, 2, SAFE),
@@ -657,7 +659,7 @@ fn the_model_of_the_hold_finds_each_seeded_bug(#[case] member: Pair) {
 
 #[test]
 fn the_model_of_the_hold_finds_that_a_deleted_node_may_still_run_garage() {
-    let member = Pair::on_claims("site-storage-2").unwrap();
+    let member = MemberName::on_claims("site-storage-2").unwrap();
     catches(
         "TrustsADeletedNode",
         Hold { member, bug: Bug::TrustsADeletedNode, bounds: Bounds { end: 2, faults: 1 } },

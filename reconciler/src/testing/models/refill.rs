@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::ids::{LayoutVersion, NodeId, Pair};
+use holdfast_crds::ids::{LayoutVersion, MemberName, NodeId};
 use holdfast_crds::requests::ReplaceRequest;
 use holdfast_crds::status::{NodeLocalService, ServicePhase as Phase, Time};
 use rstest::rstest;
@@ -41,7 +41,7 @@ enum Bug {
     None,
     /// The new identity is added in one version, and the old one removed in a later one.
     TwoVersions,
-    /// An apply that was not answered is sent again without looking.
+    /// An unanswered apply is sent again without reading the layout.
     AppliesAgain,
     /// Whoever is down is skipped.
     SkipsBlindly,
@@ -61,7 +61,7 @@ enum Act {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Pass {
+enum Reconcile {
     Decided { next: Stored<NodeLocalService>, acts: Vec<Act> },
     Acting(Vec<Act>),
 }
@@ -77,7 +77,7 @@ struct World {
     roles: [bool; 4],
     /// Our two changes are staged.
     ours: bool,
-    /// Another hand's change is staged.
+    /// Another client's change is staged.
     foreign: bool,
     up: [bool; 4],
     /// While the version before is live: who has acknowledged and synced the current one.
@@ -86,12 +86,12 @@ struct World {
     pin: bool,
     status: bool,
     stored: Stored<NodeLocalService>,
-    pass: Option<Pass>,
+    reconcile: Option<Reconcile>,
     /// An apply that nobody waits for any more.
     late: Option<u64>,
     applied: u8,
     faults: u8,
-    broken: Option<&'static str>,
+    violated: Option<&'static str>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -112,7 +112,7 @@ enum Action {
     Acks(usize),
     Down(usize),
     Up(usize),
-    /// Another hand.
+    /// Another client.
     Stages,
     Reverts,
     AppliesByHand,
@@ -145,9 +145,13 @@ enum Form {
 }
 
 impl Form {
-    fn member(self) -> Pair {
-        if self == Self::Pool { Pair::in_pool("fast", "kn-1") } else { Pair::on_claims("site-storage-1") }
-            .unwrap()
+    fn member(self) -> MemberName {
+        if self == Self::Pool {
+            MemberName::in_pool("fast", "kn-1")
+        } else {
+            MemberName::on_claims("site-storage-1")
+        }
+        .unwrap()
     }
 
     fn role(self, at: usize) -> Role {
@@ -250,13 +254,13 @@ impl World {
 
     fn pins(&self) -> Pins {
         let named = |moved: bool| Some(id(if moved { NEW } else { OLD }));
-        let (pair, name) = (self.form.member(), "site-storage-1");
+        let (member, name) = (self.form.member(), "site-storage-1");
         if self.form != Form::Pool {
             let declared = named(self.pin).filter(|_| self.form == Form::PinnedClaims);
             let value = json!({"spec": {"nodeId": declared}, "status": {"nodeId": named(self.status)}});
             return claims::switch::pins(
                 "n",
-                &Record { value, name: name.to_owned(), pair, is_to_be_removed: false },
+                &Record { value, name: name.to_owned(), pair: member, is_to_be_removed: false },
                 id(NEW),
             );
         }
@@ -280,8 +284,8 @@ impl World {
         self.stored.get().map(|service| service.phase)
     }
 
-    fn break_it(&mut self, what: &'static str) {
-        self.broken.get_or_insert(what);
+    fn violate(&mut self, what: &'static str) {
+        self.violated.get_or_insert(what);
     }
 
     /// A version with what is staged.
@@ -304,7 +308,7 @@ impl Refill {
             now: at(world.now),
             pair: world.form.member(),
             request: world.asked.then_some(&request),
-            // Admission's rule on what stands: the old ID is the current one.
+            // Admission requires that the old ID is the current one.
             allowed: if world.pin && world.form != Form::Claims || world.status {
                 Err("V5".to_owned())
             } else {
@@ -353,11 +357,11 @@ impl Refill {
         let (mut next, mut acts) = Self::decide(world);
         let others = world.up[A] && world.up[B];
         if acts.iter().any(|act| matches!(act, Act::Skip { .. })) && !(others && world.up[NEW]) {
-            world.break_it(SKIP);
+            world.violate(SKIP);
         }
         match (self.bug, world.phase()) {
             (Bug::SkipsBlindly, Some(Phase::Settling)) if acts.is_empty() && world.acked.is_some() => {
-                world.broken = world.broken.or((!others || !world.up[NEW]).then_some(SKIP));
+                world.violated = world.violated.or((!others || !world.up[NEW]).then_some(SKIP));
                 acts.push(Act::Skip { version: world.version });
             }
             (Bug::AppliesAgain, Some(Phase::Applying)) if acts.is_empty() => {
@@ -370,7 +374,7 @@ impl Refill {
             _ => {}
         }
         if !acts.is_empty() || next != world.stored {
-            world.pass = Some(Pass::Decided { next, acts });
+            world.reconcile = Some(Reconcile::Decided { next, acts });
         }
     }
 
@@ -424,7 +428,7 @@ impl Refill {
                     _ => world.pin,
                 };
                 if !before || world.acked.is_some() || !world.roles[NEW] {
-                    world.break_it(ORDER);
+                    world.violate(ORDER);
                 }
                 match act {
                     Act::MoveNode => world.node = true,
@@ -438,7 +442,7 @@ impl Refill {
 
     fn settles(&self, world: &World) -> bool {
         let mut world = world.clone();
-        (world.asked, world.pass, world.foreign) = (true, None, false);
+        (world.asked, world.reconcile, world.foreign) = (true, None, false);
         for x in [A, B, NEW] {
             world.up[x] = true;
         }
@@ -450,7 +454,7 @@ impl Refill {
                 world = self.next_state(&world, action).unwrap_or(world);
             }
             let pins = world.node && world.pin && world.status;
-            if world.phase() == Some(Phase::Completed) && world.pass.is_none() {
+            if world.phase() == Some(Phase::Completed) && world.reconcile.is_none() {
                 return pins && world.acked.is_none() && world.roles == [true, true, false, true];
             }
             world.now += 2;
@@ -479,11 +483,11 @@ impl Model for Refill {
             pin: self.form == Form::Claims,
             status: false,
             stored: Stored::new(None),
-            pass: None,
+            reconcile: None,
             late: None,
             applied: 0,
             faults: self.bounds.faults,
-            broken: None,
+            violated: None,
         }]
     }
 
@@ -503,27 +507,28 @@ impl Model for Refill {
         let mut world = before.clone();
         match action {
             Action::Tick => {
-                if world.pass.is_some() {
+                if world.reconcile.is_some() {
                     return None;
                 }
                 world.now += 1;
             }
             Action::Reads => {
-                if world.pass.is_some() {
+                if world.reconcile.is_some() {
                     return None;
                 }
                 self.reads(&mut world);
             }
             Action::Writes | Action::WriteFailsBefore | Action::WriteFailsAfter => {
-                let Some(Pass::Decided { next, acts }) = world.pass.take() else { return None };
+                let Some(Reconcile::Decided { next, acts }) = world.reconcile.take() else { return None };
                 if action != Action::WriteFailsBefore {
                     world.stored = next;
                 }
-                world.pass = (action == Action::Writes && !acts.is_empty()).then_some(Pass::Acting(acts));
+                world.reconcile =
+                    (action == Action::Writes && !acts.is_empty()).then_some(Reconcile::Acting(acts));
                 world.faults -= u8::from(action != Action::Writes);
             }
             Action::Acts | Action::DiesBefore | Action::DiesAfter | Action::ActsLater => {
-                let Some(Pass::Acting(mut acts)) = world.pass.take() else { return None };
+                let Some(Reconcile::Acting(mut acts)) = world.reconcile.take() else { return None };
                 let act = acts.remove(0);
                 let mut goes_on = false;
                 match (action, act) {
@@ -533,7 +538,7 @@ impl Model for Refill {
                     _ => goes_on = self.execute(&mut world, act) && action == Action::Acts,
                 }
                 world.faults -= u8::from(action != Action::Acts);
-                world.pass = (goes_on && !acts.is_empty()).then_some(Pass::Acting(acts));
+                world.reconcile = (goes_on && !acts.is_empty()).then_some(Reconcile::Acting(acts));
             }
             Action::LateApplies => {
                 let version = world.late.take()?;
@@ -556,7 +561,7 @@ impl Model for Refill {
                 world.foreign = true;
             }
             Action::Reverts if world.foreign => (world.ours, world.foreign) = (false, false),
-            // A version of another hand, with all that is staged; without ours it settles at once.
+            // Another client applies all that is staged. Without the operator's changes, that version settles at once.
             Action::AppliesByHand if (world.foreign || world.ours) && world.acked.is_none() => {
                 world.faults -= 1;
                 world.apply();
@@ -572,7 +577,7 @@ impl Model for Refill {
             world.acked = None;
         }
         if world.roles[OLD] == world.roles[NEW] {
-            world.break_it(ROLES);
+            world.violate(ROLES);
         }
         Some(world)
     }
@@ -580,10 +585,10 @@ impl Model for Refill {
     fn properties(&self) -> Vec<Property<Self>> {
         let of = |name: &'static str, condition| Property::always(name, condition);
         vec![
-            of(ROLES, |_, world: &World| world.broken != Some(ROLES)),
+            of(ROLES, |_, world: &World| world.violated != Some(ROLES)),
             of(ONCE, |_, world: &World| world.applied <= 1),
-            of(SKIP, |_, world: &World| world.broken != Some(SKIP)),
-            of(ORDER, |_, world: &World| world.broken != Some(ORDER)),
+            of(SKIP, |_, world: &World| world.violated != Some(SKIP)),
+            of(ORDER, |_, world: &World| world.violated != Some(ORDER)),
             of("it is completed when nothing fails any more", |model: &Self, world: &World| {
                 world.now < model.bounds.end || !is_sample(world) || model.settles(world)
             }),

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::rollout::{MemberRollout, RenewalPhase as Phase, RenewedMember};
 use holdfast_crds::status::Time;
 use stateright::{Model, Property};
@@ -98,8 +98,8 @@ fn at(tick: i64) -> Time {
     Time::new(jiff::Timestamp::from_second(1_800_000_000 + tick * TICK).unwrap())
 }
 
-fn pair(index: usize) -> Pair {
-    Pair { pool: "fast".parse().unwrap(), node: format!("kn-{index}").parse().unwrap() }
+fn pair(index: usize) -> MemberName {
+    MemberName { pool: "fast".parse().unwrap(), node: format!("kn-{index}").parse().unwrap() }
 }
 
 fn uid(index: usize, pod: u8) -> String {

@@ -87,7 +87,7 @@ pub struct World {
     pub connected: BTreeSet<NodeId>,
     pub version: u64,
     pub settings: Settings,
-    pub held: Option<holdfast_crds::ids::Pair>,
+    pub held: Option<holdfast_crds::ids::MemberName>,
     /// Every layout version that was made, with its roles.
     pub versions: Vec<BTreeMap<NodeId, Role>>,
     pub variables: BTreeMap<(NodeId, String), String>,

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::{ConditionType, OutOfServiceReason};
-use holdfast_crds::ids::{Pair, Quoted};
+use holdfast_crds::ids::{MemberName, Quoted};
 use holdfast_crds::status::{ServicePhase, Time};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim, PersistentVolumeClaimSpec};
@@ -102,7 +102,7 @@ pub struct Stopped<'a> {
 
 impl Stopped<'_> {
     /// H30. Returns the time since which the member is in this phase of its hold. `keeps_some`: an old volume is used again.
-    pub fn permits(&self, member: &Pair, keeps_some: bool) -> Result<Option<Time>, Failure> {
+    pub fn permits(&self, member: &MemberName, keeps_some: bool) -> Result<Option<Time>, Failure> {
         let (cluster, arguments) = (&self.site.cluster, self.site.arguments());
         let refuse = |what: String| Err(Failure::with(code::ACT, what));
         let service = cluster

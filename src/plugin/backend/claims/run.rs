@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use holdfast_crds::claims::Volumes;
-use holdfast_crds::ids::{Pair, Quoted};
+use holdfast_crds::ids::{MemberName, Quoted};
 use holdfast_crds::manifest::to_yaml;
 use holdfast_crds::status::Time;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -36,7 +36,7 @@ pub struct Options {
 /// A member that is held and stopped.
 struct Held {
     site: Site,
-    pair: Pair,
+    pair: MemberName,
     workload: StatefulSet,
     mounted: Vec<Mounted>,
     since: Option<Time>,
@@ -51,10 +51,10 @@ impl Held {
         replaced: Option<&Selection>,
     ) -> Result<Self, Failure> {
         let site = api.site(cluster).await?;
-        let pair = request::pair(&site, word)?;
-        let Some(name) = pair.garage_node() else {
+        let member = request::member_named(&site, word)?;
+        let Some(name) = member.garage_node() else {
             let what = format!(
-                "{pair} is a member of a pool and has no claims; prepare its disks with `kubectl holdfast disk{} {pair} --new all` \
+                "{member} is a member of a pool and has no claims; prepare its disks with `kubectl holdfast disk{} {member} --new all` \
                  (or --new data)",
                 site.arguments()
             );
@@ -62,7 +62,7 @@ impl Held {
         };
         let workload: StatefulSet = api.get(name).await?.ok_or_else(|| {
             Failure::error(format!(
-                "{pair} has no StatefulSet; `kubectl holdfast status{}` says why",
+                "{member} has no StatefulSet; `kubectl holdfast status{}` says why",
                 site.arguments()
             ))
         })?;
@@ -76,9 +76,9 @@ impl Held {
         let declared = record.and_then(|node| Volumes::of_node(node.spec.storage.as_ref()).ok());
         let mounted = plan::mounted(&workload, declared.as_ref());
         let keeps_some = mounted.iter().any(|one| !replaced.is_some_and(|new| new.includes(&one.volume)));
-        let since =
-            Stopped { site: &site, workload: &workload, has_pod, node_exists }.permits(&pair, keeps_some)?;
-        Ok(Self { site, pair, workload, mounted, since })
+        let since = Stopped { site: &site, workload: &workload, has_pod, node_exists }
+            .permits(&member, keeps_some)?;
+        Ok(Self { site, pair: member, workload, mounted, since })
     }
 
     fn metadata(&self) -> Option<&Mounted> {
@@ -107,35 +107,36 @@ impl Held {
 pub async fn disk_job(
     api: &Cluster,
     site: &Site,
-    pair: &Pair,
+    member: &MemberName,
     new: New,
     image: Option<&str>,
 ) -> Result<String, Failure> {
     let usage = |what: String| Failure::with(code::USAGE, what);
     let instead =
-        |new: &str| format!("`kubectl holdfast replace-claims{} {pair} --new {new}`", site.arguments());
+        |new: &str| format!("`kubectl holdfast replace-claims{} {member} --new {new}`", site.arguments());
     let image = match (new, image) {
         (New::All, _) => {
             return Err(usage(format!(
-                "{pair} is on claims, which need no preparation; to get new ones, run {}",
+                "{member} is on claims, which need no preparation; to get new ones, run {}",
                 instead("all")
             )));
         }
         (New::Data, None) => {
             return Err(usage(format!(
-                "{pair} is on claims: run {} for a new data claim, or add --job if you replaced the disk behind the same volume",
+                "{member} is on claims: run {} for a new data claim, or add --job if you replaced the disk behind the same volume",
                 instead("data")
             )));
         }
         (New::Database, None) => {
             return Err(usage(format!(
-                "{pair} is on claims, which only a Pod can mount; add --job and pipe the output into `kubectl create -f -`"
+                "{member} is on claims, which only a Pod can mount; add --job and pipe the output into `kubectl create -f -`"
             )));
         }
         (_, Some(image)) => image,
     };
-    let held = Box::pin(Held::read(api, &site.cluster.name_any(), &pair.to_string(), None)).await?;
-    let metadata = held.metadata().ok_or_else(|| Failure::error(format!("{pair} has no metadata claim")))?;
+    let held = Box::pin(Held::read(api, &site.cluster.name_any(), &member.to_string(), None)).await?;
+    let metadata =
+        held.metadata().ok_or_else(|| Failure::error(format!("{member} has no metadata claim")))?;
     Ok(to_yaml(&helper::job(&held.workload, &metadata.claim, new, image)))
 }
 
@@ -143,11 +144,12 @@ pub async fn disk_job(
 pub async fn access(
     api: &Cluster,
     site: &Site,
-    pair: &Pair,
+    member: &MemberName,
     image: &str,
 ) -> Result<(Value, Vec<Disk>), Failure> {
-    let held = Box::pin(Held::read(api, &site.cluster.name_any(), &pair.to_string(), None)).await?;
-    let metadata = held.metadata().ok_or_else(|| Failure::error(format!("{pair} has no metadata claim")))?;
+    let held = Box::pin(Held::read(api, &site.cluster.name_any(), &member.to_string(), None)).await?;
+    let metadata =
+        held.metadata().ok_or_else(|| Failure::error(format!("{member} has no metadata claim")))?;
     let template = held.workload.spec.iter().filter_map(|spec| spec.template.spec.as_ref());
     let garage = template.flat_map(|pod| &pod.containers).filter(|container| container.name == "garage");
     let disks = garage.flat_map(|container| container.volume_mounts.iter().flatten()).filter_map(|mount| {

@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use holdfast_crds::claims::Volumes;
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::status::Time;
@@ -127,7 +127,7 @@ fn a_permission_is_outdated_by_the_pod_of_a_member_on_claims() {
 
 #[test]
 fn claims_are_replaced_only_while_their_member_is_held_and_stopped() {
-    let member = Pair::on_claims(MEMBER).unwrap();
+    let member = MemberName::on_claims(MEMBER).unwrap();
     let permits = |site: &Site, replicas, has_pod, node_exists, keeps_some| {
         let stopped = Stopped { site, workload: &workload(replicas), has_pod, node_exists };
         stopped.permits(&member, keeps_some).map_err(|failure| failure.what)
@@ -158,7 +158,7 @@ fn claims_are_replaced_only_while_their_member_is_held_and_stopped() {
         assert!(refusal.as_ref().is_err_and(|what| what.contains(words)), "{words}: {refusal:?}");
     }
     let other = Stopped { site: &stopped, workload: &workload(0), has_pod: false, node_exists: true };
-    assert!(other.permits(&Pair::on_claims("site-a-storage-2").unwrap(), false).is_err());
+    assert!(other.permits(&MemberName::on_claims("site-a-storage-2").unwrap(), false).is_err());
 }
 
 #[test]

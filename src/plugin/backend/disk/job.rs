@@ -1,6 +1,6 @@
 //! H21: the Job that runs the script on a machine without a shell.
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{ClusterId, label};
 use serde_json::{Value, json};
 
@@ -17,7 +17,7 @@ const HOSTNAME: &str = "kubernetes.io/hostname";
 /// The hold can end at any time after this is printed, so the Pod goes through the scheduler, which enforces a required
 /// anti-affinity in both directions: it places this Pod only while Garage's is not on the Node, and Garage's only after this one has
 /// ended.
-pub fn manifest(cluster: &ClusterId, pair: &Pair, work: &Work, image: &str) -> Value {
+pub fn manifest(cluster: &ClusterId, member: &MemberName, work: &Work, image: &str) -> Value {
     let mut mounts = vec![json!({"name": "node", "mountPath": NODE_ROOT, "readOnly": true})];
     let mut volumes = vec![json!({"name": "node", "hostPath": {"path": "/", "type": "Directory"}})];
     for (n, (directory, is_new)) in work.directories().enumerate() {
@@ -28,16 +28,16 @@ pub fn manifest(cluster: &ClusterId, pair: &Pair, work: &Work, image: &str) -> V
         volumes.push(json!({"name": name, "hostPath": {"path": directory.path, "type": kind}}));
     }
     let held_node = json!({
-        "matchFields": [{"key": "metadata.name", "operator": "In", "values": [pair.node.as_str()]}],
+        "matchFields": [{"key": "metadata.name", "operator": "In", "values": [member.node.as_str()]}],
         "matchExpressions": [
-            {"key": cluster.activation_label(&pair.pool), "operator": "DoesNotExist"},
+            {"key": cluster.activation_label(&member.pool), "operator": "DoesNotExist"},
             // The scheduler ignores an anti-affinity on a Node that lacks its topology key.
             {"key": HOSTNAME, "operator": "Exists"},
         ],
     });
     let garage = json!({
         "topologyKey": HOSTNAME,
-        "labelSelector": {"matchLabels": {label::CLUSTER: cluster.name, label::NODE_LOCAL_POOL: pair.pool.as_str()}},
+        "labelSelector": {"matchLabels": {label::CLUSTER: cluster.name, label::NODE_LOCAL_POOL: member.pool.as_str()}},
     });
     json!({
         "apiVersion": "batch/v1",

@@ -6,7 +6,7 @@ mod script;
 mod tests;
 
 use holdfast_crds::claims::METADATA_MOUNT;
-use holdfast_crds::ids::{Pair, Quoted};
+use holdfast_crds::ids::{MemberName, Quoted};
 use holdfast_crds::manifest::to_yaml;
 use holdfast_crds::names::{ClusterId, DiskLayout, clean_path};
 use holdfast_crds::status::{NodeLocalService, ServicePhase};
@@ -40,8 +40,8 @@ pub fn text(
     on_system_disk: &[String],
     job: Option<&str>,
 ) -> Result<String, Failure> {
-    let pair = request::pair(site, member)?;
-    let (pool, layout) = held_disks(site, &pair)?;
+    let member_name = request::member_named(site, member)?;
+    let (pool, layout) = held_disks(site, &member_name)?;
     let work = Work::new(pool, &layout, new, on_system_disk);
     let paths: Vec<&str> = work.directories().map(|(directory, _)| directory.path.as_str()).collect();
     if let Some(path) = paths.iter().find(|path| path.contains('\0')) {
@@ -55,25 +55,25 @@ pub fn text(
             format!(
                 "--allow-system-disk {} is not a directory of pool {}; its directories are {}",
                 Quoted(unknown),
-                pair.pool,
+                member_name.pool,
                 paths.join(", ")
             ),
         ));
     }
     let Some(image) = job else { return Ok(work.command()) };
-    Ok(to_yaml(&job::manifest(&id(site)?, &pair, &work, image)))
+    Ok(to_yaml(&job::manifest(&id(site)?, &member_name, &work, image)))
 }
 
 /// The spec of a Pod that runs beside no Garage of a held pool member, and the member's directories.
-pub fn access(site: &Site, pair: &Pair, image: &str) -> Result<(Value, Vec<Disk>), Failure> {
-    let (pool, layout) = held_disks(site, pair)?;
+pub fn access(site: &Site, member: &MemberName, image: &str) -> Result<(Value, Vec<Disk>), Failure> {
+    let (pool, layout) = held_disks(site, member)?;
     let disk = |mount: &str, path: &str| Disk {
         mount: mount.to_owned(),
         source: json!({"hostPath": {"path": path, "type": "Directory"}}),
     };
     let mut disks = vec![disk(METADATA_MOUNT, &layout.metadata_host_path)];
     disks.extend(layout.data_paths().iter().map(|data| disk(&data.path, &data.host_path)));
-    let mut job = job::manifest(&id(site)?, pair, &Work::new(pool, &layout, New::Database, &[]), image);
+    let mut job = job::manifest(&id(site)?, member, &Work::new(pool, &layout, New::Database, &[]), image);
     Ok((job["spec"]["template"]["spec"].take(), disks))
 }
 
@@ -81,16 +81,16 @@ fn id(site: &Site) -> Result<ClusterId, Failure> {
     site.cluster.id().ok_or_else(|| Failure::error(format!("{} has no UID", site.name())))
 }
 
-fn held_disks<'a>(site: &'a Site, pair: &Pair) -> Result<(&'a NodeLocalPool, DiskLayout), Failure> {
-    is_out(site, pair)?;
-    let pool = site.cluster.spec.node_local_pools().iter().find(|pool| pool.name == pair.pool);
+fn held_disks<'a>(site: &'a Site, member: &MemberName) -> Result<(&'a NodeLocalPool, DiskLayout), Failure> {
+    is_out(site, member)?;
+    let pool = site.cluster.spec.node_local_pools().iter().find(|pool| pool.name == member.pool);
     pool.and_then(|pool| Some((pool, pool.disk_layout()?)))
-        .ok_or_else(|| Failure::error(format!("{} declares no disks for pool {}", site.name(), pair.pool)))
+        .ok_or_else(|| Failure::error(format!("{} declares no disks for pool {}", site.name(), member.pool)))
 }
 
 /// Garage must have ended, and the hold must still be requested: Garage would go on with the files that it has open.
-fn is_out(site: &Site, pair: &Pair) -> Result<(), Failure> {
-    let service = site.cluster.service().filter(|service| service.pair().as_ref() == Some(pair));
+fn is_out(site: &Site, member: &MemberName) -> Result<(), Failure> {
+    let service = site.cluster.service().filter(|service| service.pair().as_ref() == Some(member));
     if service.is_some_and(|service: &NodeLocalService| service.phase == ServicePhase::OutOfService)
         && is_hold_requested(&site.cluster)
     {
@@ -99,8 +99,8 @@ fn is_out(site: &Site, pair: &Pair) -> Result<(), Failure> {
     Err(Failure::with(
         code::ACT,
         format!(
-            "do not change the disks yet: {pair} is not out of service, so Garage may be running. Run `kubectl holdfast hold{} \
-             {pair}` (with --unverified if the member is broken), then `kubectl holdfast wait{} --for hold`",
+            "do not change the disks yet: {member} is not out of service, so Garage may be running. Run `kubectl holdfast hold{} \
+             {member}` (with --unverified if the member is broken), then `kubectl holdfast wait{} --for hold`",
             site.arguments(),
             site.arguments()
         ),

@@ -7,7 +7,7 @@ use holdfast_crds::names::previous::{CLAIM_FINALIZER, CLUSTER_FINALIZER, NODE_FI
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::{NODES, objects, said};
+use super::{NODES, objects, reported};
 use crate::act::{Action, Kind};
 use crate::observe::Role;
 use crate::operate::step;
@@ -94,7 +94,7 @@ fn a_site_of_the_full_operator_is_adopted_without_a_change_to_its_objects() {
         assert!(!world.controllers());
     }
     assert_eq!((without_status(&world), &world.layout), (before, &layout));
-    assert_eq!(said(&world).0, "Converged", "{}", said(&world).1);
+    assert_eq!(reported(&world).0, "Converged", "{}", reported(&world).1);
     let members = world.plan().rolling.unwrap().members.unwrap();
     assert!(members.len() == 3 && members.iter().all(|member| member.is_current), "{members:?}");
 }
@@ -178,7 +178,11 @@ fn a_garage_node_is_released_unless_the_full_operator_may_be_draining_it() {
     delete(&mut world, Kind::GarageNode, NODE);
     world.settle();
     assert_eq!(finalizers(&world, Kind::GarageNode, NODE), json!([NODE_FINALIZER]));
-    assert!(said(&world).1.contains(&format!("kubectl patch garagenode {NODE}")), "{:?}", said(&world));
+    assert!(
+        reported(&world).1.contains(&format!("kubectl patch garagenode {NODE}")),
+        "{:?}",
+        reported(&world)
+    );
 
     world.layout.roles.remove(&world.disks["kn-2"].id);
     world.settle();

@@ -138,7 +138,7 @@ fn the_budget_still_closes_while_the_spec_is_invalid() {
     reconcile(&mut world, State::Whole, false);
     edit(&mut world, |spec| spec["blocks"] = json!({ "compressionLevel": "high" }));
     reconcile(&mut world, State::Behind, false);
-    assert_eq!((said(&world).0, evictable(&world)), ("ConfigurationInvalid", 0));
+    assert_eq!((reported(&world).0, evictable(&world)), ("ConfigurationInvalid", 0));
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn a_suspended_site_closes_its_budget() {
     reconcile(&mut world, State::Whole, false);
     edit(&mut world, |spec| spec["maintenance"] = json!({ "suspended": true }));
     reconcile(&mut world, State::Behind, false);
-    assert_eq!((said(&world).0, evictable(&world)), ("Suspended", 0));
+    assert_eq!((reported(&world).0, evictable(&world)), ("Suspended", 0));
 }
 
 #[test]

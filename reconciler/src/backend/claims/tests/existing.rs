@@ -1,6 +1,6 @@
 //! Members of the default group that differ from what the group generates.
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use serde_json::json;
 
 use super::*;
@@ -14,7 +14,7 @@ fn with_existing_claim() -> World {
     let claim = json!({ "metadata": { "name": "new", "namespace": NAMESPACE }, "spec": {
         "storageClassName": CLASS, "resources": { "requests": { "storage": "5Gi" } } } });
     world.perform(&Action::Create(Object::new(Kind::PersistentVolumeClaim, claim)));
-    world.held = Pair::on_claims(FIRST);
+    world.held = MemberName::on_claims(FIRST);
     world.edit(Kind::StatefulSet, FIRST, |set| set["spec"]["replicas"] = json!(0));
     world.edit(Kind::GarageNode, FIRST, |node| {
         node["spec"]["storage"]["data"] = json!({ "existingClaim": "new" });
@@ -39,7 +39,7 @@ fn mounts_it(world: &World) -> bool {
 #[test]
 fn an_existing_claim_in_the_default_group_blocks_no_other_change() {
     let mut world = with_existing_claim();
-    assert_eq!((said(&world).0, world.plan().rolling.unwrap().refused), ("Converged", None));
+    assert_eq!((reported(&world).0, world.plan().rolling.unwrap().refused), ("Converged", None));
     edit(&mut world, |spec| spec["storage"]["data"]["size"] = json!("8Gi"));
     delete_garage_node(&mut world, "site-a-storage-1");
     let size = |claim: &str| {
@@ -47,7 +47,7 @@ fn an_existing_claim_in_the_default_group_blocks_no_other_change() {
             .clone()
     };
     assert_eq!([size("new"), size("data-site-a-storage-1-0")], ["5Gi", "8Gi"]);
-    assert_eq!((said(&world).0, mounts_it(&world)), ("Converged", true));
+    assert_eq!((reported(&world).0, mounts_it(&world)), ("Converged", true));
     let capacities: Vec<_> = world.layout.roles.values().filter_map(|role| role.capacity).collect();
     assert_eq!(capacities, [5 << 30, 8 << 30, 8 << 30]);
 }
@@ -56,7 +56,7 @@ fn an_existing_claim_in_the_default_group_blocks_no_other_change() {
 fn a_deleted_garage_node_returns_with_its_existing_claim() {
     let mut world = with_existing_claim();
     delete_garage_node(&mut world, FIRST);
-    assert_eq!((said(&world).0, mounts_it(&world)), ("Converged", true));
+    assert_eq!((reported(&world).0, mounts_it(&world)), ("Converged", true));
 }
 
 const CYCLED: &str = "site-a-storage-0-cycle";

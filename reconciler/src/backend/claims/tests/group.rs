@@ -16,7 +16,7 @@ fn the_default_group_comes_up_under_the_names_of_the_full_operator_and_is_then_i
     // The full operator has no default for snapshots.
     edit(&mut world, |spec| spec["storage"]["metadataAutoSnapshotInterval"] = "".into());
     world.settle();
-    assert_eq!(said(&world).0, "Converged");
+    assert_eq!(reported(&world).0, "Converged");
     assert_eq!(world.plan().actions, []);
     assert_eq!(world.versions.len(), 1);
     let members = ["site-a-storage-0", "site-a-storage-1", "site-a-storage-2"];
@@ -115,11 +115,11 @@ fn a_mistyped_class_is_named_and_can_be_corrected_before_the_first_start() {
             spec["storage"]["pvcRetentionPolicy"] = json!({ "whenDeleted": retention });
         });
         world.settle();
-        let (reason, message) = said(&world);
+        let (reason, message) = reported(&world);
         assert!(reason == "VolumeUnavailable" && message.contains("has no volume"), "{reason}: {message}");
         edit(&mut world, |spec| spec["storage"]["data"]["storageClassName"] = json!(CLASS));
         world.settle();
-        assert_eq!(said(&world).0, "Converged");
+        assert_eq!(reported(&world).0, "Converged");
     }
 }
 
@@ -143,7 +143,7 @@ fn a_deleted_garage_node_is_recreated_and_still_knows_its_identity() {
     world.disks.get_mut("kn-1").unwrap().id = id(0xc3);
     world.controllers();
     world.settle();
-    let (reason, message) = said(&world);
+    let (reason, message) = reported(&world);
     assert_eq!(reason, "WaitingForReplacement");
     assert!(message.contains(&format!("={FIRST}/{}", id(0x11))), "{message}");
     assert_eq!(world.get(Kind::GarageNode, FIRST).unwrap()["status"]["nodeId"], id(0x11).to_string());
@@ -172,13 +172,13 @@ fn a_site_of_pools_gains_no_member_by_an_upgrade_until_it_opts_in() {
     for replicas in [Value::Null, json!(3)] {
         let mut world = upgraded(replicas);
         assert_eq!((names(&world, Kind::StatefulSet).len(), world.versions.len()), (0, 1));
-        let (reason, message) = said(&world);
+        let (reason, message) = reported(&world);
         assert!(reason == "NotManaged" && message.contains(RUN_CLAIM_MEMBERS), "{message}");
         world.edit(Kind::GarageCluster, NAME, |cluster| {
             cluster["metadata"]["annotations"][RUN_CLAIM_MEMBERS] = json!("true");
         });
         world.settle();
-        assert_eq!((said(&world).0, world.layout.roles.len()), ("Converged", 6));
+        assert_eq!((reported(&world).0, world.layout.roles.len()), ("Converged", 6));
     }
 }
 
@@ -187,7 +187,7 @@ fn raising_replicas_after_the_upgrade_needs_no_annotation() {
     let mut world = upgraded(json!(0));
     edit(&mut world, |spec| spec["storage"]["replicas"] = json!(1));
     world.settle();
-    assert_eq!((said(&world).0, world.layout.roles.len()), ("Converged", 4));
+    assert_eq!((reported(&world).0, world.layout.roles.len()), ("Converged", 4));
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn the_manual_policy_hands_the_garage_nodes_over_and_changes_nothing_else() {
     world.settle();
     assert_eq!(world.get(Kind::GarageNode, FIRST).unwrap()["metadata"]["ownerReferences"], json!([]));
     assert_eq!(objects(&world, &[Kind::Pod, Kind::StatefulSet, Kind::GarageNode]), running);
-    assert_eq!((said(&world).0, world.versions.len()), ("Converged", 1));
+    assert_eq!((reported(&world).0, world.versions.len()), ("Converged", 1));
 }
 
 #[test]
@@ -213,7 +213,7 @@ fn neither_a_reverted_edit_nor_a_recreated_cluster_counts_as_opting_in() {
     let mut reverted = upgraded(json!(3));
     edit(&mut reverted, |spec| spec["storage"]["replicas"] = json!(0));
     reverted.settle();
-    assert_eq!(said(&reverted).0, "Converged");
+    assert_eq!(reported(&reverted).0, "Converged");
     edit(&mut reverted, |spec| spec["storage"]["replicas"] = json!(3));
     let mut recreated = upgraded(json!(3));
     recreated
@@ -222,6 +222,6 @@ fn neither_a_reverted_edit_nor_a_recreated_cluster_counts_as_opting_in() {
     recreated.edit(Kind::GarageCluster, NAME, |cluster| cluster["status"] = Value::Null);
     for mut world in [reverted, recreated] {
         world.settle();
-        assert_eq!((said(&world).0, world.of(Kind::StatefulSet).len()), ("NotManaged", 0));
+        assert_eq!((reported(&world).0, world.of(Kind::StatefulSet).len()), ("NotManaged", 0));
     }
 }

@@ -1,7 +1,7 @@
 //! Changes that admission refuses, applied while the webhook was down.
 
 use holdfast_crds::conditions::{Condition, DisruptionReason};
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use rstest::rstest;
 use serde_json::json;
 
@@ -26,8 +26,8 @@ fn an_unsafe_change_reaches_no_member(
     let before = objects(&world, &kinds);
     edit(&mut world, |spec| *path.split('/').skip(1).fold(spec, |at, key| &mut at[key]) = value);
     world.settle();
-    let said = said(&world);
-    assert!(said.0 == reason && said.1.contains(words), "{said:?}");
+    let reported = reported(&world);
+    assert!(reported.0 == reason && reported.1.contains(words), "{reported:?}");
     assert_eq!((objects(&world, &kinds), world.versions.len()), (before, 1));
 }
 
@@ -62,13 +62,13 @@ fn scaling_a_member_down_by_hand_is_undone_and_never_deletes_its_claims() {
     world.edit(Kind::StatefulSet, FIRST, |set| set["spec"]["replicas"] = json!(0));
     world.controllers();
     world.settle();
-    assert_eq!(said(&world).0, "Converged");
+    assert_eq!(reported(&world).0, "Converged");
 }
 
 #[test]
 fn a_held_member_gets_no_claims_and_starts_only_when_its_old_ones_are_gone() {
     let mut world = settled();
-    world.held = Pair::on_claims(FIRST);
+    world.held = MemberName::on_claims(FIRST);
     world.edit(Kind::StatefulSet, FIRST, |set| set["spec"]["replicas"] = json!(0));
     world.remove(Kind::PersistentVolumeClaim, "data-site-a-storage-0-0");
     world.edit(Kind::PersistentVolumeClaim, "metadata-site-a-storage-0-0", |claim| {
@@ -78,19 +78,19 @@ fn a_held_member_gets_no_claims_and_starts_only_when_its_old_ones_are_gone() {
         world.held.take_if(|_| !held);
         world.settle();
         assert_eq!(
-            (said(&world).0, world.of(Kind::Pod).len(), world.of(Kind::PersistentVolumeClaim).len()),
+            (reported(&world).0, world.of(Kind::Pod).len(), world.of(Kind::PersistentVolumeClaim).len()),
             (reason, 2, 5)
         );
     }
     world.remove(Kind::PersistentVolumeClaim, "metadata-site-a-storage-0-0");
     world.settle();
-    assert_eq!(said(&world).0, "Converged");
+    assert_eq!(reported(&world).0, "Converged");
 }
 
 #[test]
 fn the_stateful_set_of_a_held_member_is_recreated_without_a_pod() {
     let mut world = settled();
-    world.held = Pair::on_claims(FIRST);
+    world.held = MemberName::on_claims(FIRST);
     world.remove(Kind::StatefulSet, FIRST);
     world.settle();
     assert_eq!(world.get(Kind::StatefulSet, FIRST).unwrap()["spec"]["replicas"], 0);
@@ -124,5 +124,5 @@ fn a_size_that_no_claim_got_can_be_lowered_again() {
         world.perform(action);
     }
     world.settle();
-    assert_eq!((said(&world).0, objects(&world, &[Kind::PersistentVolumeClaim])), ("Converged", claims));
+    assert_eq!((reported(&world).0, objects(&world, &[Kind::PersistentVolumeClaim])), ("Converged", claims));
 }

@@ -19,13 +19,13 @@ fn an_anti_affinity_is_not_applied_to_members_that_share_a_node() {
     let mut world = on_two_nodes();
     edit(&mut world, |spec| spec["storage"]["affinity"] = anti_affinity());
     world.settle();
-    // One of them is away for a moment.
+    // One of them is down for a moment.
     world.remove(Kind::Pod, POD);
     world.settle();
     let is_applied =
         |name| world.get(Kind::StatefulSet, name).unwrap().to_string().contains("requiredDuring");
     assert_eq!([FIRST, "site-a-storage-1", "site-a-storage-2"].map(is_applied), [false, false, true]);
-    let (reason, message) = said(&world);
+    let (reason, message) = reported(&world);
     assert!(reason == "UnsafeChange" && message.contains("hold it first"), "{message}");
 }
 
@@ -72,7 +72,7 @@ fn an_image_that_cannot_be_pulled_is_named() {
         garage["state"] = json!({ "waiting": { "reason": "ImagePullBackOff" } });
         garage["image"] = json!("dxflrs/garge:v2.5.0");
     });
-    let (_, message) = said(&world);
+    let (_, message) = reported(&world);
     assert!(message.contains("dxflrs/garge:v2.5.0 (ImagePullBackOff)"), "{message}");
     assert!(message.contains("spec.image"), "{message}");
 }
@@ -89,7 +89,7 @@ fn a_pod_that_waits_for_a_cordoned_node_is_not_said_to_lack_a_volume() {
         pod["status"] = json!({ "phase": "Pending", "conditions": [{ "type": "PodScheduled", "status": "False",
             "message": "0/3 nodes are available: 1 node(s) were unschedulable." }] });
     });
-    let (reason, message) = said(&world);
+    let (reason, message) = reported(&world);
     assert!(
         reason == "WaitingForMembers" && message.contains("kubectl uncordon kn-1"),
         "{reason}: {message}"
@@ -104,7 +104,7 @@ fn a_lost_claim_is_not_taken_for_a_lost_volume() {
     world.edit(Kind::PersistentVolumeClaim, "data-site-a-storage-0-0", |claim| {
         claim["status"]["phase"] = json!("Lost");
     });
-    let (_, message) = said(&world);
+    let (_, message) = reported(&world);
     assert!(message.contains("If volume kn-1 still exists"), "{message}");
 }
 
@@ -124,7 +124,7 @@ fn a_silent_member_on_a_node_that_is_not_ready_is_not_called_connected() {
 fn a_deleted_rpc_secret_names_where_its_copy_is() {
     let mut world = settled();
     world.remove(Kind::Secret, "site-a-rpc-secret");
-    let (_, message) = said(&world);
+    let (_, message) = reported(&world);
     assert!(message.contains("'The RPC Secret was deleted' in the manual"), "{message}");
 }
 

@@ -1,6 +1,6 @@
 //! Kubernetes deletes no claim unless the operator has seen `whenDeleted: Delete` on a deleted GarageCluster.
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use rstest::rstest;
 use serde_json::json;
 
@@ -33,7 +33,7 @@ fn the_claims_of_a_live_site_have_no_owner_whatever_the_policy() {
 
 #[rstest]
 #[case::held(|world: &mut World| {
-    world.held = Pair::on_claims(FIRST);
+    world.held = MemberName::on_claims(FIRST);
     world.edit(Kind::StatefulSet, FIRST, |set| set["spec"]["replicas"] = json!(0));
 })]
 #[case::suspended(|world: &mut World| edit(world, |spec| spec["maintenance"] = json!({ "suspended": true })))]

@@ -36,7 +36,7 @@ fn a_size_that_was_accepted_but_never_granted_is_reported_and_raises_no_role() {
     assert_eq!(*requested(&world), "5Ti");
     assert_eq!(world.get(Kind::GarageNode, FIRST).unwrap()["status"]["boundVolumes"]["data"], "5Gi");
     assert_eq!((world.layout.roles[&id(0x11)].capacity, world.versions.len()), (Some(5 << 30), 1));
-    let (_, message) = said(&world);
+    let (_, message) = reported(&world);
     assert!(message.contains(&format!("claim {CLAIM} has 5Gi instead of 5Ti")), "{message}");
 }
 
@@ -47,7 +47,7 @@ fn a_size_that_was_never_granted_can_be_taken_back() {
         let mut world = asked_for("5Ti");
         resize(&mut world, size);
         assert_eq!(world.get(Kind::GarageNode, FIRST).unwrap()["spec"]["storage"]["data"]["size"], size);
-        assert_eq!((said(&world).0, requested(&world)), ("Converged", &json!(request)));
+        assert_eq!((reported(&world).0, requested(&world)), ("Converged", &json!(request)));
     }
 }
 
@@ -60,7 +60,7 @@ fn a_new_claim_that_asks_for_a_size_that_was_never_granted_follows_the_corrected
         claim["spec"]["storageClassName"] = json!("none-fits");
     });
     resize(&mut world, "5Gi");
-    assert_eq!((said(&world).0, requested(&world)), ("Converged", &json!("5Gi")));
+    assert_eq!((reported(&world).0, requested(&world)), ("Converged", &json!("5Gi")));
 }
 
 #[test]
@@ -91,5 +91,5 @@ fn a_volume_that_is_larger_than_its_claim_counts_with_its_own_size() {
     }
     let capacity = |name| world.get(Kind::GarageNode, name).unwrap()["spec"]["capacity"].clone();
     assert_eq!([FIRST, "site-a-storage-1"].map(capacity), ["8Gi", "5Gi"]);
-    assert!(!said(&world).1.contains(CLAIM));
+    assert!(!reported(&world).1.contains(CLAIM));
 }

@@ -3,7 +3,7 @@
 use holdfast_crds::snapshots::NONE_TAKEN;
 use serde_json::{Value, json};
 
-use super::{FIRST, NODES, edit, objects, said};
+use super::{FIRST, NODES, edit, objects, reported};
 use crate::act::Kind;
 use crate::observe::{Partition, Worker, WorkerState};
 use crate::operate::step;
@@ -51,7 +51,7 @@ fn a_new_site_takes_snapshots_and_a_running_one_is_only_warned() {
             let before = objects(&world, &WORKLOADS);
             world.settle();
             assert_eq!((objects(&world, &WORKLOADS), has_default(&world)), (before, is_new));
-            let (reason, message) = said(&world);
+            let (reason, message) = reported(&world);
             assert_eq!((reason, message.contains(NONE_TAKEN)), ("Converged", !is_new), "{message}");
         }
     }
@@ -85,9 +85,9 @@ fn spelling_out_the_default_changes_nothing_and_an_empty_interval_turns_it_off_w
         set(&mut world, Some(""));
         world.settle();
         assert_ne!(objects(&world, &WORKLOADS), before);
-        assert!(!said(&world).1.contains(NONE_TAKEN));
+        assert!(!reported(&world).1.contains(NONE_TAKEN));
         set(&mut world, Some("off"));
-        assert_eq!(said(&world).0, "ConfigurationInvalid");
+        assert_eq!(reported(&world).0, "ConfigurationInvalid");
     }
 }
 
@@ -113,7 +113,7 @@ fn members_with_their_own_interval_are_not_changed_by_the_default() {
     set(&mut world, None);
     world.settle();
     assert_eq!(objects(&world, &WORKLOADS), before);
-    assert!(!said(&world).1.contains(NONE_TAKEN));
+    assert!(!reported(&world).1.contains(NONE_TAKEN));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Claims that start from a backup.
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::workload::GARAGE_NODE_UID;
 use serde_json::json;
 
@@ -27,7 +27,7 @@ fn only_the_first_claims_of_a_site_start_from_the_backup() {
     let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3", "kn-4"]);
     set_source(&mut world, "night");
     world.settle_crashing(|actions| actions - 1);
-    assert_eq!((said(&world).0, sources(&world)), ("Converged", vec![Some("night"); 6]));
+    assert_eq!((reported(&world).0, sources(&world)), ("Converged", vec![Some("night"); 6]));
 
     world.remove(Kind::PersistentVolumeClaim, CLAIM);
     world.remove(Kind::Pod, "site-a-storage-0-0");
@@ -54,7 +54,7 @@ fn beside_the_claim_of_an_earlier_site_nothing_is_restored_and_nothing_starts_em
     set_source(&mut world, "night");
     world.settle();
     assert_eq!(names(&world, Kind::PersistentVolumeClaim), ["left"]);
-    assert!(said(&world).1.contains("because claim left may have newer data"), "{}", said(&world).1);
+    assert!(reported(&world).1.contains("because claim left may have newer data"), "{}", reported(&world).1);
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn a_claim_template_with_a_backup_is_dropped_when_its_member_is_held() {
         |world: &World| world.get(Kind::StatefulSet, FIRST).unwrap().to_string().contains("night");
     world.settle();
     assert!(has_source(&world), "a running member keeps its StatefulSet");
-    world.held = Pair::on_claims(FIRST);
+    world.held = MemberName::on_claims(FIRST);
     world.edit(Kind::StatefulSet, FIRST, |set| set["spec"]["replicas"] = json!(0));
     world.settle();
     assert!(!has_source(&world));
@@ -81,7 +81,7 @@ fn a_backup_in_another_namespace_is_refused_and_the_own_namespace_is_left_out() 
     edit(&mut world, |spec| spec["storage"]["data"]["dataSourceRef"]["namespace"] = json!("elsewhere"));
     world.settle();
     assert_eq!(
-        (said(&world).0, world.get(Kind::PersistentVolumeClaim, CLAIM)),
+        (reported(&world).0, world.get(Kind::PersistentVolumeClaim, CLAIM)),
         ("ConfigurationInvalid", None)
     );
     edit(&mut world, |spec| spec["storage"]["data"]["dataSourceRef"]["namespace"] = json!("objects"));

@@ -1,6 +1,6 @@
 //! Hand-written GarageNodes.
 
-use holdfast_crds::ids::Pair;
+use holdfast_crds::ids::MemberName;
 use serde_json::json;
 
 use super::*;
@@ -53,7 +53,10 @@ fn configuration(world: &World, member: &str) -> String {
 #[test]
 fn hand_written_nodes_get_workloads_and_roles_and_no_group_is_generated() {
     let world = manual();
-    assert_eq!((said(&world).0, names(&world, Kind::StatefulSet)), ("Converged", vec!["n-0", "n-1", "n-2"]));
+    assert_eq!(
+        (reported(&world).0, names(&world, Kind::StatefulSet)),
+        ("Converged", vec!["n-0", "n-1", "n-2"])
+    );
     assert_eq!(world.layout.roles[&id(0x22)].zone, "n-1");
     assert!(!names(&world, Kind::PersistentVolumeClaim).contains(&"data-n-1-0"));
     let own = configuration(&world, "n-2");
@@ -73,7 +76,7 @@ fn a_data_path_can_be_added_although_claim_templates_cannot() {
     assert_ne!(world.plan().rolling.unwrap().written_nodes, before, "an edit starts a rollout");
     world.remove(Kind::Pod, "n-2-0");
     world.settle();
-    assert_eq!(said(&world).0, "Converged");
+    assert_eq!(reported(&world).0, "Converged");
     assert!(world.get(Kind::Pod, "n-2-0").unwrap()["spec"]["volumes"].to_string().contains("data-1-n-2-0"));
 }
 
@@ -83,7 +86,7 @@ fn a_claim_that_another_member_uses_starts_no_second_process() {
         let mut world = manual();
         add_node(&mut world, "a-3", &json!({ "metadata": sized(), "data": { "existingClaim": claim } }));
         world.settle();
-        let (reason, message) = said(&world);
+        let (reason, message) = reported(&world);
         assert!(reason == "ConfigurationInvalid" && message.contains("GarageNode a-3: claim"), "{message}");
         assert_eq!((names(&world, Kind::StatefulSet), world.running().len()), (vec!["n-0", "n-1", "n-2"], 3));
     }
@@ -96,14 +99,14 @@ fn another_claim_is_applied_only_to_a_held_member() {
         add_claim(&mut world, "new");
         let before = objects(&world, &[Kind::StatefulSet]);
         edit_node(&mut world, member, |spec| spec["storage"]["data"] = json!({ "existingClaim": "new" }));
-        assert_eq!((said(&world).0, objects(&world, &[Kind::StatefulSet])), ("UnsafeChange", before));
+        assert_eq!((reported(&world).0, objects(&world, &[Kind::StatefulSet])), ("UnsafeChange", before));
         let claims = world.of(Kind::PersistentVolumeClaim).len();
-        world.held = Pair::on_claims(member);
+        world.held = MemberName::on_claims(member);
         world.edit(Kind::StatefulSet, member, |set| set["spec"]["replicas"] = json!(0));
         world.settle();
         world.held = None;
         world.settle();
-        assert_eq!((said(&world).0, world.of(Kind::PersistentVolumeClaim).len()), ("Converged", claims));
+        assert_eq!((reported(&world).0, world.of(Kind::PersistentVolumeClaim).len()), ("Converged", claims));
         let pod = world.get(Kind::Pod, &format!("{member}-0")).unwrap();
         assert!(pod["spec"]["volumes"].to_string().contains("\"new\""));
     }
@@ -115,7 +118,7 @@ fn a_deleted_garage_node_is_reported_and_its_role_stays() {
     world.remove(Kind::GarageNode, "n-1");
     world.remove(Kind::StatefulSet, "n-1");
     world.settle();
-    let (reason, message) = said(&world);
+    let (reason, message) = reported(&world);
     assert!(reason == "RemovalNotManaged" && message.contains(&id(0x22).to_string()), "{reason}: {message}");
     assert_eq!(world.versions.len(), 1);
 }
@@ -126,7 +129,7 @@ fn a_copied_volume_stops_all_work() {
     world.disks.get_mut("kn-4").unwrap().id = id(0x11);
     add_node(&mut world, "n-3", &json!({ "metadata": sized(), "data": sized() }));
     world.settle();
-    assert_eq!((said(&world).0, world.versions.len()), ("IdentityCollision", 1));
+    assert_eq!((reported(&world).0, world.versions.len()), ("IdentityCollision", 1));
 }
 
 #[test]
@@ -137,12 +140,12 @@ fn an_added_path_with_a_mistyped_class_can_be_corrected_or_removed() {
         edit_node(&mut world, "n-2", |spec| spec["storage"]["dataPaths"] = json!([sized(), mistyped]));
         world.remove(Kind::Pod, "n-2-0");
         world.settle();
-        assert_eq!(said(&world).0, "VolumeUnavailable");
+        assert_eq!(reported(&world).0, "VolumeUnavailable");
         edit_node(&mut world, "n-2", |spec| spec["storage"]["dataPaths"] = corrected);
         // As the rollout does with a Pod that never started.
         world.remove(Kind::Pod, "n-2-0");
         world.settle();
-        assert_eq!(said(&world).0, "Converged");
+        assert_eq!(reported(&world).0, "Converged");
     }
 }
 
@@ -150,7 +153,7 @@ fn an_added_path_with_a_mistyped_class_can_be_corrected_or_removed() {
 fn a_stateful_set_is_recreated_only_when_it_owns_no_claim() {
     let mut world = manual();
     add_claim(&mut world, "new");
-    world.held = Pair::on_claims("n-0");
+    world.held = MemberName::on_claims("n-0");
     world.edit(Kind::StatefulSet, "n-0", |set| set["spec"]["replicas"] = json!(0));
     world.edit(Kind::PersistentVolumeClaim, "metadata-n-0-0", |claim| {
         claim["metadata"]["ownerReferences"] =
@@ -180,6 +183,6 @@ fn a_first_layout_that_needs_a_pool_member_is_left_to_the_administrator_and_the_
     }
     world.settle();
     assert_eq!((world.running().len(), world.layout.roles.len()), (3, 0));
-    let (_, message) = said(&world);
+    let (_, message) = reported(&world);
     assert!(message.ends_with("apply the layout manually") && !message.contains("are up"), "{message}");
 }

@@ -16,7 +16,7 @@ fn a_member_is_blocked_by_the_problem_of_its_own_node_whatever_the_messages_say(
     let settings = crate::site::Settings::default();
     let observation = world.observe();
     let site = spec::read(&spec::ClusterView::new(&observation.kubernetes.cluster), &settings).unwrap();
-    let pair = |node: &str| Pair { pool: site.pools[0].name.clone(), node: node.parse().unwrap() };
+    let member = |node: &str| MemberName { pool: site.pools[0].name.clone(), node: node.parse().unwrap() };
     let claim = site.id.host_path_claim_annotation(&site.pools[0].name);
     for node in &nodes[..2] {
         world.edit(Kind::Node, node, |node| node["metadata"]["annotations"] = json!({(&claim): "{"}));
@@ -35,13 +35,13 @@ fn a_member_is_blocked_by_the_problem_of_its_own_node_whatever_the_messages_say(
     let mut problems = Vec::new();
     let members = Members::read(&site, &input, &records, &mut problems);
     for node in &nodes[..2] {
-        let why = blocked(&site, &members, &problems, &pair(node)).unwrap();
-        assert!(why.contains(&pair(node).to_string()), "{node}: {why}");
+        let why = blocked(&site, &members, &problems, &member(node)).unwrap();
+        assert!(why.contains(&member(node).to_string()), "{node}: {why}");
     }
-    assert_eq!(blocked(&site, &members, &problems, &pair("kn-3")), None);
+    assert_eq!(blocked(&site, &members, &problems, &member("kn-3")), None);
 
     for problem in &mut problems {
         problem.message = "reworded".to_owned();
     }
-    assert_eq!(blocked(&site, &members, &problems, &pair("fast")).as_deref(), Some("reworded"));
+    assert_eq!(blocked(&site, &members, &problems, &member("fast")).as_deref(), Some("reworded"));
 }

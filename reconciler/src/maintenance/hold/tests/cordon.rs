@@ -33,7 +33,7 @@ fn a_hold_waits_while_another_members_node_is_cordoned_and_says_how_to_proceed(
 }
 
 #[test]
-fn an_unverified_hold_of_a_broken_member_only_warns_of_a_cordon() {
+fn an_unverified_hold_of_a_faulty_member_only_warns_of_a_cordon() {
     let mut facts = cordoned(whole());
     facts.acknowledged = facts.identity;
     (facts.fault, facts.proof) = (Some("this member fails its clients".into()), Err("void".into()));
@@ -41,8 +41,8 @@ fn an_unverified_hold_of_a_broken_member_only_warns_of_a_cordon() {
     assert_eq!(phase(&announced), Phase::Deactivating);
     let stopped = plan(&facts, announced.service.as_ref().unwrap());
     assert!(removes_only_the_label(&stopped.actions), "{:?}", stopped.actions);
-    for said in [&announced, &stopped] {
-        assert!(message(said).starts_with(WARNING), "{}", message(said));
+    for reported in [&announced, &stopped] {
+        assert!(message(reported).starts_with(WARNING), "{}", message(reported));
     }
 }
 

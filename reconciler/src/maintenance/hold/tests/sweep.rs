@@ -5,16 +5,16 @@ use super::world::World;
 use super::*;
 use crate::testing::fixtures::faults::{Faults, pairs, singles};
 
-/// One pass and what follows it.
+/// One reconcile and its effects.
 fn turn(world: &mut World) -> bool {
     world.advance(10, || true);
-    let safe = world.pass();
+    let safe = world.reconcile();
     world.activate();
     safe
 }
 
 /// Holds until the disk is safe, releases, and waits until it is over.
-fn story(world: &mut World, about: &dyn std::fmt::Debug) {
+fn scenario(world: &mut World, about: &dyn std::fmt::Debug) {
     world.request = Annotation::Matches;
     assert!((0..30).any(|_| turn(world)), "{about:?}: never safe: {world:?}");
     world.request = Annotation::Absent;
@@ -33,7 +33,7 @@ fn story(world: &mut World, about: &dyn std::fmt::Debug) {
 
 fn writes() -> Vec<&'static str> {
     let mut world = World::new(Faults::default());
-    story(&mut world, &"calm");
+    scenario(&mut world, &"calm");
     assert_eq!(world.removed, 1);
     world.faults.names
 }
@@ -48,12 +48,12 @@ fn a_sweep_knows_every_write_of_a_hold() {
 fn whichever_writes_fail_and_however_it_converges() {
     let writes = writes().len() + 2;
     for plan in singles(writes).chain(pairs(writes)) {
-        story(&mut World::new(Faults::of(plan.clone())), &plan);
+        scenario(&mut World::new(Faults::of(plan.clone())), &plan);
     }
 }
 
-/// Runs a hold until so many writes were made, then changes the world, looks on, and mends it.
-fn interrupted(at: usize, change: fn(&mut World), mend: fn(&mut World), look: impl Fn(Option<Phase>, bool)) {
+/// Runs a hold for this many writes, injects a fault, keeps reconciling, and then undoes the fault.
+fn interrupted(at: usize, change: fn(&mut World), undo: fn(&mut World), look: impl Fn(Option<Phase>, bool)) {
     let mut world = World::new(Faults::default());
     world.request = Annotation::Matches;
     for _ in 0..30 {
@@ -70,7 +70,7 @@ fn interrupted(at: usize, change: fn(&mut World), mend: fn(&mut World), look: im
         let safe = turn(&mut world);
         look(phase, safe);
     }
-    mend(&mut world);
+    undo(&mut world);
     // Whatever became of the first hold, a whole one is possible after it.
     world.request = Annotation::Absent;
     for _ in 0..30 {
@@ -78,7 +78,7 @@ fn interrupted(at: usize, change: fn(&mut World), mend: fn(&mut World), look: im
     }
     assert!(world.is_over() && world.up, "after write {at}: {world:?}");
     world.proof = true;
-    story(&mut world, &at);
+    scenario(&mut world, &at);
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn an_annotation_that_goes_or_changes_after_any_write_removes_no_label_any_more(
         for change in [(|w: &mut World| w.request = Annotation::Absent) as fn(&mut World), |w| {
             w.request = Annotation::Differs;
         }] {
-            // The pass itself asserts that no label goes and nothing is safe without the request.
+            // The reconcile itself asserts that no label is removed and nothing is safe without the request.
             interrupted(at, change, |_| {}, |_, safe| assert!(!safe, "after write {at}"));
         }
     }

@@ -22,7 +22,7 @@ pub(super) struct World {
     pub(super) stored: Option<NodeLocalService>,
     pub(super) faults: Faults,
     crashed: bool,
-    /// Labels that this product removed; what another hand put back and took away is not ours to account for.
+    /// How often the operator removed the label. External changes do not count.
     pub(super) removed: u32,
 }
 
@@ -61,16 +61,16 @@ impl World {
 
     fn facts(&self) -> HoldFacts {
         let mut facts = whole();
-        let judged = |holds: bool, what: &str| if holds { Ok(()) } else { Err(what.to_owned()) };
+        let checked = |holds: bool, what: &str| if holds { Ok(()) } else { Err(what.to_owned()) };
         facts.now = at(self.now);
         facts.request = self.request;
-        facts.health = judged(self.others && self.up, "degraded");
-        facts.members = judged(self.others, "another is down");
-        facts.rest = judged(self.others, "another is down");
+        facts.health = checked(self.others && self.up, "degraded");
+        facts.members = checked(self.others, "another is down");
+        facts.rest = checked(self.others, "another is down");
         facts.cordoned = Vec::from_iter(self.cordoned.then(|| "kn-1".parse().unwrap()));
-        facts.proof = judged(self.proof, "void");
+        facts.proof = checked(self.proof, "void");
         (facts.is_up, facts.own_served) = (Some(self.up), self.up);
-        facts.is_back = judged(self.up, "down");
+        facts.is_back = checked(self.up, "down");
         facts.pods = Ok(if self.pod { whole().pods.unwrap() } else { Vec::new() });
         label(&mut facts).value = self.label.then(|| "token".to_owned());
         let node = machine(&mut facts);
@@ -95,8 +95,8 @@ impl World {
         false
     }
 
-    /// One pass. Returns whether the condition was True.
-    pub(super) fn pass(&mut self) -> bool {
+    /// One reconcile. Returns whether the condition was True.
+    pub(super) fn reconcile(&mut self) -> bool {
         self.crashed = false;
         let over = |service: &NodeLocalService| service.phase == Phase::InService;
         let previous = match (&self.stored, self.request) {
@@ -178,7 +178,7 @@ fn whatever_fails_between_any_two_writes_no_label_goes_outside_the_gate_and_no_d
             }
             let seconds = rng.between(1, 40);
             world.advance(seconds, || rng.one_in(2));
-            safe += usize::from(world.pass());
+            safe += usize::from(world.reconcile());
             if rng.one_in(2) {
                 world.activate();
             }
@@ -188,7 +188,7 @@ fn whatever_fails_between_any_two_writes_no_label_goes_outside_the_gate_and_no_d
         world.faults = Faults::default();
         for _ in 0..40 {
             world.advance(10, || rng.one_in(2));
-            world.pass();
+            world.reconcile();
             world.activate();
         }
         assert!(world.label && world.up, "seed {seed}: it did not come back ({:?})", world.stored);

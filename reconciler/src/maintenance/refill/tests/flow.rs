@@ -32,7 +32,7 @@ fn a_phase_that_was_written_down_is_acted_on_at_once() {
     let mut world = World::new();
     for phase in [Phase::Applying, Phase::Settling, Phase::RepairingPins] {
         let entered = (0..20).find_map(|_| {
-            let step = world.pass();
+            let step = world.reconcile();
             world.advance(2);
             (world.phase() == Some(phase)).then_some(step)
         });
@@ -41,7 +41,7 @@ fn a_phase_that_was_written_down_is_acted_on_at_once() {
 }
 
 #[test]
-fn an_apply_conflict_is_judged_by_the_roles_and_one_version_is_applied_once() {
+fn an_apply_conflict_is_decided_by_the_roles_and_one_version_is_applied_once() {
     let request = request();
     // (A) ours was applied.
     let mut done = World::new();
@@ -65,7 +65,7 @@ fn an_apply_conflict_is_judged_by_the_roles_and_one_version_is_applied_once() {
 }
 
 #[test]
-fn a_second_node_that_fails_while_the_history_settles_blocks_loudly_and_it_goes_on_when_it_is_back() {
+fn a_second_node_that_fails_while_the_hiscenario_settles_blocks_loudly_and_it_goes_on_when_it_is_back() {
     let mut world = World::new();
     world.run_to(Phase::Settling);
     world.down(B);
@@ -168,8 +168,8 @@ fn a_process_that_was_wiped_again_after_staging_is_told_how_to_go_on() {
     let view = world.view();
     let mut facts = world.facts(&view, &request);
     facts.process = Ok(NewProcess { id: id(0x77), rpc: "10.0.0.4:3901".parse().unwrap() });
-    let anew = step(&facts, world.stored.as_ref()).service.unwrap();
-    assert_eq!((anew.phase, anew.replacement), (Phase::Waiting, None));
+    let restarted = step(&facts, world.stored.as_ref()).service.unwrap();
+    assert_eq!((restarted.phase, restarted.replacement), (Phase::Waiting, None));
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn an_old_identity_that_reappears_while_pins_move_stops_them() {
 }
 
 #[test]
-fn roles_that_another_hand_took_away_are_named_and_nothing_is_applied() {
+fn roles_that_another_client_removed_are_named_and_nothing_is_applied() {
     let request = request();
     for phase in [Phase::Applying, Phase::Settling] {
         let mut world = World::new();
@@ -236,14 +236,14 @@ fn an_intent_whose_preconditions_went_is_dropped_only_while_certainly_nothing_wa
 
 /// It said that the new node must be up, which never comes, and admission refuses every change.
 #[test]
-fn a_new_disk_that_dies_while_it_settles_is_named_with_its_successor_which_a_person_gives_the_role() {
+fn a_new_disk_that_dies_while_it_settles_is_named_with_its_successor_which_an_administrator_gives_the_role() {
     let mut world = World::new();
     world.run_to(Phase::Settling);
     world.down(NEW);
     let (request, third) = (request(), id(0x77));
-    let said = |step: &RefillStep| step.condition.as_ref().unwrap().message.clone();
+    let reported = |step: &RefillStep| step.condition.as_ref().unwrap().message.clone();
     let dead = world.decide(&world.view(), &request);
-    assert!(said(&dead).contains("if the new disk is lost too"), "{}", said(&dead));
+    assert!(reported(&dead).contains("if the new disk is lost too"), "{}", reported(&dead));
 
     let process = NewProcess { id: third, rpc: "10.0.0.4:3901".parse().unwrap() };
     let view = world.view();
@@ -251,7 +251,11 @@ fn a_new_disk_that_dies_while_it_settles_is_named_with_its_successor_which_a_per
     facts.process = Ok(process);
     let stuck = step(&facts, world.stored.as_ref());
     assert_eq!((reason(&stuck), stuck.actions.len()), (Reason::SettlingBlocked, 0));
-    assert!(said(&stuck).contains(&third.short()) && said(&stuck).contains("runbook"), "{}", said(&stuck));
+    assert!(
+        reported(&stuck).contains(&third.short()) && reported(&stuck).contains("runbook"),
+        "{}",
+        reported(&stuck)
+    );
 
     world.roles(|roles| {
         let role = roles.remove(&id(NEW)).unwrap();
@@ -296,7 +300,7 @@ fn an_old_disk_that_comes_back_gets_its_member_back() {
 }
 
 #[test]
-fn a_role_that_a_person_gave_without_tags_is_taken_and_that_of_another_member_is_not() {
+fn a_role_that_an_administrator_gave_without_tags_is_taken_and_that_of_another_member_is_not() {
     let request = request();
     for (tags, expected) in [
         (Vec::new(), Reason::Settling),

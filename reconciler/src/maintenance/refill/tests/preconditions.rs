@@ -35,29 +35,29 @@ type BreakFacts = fn(&mut Facts<'_>);
 #[case::a_peer_does_not_see_it(|w: &mut World| w.garage.cut = Some((id(B), id(NEW))), Reason::WaitingForPeers)]
 #[case::a_pin_write_is_refused(|w: &mut World| w.refused = true, Reason::PinWriteRefused)]
 #[case::stale(|w: &mut World| { w.pin = id(0x77); w.status = id(0x77); }, Reason::Refused)]
-fn each_precondition_broken_alone_waits_with_its_own_reason_and_changes_nothing(
-    #[case] broken: Break,
+fn each_precondition_that_fails_waits_with_its_own_reason_and_changes_nothing(
+    #[case] inject: Break,
     #[case] expected: Reason,
 ) {
     let mut world = World::new();
-    broken(&mut world);
+    inject(&mut world);
     let (view, request) = (world.view(), request());
     let waiting = world.decide(&view, &request);
     assert_eq!(reason(&waiting), expected, "{:?}", waiting.condition);
     assert_eq!(waiting.actions, []);
     let service = waiting.service.clone().unwrap();
     assert_eq!((service.phase, service.replacement.as_ref()), (Phase::Waiting, None));
-    // It goes on when it is mended.
-    let mut mended = World::new();
-    mended.stored = Some(service);
-    let view = mended.view();
-    let next = mended.decide(&view, &request);
+    // It continues once the fault is fixed.
+    let mut fixed = World::new();
+    fixed.stored = Some(service);
+    let view = fixed.view();
+    let next = fixed.decide(&view, &request);
     assert_eq!((reason(&next), next.service.unwrap().phase), (Reason::Applying, Phase::Applying));
     assert_eq!(next.actions, [], "the intent is written first");
 }
 
 #[rstest]
-#[case::another_hand(|f: &mut Facts<'_>| f.free = Err("a drain".into()), Reason::WaitingForOtherOperation)]
+#[case::external_operation(|f: &mut Facts<'_>| f.free = Err("a drain".into()), Reason::WaitingForOtherOperation)]
 #[case::fewer_roles_than_the_factor(|f: &mut Facts<'_>| f.factor = 4, Reason::WaitingForLayoutRoles)]
 #[case::used_elsewhere(|f: &mut Facts<'_>| f.used_by = Some("other".into()), Reason::IdentityInUse)]
 #[case::a_rule(|f: &mut Facts<'_>| f.allowed = Err("V8".into()), Reason::Refused)]
@@ -66,11 +66,11 @@ fn each_precondition_broken_alone_waits_with_its_own_reason_and_changes_nothing(
     |f: &mut Facts<'_>| f.process = Ok(NewProcess { id: id(OLD), ..*f.process.as_ref().unwrap() }),
     Reason::WaitingForNewProcess
 )]
-fn what_kubernetes_shows_is_asked_for_too(#[case] broken: BreakFacts, #[case] expected: Reason) {
+fn what_kubernetes_shows_is_asked_for_too(#[case] inject: BreakFacts, #[case] expected: Reason) {
     let world = World::new();
     let (view, request) = (world.view(), request());
     let mut facts = world.facts(&view, &request);
-    broken(&mut facts);
+    inject(&mut facts);
     let waiting = step(&facts, None);
     assert_eq!((reason(&waiting), waiting.actions.len()), (expected, 0));
 }
@@ -152,7 +152,7 @@ fn a_disk_like_the_old_one_is_taken_although_the_role_promises_more_and_that_of_
         let mut facts = world.facts(&view, &request);
         facts.old_disk = recorded;
         let step = step(&facts, None);
-        let refused = step.condition.map(|said| said.reason) == Some(Reason::WaitingForRoom);
+        let refused = step.condition.map(|reported| reported.reason) == Some(Reason::WaitingForRoom);
         assert_eq!(refused, !taken, "{told:?} {recorded:?} {total}");
     }
 }

@@ -24,7 +24,8 @@ fn schedule(seed: u64, gossip_every: u32) -> World {
             5..=7 => world.garage.cut = None,
             8 => world.down(NEW),
             9..=11 => world.back(NEW),
-            // Another hand's version: tags of A. One that meets a call of ours that hangs is nobody's to keep apart.
+            // Another client applies a version that changes the tags of A. Its collision with a hanging call of the operator
+            // cannot be prevented.
             12 if !world.garage.has_late_calls() => {
                 let (newest, at) = (world.garage.newest(), id(B));
                 let free = newest.staged.is_empty() && newest.trackers.is_none();
@@ -44,7 +45,7 @@ fn schedule(seed: u64, gossip_every: u32) -> World {
             _ => {}
         }
         world.advance(rng.between(1, 20));
-        world.pass();
+        world.reconcile();
     }
     world
 }
@@ -59,7 +60,7 @@ fn whatever_fails_between_any_two_writes_it_converges_with_one_apply_per_version
         world.garage.up.extend([B, NEW].map(id));
         for _ in 0..80 {
             world.advance(20);
-            world.pass();
+            world.reconcile();
         }
         world.assert_replaced(&seed);
         let swaps = world.garage.made.values().filter(|made| made[0].contains_key(&id(NEW))).count();

@@ -35,18 +35,18 @@ fn a_sweep_knows_every_write_of_a_replacement() {
     assert_eq!(writes(0), expected);
 }
 
-/// Passes until it is done, whoever answers first.
+/// Reconciles until it is done, whichever node answers first.
 fn replaced(plan: &[(usize, Fault)], gossip_every: u32, turns: bool) {
     let mut world = World::with_faults(plan.to_vec(), gossip_every);
-    for pass in 0..80 {
+    for reconcile in 0..80 {
         if world.phase() == Some(Phase::Completed) {
             break;
         }
         if turns {
-            world.first = [A, B, NEW][pass % 3];
+            world.first = [A, B, NEW][reconcile % 3];
         }
         world.advance(5);
-        world.pass();
+        world.reconcile();
         assert!(world.garage.serves(), "{plan:?}: the site lost its quorum");
     }
     world.assert_replaced(&plan);
@@ -80,22 +80,22 @@ fn a_second_node_that_fails_after_any_write_stops_it_and_it_goes_on_when_the_nod
         let mut world = World::with_faults(Vec::new(), gossip_every);
         while world.garage.faults.made() <= at {
             world.advance(5);
-            world.pass();
+            world.reconcile();
         }
         let before = world.garage.made.len();
         world.down(second);
         let phase = world.phase().unwrap();
-        let mut said = Vec::new();
+        let mut reported = Vec::new();
         for _ in 0..12 {
             world.advance(5);
-            let step = world.pass();
+            let step = world.reconcile();
             let skips = |action: &Action| matches!(action, Action::SkipDeadNodes { .. });
             assert!(!step.actions.iter().any(skips), "a skip after write {at} with {second:x} down");
-            said.push(step.condition.unwrap());
+            reported.push(step.condition.unwrap());
         }
         assert_eq!(world.garage.made.len(), before, "an apply after write {at} with {second:x} down");
         // Once settled the rest needs no second node.
-        let Condition { reason: last, message, .. } = said.last().unwrap();
+        let Condition { reason: last, message, .. } = reported.last().unwrap();
         match phase {
             Phase::Applying | Phase::Settling if world.phase() != Some(Phase::Completed) => {
                 assert!(
@@ -119,12 +119,12 @@ fn a_new_process_that_fails_after_any_write_is_waited_for() {
         let mut world = World::with_faults(Vec::new(), 0);
         while world.garage.faults.made() <= at {
             world.advance(5);
-            world.pass();
+            world.reconcile();
         }
         world.down(NEW);
         for _ in 0..12 {
             world.advance(5);
-            let step = world.pass();
+            let step = world.reconcile();
             assert!(step.condition.is_some());
         }
         world.back(NEW);
@@ -135,12 +135,12 @@ fn a_new_process_that_fails_after_any_write_is_waited_for() {
 
 /// Somebody applies tags of another node between any two writes.
 #[test]
-fn a_version_of_another_hand_between_any_two_writes_is_kept_and_never_made_twice() {
+fn a_version_of_another_client_between_any_two_writes_is_kept_and_never_made_twice() {
     for at in 0..writes(0).len() {
         let mut world = World::with_faults(Vec::new(), 0);
         while world.garage.faults.made() <= at {
             world.advance(5);
-            world.pass();
+            world.reconcile();
         }
         let staged = world.garage.nodes[&id(B)].staged.clone();
         let number = world.garage.nodes[&id(B)].version;
@@ -149,7 +149,7 @@ fn a_version_of_another_hand_between_any_two_writes_is_kept_and_never_made_twice
             world.garage.apply(id(B), number + 1).unwrap();
         }
         world.run_to(Phase::Completed);
-        // One that was made last settles by itself: everybody lives again.
+        // The last version settles automatically, because all nodes are up again.
         for _ in 0..5 {
             world.advance(5);
         }

@@ -23,8 +23,8 @@ pub fn at(second: i64) -> Time {
     Time::new(jiff::Timestamp::from_second(1_800_000_000 + second).unwrap())
 }
 
-pub fn pair() -> Pair {
-    Pair { pool: "fast".parse().unwrap(), node: "kn-1".parse().unwrap() }
+pub fn pair() -> MemberName {
+    MemberName { pool: "fast".parse().unwrap(), node: "kn-1".parse().unwrap() }
 }
 
 pub fn request() -> ReplaceRequest {
@@ -51,7 +51,7 @@ pub fn reason(step: &RefillStep) -> Reason {
 pub struct World {
     pub now: i64,
     pub garage: Garage,
-    /// Whom a pass asks first.
+    /// The node that a reconcile asks first.
     pub first: u8,
     pub node: [NodeId; 2],
     pub pin: NodeId,
@@ -90,7 +90,7 @@ impl World {
         self.garage.up.insert(id(byte));
     }
 
-    /// The roles of every node that knows a layout change: another hand's work, long settled.
+    /// Changes the roles on every node that has a layout, as an external change that has long settled.
     pub fn roles(&mut self, mut change: impl FnMut(&mut BTreeMap<NodeId, Role>)) {
         self.garage.everywhere(|known| change(&mut known.roles));
     }
@@ -112,7 +112,7 @@ impl World {
             status: kind == "status",
             patch: PatchBuilder::new().add(["x"], json!(1)).build(),
         };
-        // Admission's rule on what stands: the old ID is the current one.
+        // Admission requires that the old ID is the current one.
         let current = self.status == request.old_node_id && self.pin == request.old_node_id;
         Facts {
             now: at(self.now),
@@ -159,7 +159,7 @@ impl World {
         step(&facts, self.stored.as_ref())
     }
 
-    /// What this pass decides on what it sees now.
+    /// What a reconcile would decide now.
     pub fn decided(&self) -> RefillStep {
         self.decide(&self.view(), &request())
     }
@@ -205,8 +205,8 @@ impl World {
         false
     }
 
-    /// One pass: status first, and the actions only if that write stood.
-    pub fn pass(&mut self) -> RefillStep {
+    /// One reconcile: the status first, and the actions only if that write succeeded.
+    pub fn reconcile(&mut self) -> RefillStep {
         self.garage.crashed = false;
         let decided = self.decided();
         if decided.service != self.stored {
@@ -254,19 +254,19 @@ impl World {
         self.stored.as_ref().map(|service| service.phase)
     }
 
-    /// Passes without further trouble until the phase is reached.
+    /// Reconciles without further faults until the phase is reached.
     pub fn run_to(&mut self, phase: Phase) {
         for _ in 0..120 {
             if self.phase() == Some(phase) {
                 return;
             }
             self.advance(5);
-            self.pass();
+            self.reconcile();
         }
         panic!("{phase:?} was not reached: {:?}\n{:?}", self.stored, self.garage);
     }
 
-    /// Everything is as it should be at the end, and further passes change nothing.
+    /// Asserts the final state, and that further reconciles change nothing.
     pub fn assert_replaced(&mut self, about: &dyn std::fmt::Debug) {
         assert_eq!(self.phase(), Some(Phase::Completed), "{about:?}: {:?}\n{:#?}", self.stored, self.garage);
         assert_eq!((self.node, self.pin, self.status), ([id(NEW); 2], id(NEW), id(NEW)), "{about:?}");
@@ -274,7 +274,7 @@ impl World {
         let (stored, made) = (self.stored.clone(), self.garage.faults.made());
         for _ in 0..3 {
             self.advance(30);
-            let last = self.pass();
+            let last = self.reconcile();
             assert_eq!(reason(&last), Reason::Replaced, "{about:?}");
         }
         assert_eq!((&self.stored, self.garage.faults.made()), (&stored, made), "{about:?}: quiet");

@@ -8,11 +8,11 @@ use super::world::{LEAVING, REST, World, at, id, write};
 use crate::observe::{Role, StagedChange, Worker, WorkerState};
 use crate::testing::fixtures::faults::{Faults, pairs, sampled, singles};
 
-fn reason(step: &Step) -> Reason {
+fn reason(step: &RemovalStep) -> Reason {
     step.condition.as_ref().unwrap().reason
 }
 
-fn phase(step: &Step) -> Phase {
+fn phase(step: &RemovalStep) -> Phase {
     step.removal.as_ref().unwrap().phase
 }
 
@@ -78,12 +78,12 @@ fn gateway_down(world: &mut World) {
 #[case::it_is_down(|w: &mut World| { w.garage.up.remove(&id(LEAVING)); }, Reason::Refused)]
 #[case::another_identity_is_acknowledged(|w: &mut World| *w = World { acknowledged: Some(id(REST[0])), ..World::lost() }, Reason::Refused)]
 fn a_site_that_is_not_whole_begins_no_removal_and_applies_none(
-    #[case] broken: fn(&mut World),
+    #[case] inject: fn(&mut World),
     #[case] expected: Reason,
 ) {
     for begun in [Phase::Waiting, Phase::Applying] {
         let mut world = World::new();
-        broken(&mut world);
+        inject(&mut world);
         world.stored.as_mut().unwrap().phase = begun;
         world.turns(5);
         assert_eq!(world.reason(), expected, "{:?}", world.condition);
@@ -104,7 +104,7 @@ fn a_site_that_is_not_whole_begins_no_removal_and_applies_none(
 #[case::suspended(|f: &mut Facts<'_>| f.free = Err("suspended".into()), Reason::WaitingForOtherOperation)]
 #[case::a_member_has_no_role(|f: &mut Facts<'_>| { f.others.insert(id(0x77)); }, Reason::WaitingForLayout)]
 fn the_numbers_and_the_other_operations_are_checked_again_before_acting(
-    #[case] broken: fn(&mut Facts<'_>),
+    #[case] inject: fn(&mut Facts<'_>),
     #[case] expected: Reason,
 ) {
     for begun in [Phase::Waiting, Phase::Applying] {
@@ -112,7 +112,7 @@ fn the_numbers_and_the_other_operations_are_checked_again_before_acting(
         world.run_to(begun);
         let view = world.view();
         let mut facts = world.facts(&view);
-        broken(&mut facts);
+        inject(&mut facts);
         let step = step(&facts, world.stored.as_ref().unwrap());
         assert_eq!((reason(&step), step.actions.len()), (expected, 0), "{step:?}");
     }

@@ -67,7 +67,7 @@ fn run(seed: u64, bug: Bug) -> Result<(), Violation> {
     let mut world = site(seed, lost);
     let (id, old) = (world.garage.nodes[LEAVING].id, world.garage.acknowledged);
     let mut removal = waiting(id, time(world.garage.now));
-    let (mut runs, mut recorded, mut said) = (true, true, None);
+    let (mut runs, mut recorded, mut reported) = (true, true, None);
     for turn in 0..PATIENCE {
         let calm = turn >= TROUBLE;
         if runs {
@@ -109,7 +109,7 @@ fn run(seed: u64, bug: Bug) -> Result<(), Violation> {
         if write != WriteFault::None {
             continue;
         }
-        (removal, said) = (step.removal.unwrap(), step.condition);
+        (removal, reported) = (step.removal.unwrap(), step.condition);
         if removal.phase == Phase::Removed {
             return Ok(());
         }
@@ -129,7 +129,7 @@ fn run(seed: u64, bug: Bug) -> Result<(), Violation> {
             }
         }
     }
-    Err(Violation::NoEnd(format!("{said:?}; the proof: {:?}", world.site.condition)))
+    Err(Violation::NoEnd(format!("{reported:?}; the proof: {:?}", world.site.condition)))
 }
 
 fn schedules() -> u64 {

@@ -155,7 +155,7 @@ fn a_member_whose_removal_is_withdrawn_runs_and_gets_its_role_back(#[case] phase
 }
 
 #[test]
-fn a_removed_member_of_a_pool_stays_away_until_its_disks_are_declared_wiped() {
+fn a_removed_member_of_a_pool_stays_excluded_until_its_disks_are_declared_wiped() {
     let mut world = without_its_role("Stopping");
     assert_eq!(reason(&run(&mut world)), Some(Reason::Removed));
     assert_eq!((world.running().len(), world.of(Kind::GarageNode).len()), (3, 3));
@@ -356,7 +356,7 @@ fn the_member_is_not_restarted_without_its_secret() {
 #[test]
 fn a_removed_member_with_another_name_keeps_its_slot_closed_only_while_the_spec_asks_for_it() {
     let mut world = group("Removed");
-    let cycled = holdfast_crds::ids::Pair::on_claims("site-a-storage-2-cycle").unwrap();
+    let cycled = holdfast_crds::ids::MemberName::on_claims("site-a-storage-2-cycle").unwrap();
     for (replicas, is_excluded) in [(3, true), (2, false)] {
         world.edit(Kind::GarageCluster, NAME, |cluster| {
             cluster["spec"]["storage"]["replicas"] = json!(replicas);

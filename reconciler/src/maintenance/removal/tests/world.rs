@@ -187,7 +187,7 @@ impl World {
     }
 
     /// What the next reconciliation decides after `change` was made to what it sees.
-    pub fn decide(&self, change: impl FnOnce(&mut GarageView)) -> Step {
+    pub fn decide(&self, change: impl FnOnce(&mut GarageView)) -> RemovalStep {
         let mut view = self.view();
         change(&mut view);
         step(&self.facts(&view), self.stored.as_ref().unwrap())

@@ -3,24 +3,24 @@
 use serde_json::json;
 
 use super::super::*;
-use super::story::passes;
-use super::world::{NEW, PAIR, SERVICED, STAYS, World};
+use super::scenario::states;
+use super::world::{MEMBER, NEW, SERVICED, STAYS, World};
 use crate::act::Kind;
 use crate::observe::StagedChange;
 use crate::site::tests::world::id;
 use crate::testing::fixtures::faults::sampled;
 
-/// After each pass of the story something is done by another hand; some passes later it is taken back.
-fn disturbed(done: impl Fn(&mut World), mended: impl Fn(&mut World)) {
-    for (at, before) in sampled(passes().iter().enumerate(), 2) {
+/// After each reconcile of the scenario, another client makes a change, and reverts it a few reconciles later.
+fn disturbed(done: impl Fn(&mut World), fixed: impl Fn(&mut World)) {
+    for (at, before) in sampled(states().iter().enumerate(), 2) {
         let mut world = before.clone();
-        world.hands_off = true;
+        world.admin_is_idle = true;
         done(&mut world);
         for _ in 0..6 {
             world.turn();
         }
-        mended(&mut world);
-        world.hands_off = false;
+        fixed(&mut world);
+        world.admin_is_idle = false;
         world.finish(&at);
         assert!(world.garage.made.values().any(|made| made[0].contains_key(&id(NEW))), "after pass {at}");
     }
@@ -35,7 +35,7 @@ fn with_annotations(hold: Option<&'static str>, replace: Option<&'static str>) {
         |world| {
             // What was begun for another machine ends before anything else begins.
             let other =
-                |world: &World| world.service().is_some_and(|s| s.is_under_way() && s.member() != PAIR);
+                |world: &World| world.service().is_some_and(|s| s.is_under_way() && s.member() != MEMBER);
             if other(world) {
                 world.annotate(OUT_OF_SERVICE, None);
                 world.annotate(REPLACE_IDENTITY, None);
@@ -53,22 +53,22 @@ fn with_annotations(hold: Option<&'static str>, replace: Option<&'static str>) {
 // By force, as if the webhook were down: it would refuse most of these.
 
 #[test]
-fn annotations_that_are_removed_and_set_again_between_any_two_passes() {
+fn annotations_that_are_removed_and_set_again_between_any_two_reconciles() {
     with_annotations(None, None);
 }
 
 #[test]
-fn annotations_that_are_garbage_for_a_while_between_any_two_passes() {
+fn annotations_that_are_garbage_for_a_while_between_any_two_reconciles() {
     with_annotations(Some("fast/kn-3/"), Some("fast"));
 }
 
 #[test]
-fn a_hold_of_another_machine_between_any_two_passes() {
+fn a_hold_of_another_machine_between_any_two_reconciles() {
     with_annotations(Some("fast/kn-1"), None);
 }
 
 #[test]
-fn a_replacement_of_another_machine_between_any_two_passes() {
+fn a_replacement_of_another_machine_between_any_two_reconciles() {
     with_annotations(
         None,
         Some("fast/kn-1/1111111111111111111111111111111111111111111111111111111111111111"),
@@ -76,7 +76,7 @@ fn a_replacement_of_another_machine_between_any_two_passes() {
 }
 
 #[test]
-fn a_replacement_with_another_old_identity_between_any_two_passes() {
+fn a_replacement_with_another_old_identity_between_any_two_reconciles() {
     with_annotations(
         None,
         Some("fast/kn-3/7777777777777777777777777777777777777777777777777777777777777777"),
@@ -84,15 +84,15 @@ fn a_replacement_with_another_old_identity_between_any_two_passes() {
 }
 
 #[test]
-fn both_annotations_at_once_between_any_two_passes() {
+fn both_annotations_at_once_between_any_two_reconciles() {
     with_annotations(
-        Some(PAIR),
+        Some(MEMBER),
         Some("fast/kn-3/3333333333333333333333333333333333333333333333333333333333333333"),
     );
 }
 
 #[test]
-fn a_node_object_that_is_made_anew_between_any_two_passes() {
+fn a_node_object_that_is_recreated_between_any_two_reconciles() {
     disturbed(
         |world| {
             let uid = format!("anew-{}", world.now);
@@ -107,7 +107,7 @@ fn a_node_object_that_is_made_anew_between_any_two_passes() {
 }
 
 #[test]
-fn a_machine_that_is_cordoned_and_drained_between_any_two_passes() {
+fn a_machine_that_is_cordoned_and_drained_between_any_two_reconciles() {
     disturbed(
         |world| {
             world.kube.edit(Kind::Node, SERVICED, |node| {
@@ -124,7 +124,7 @@ fn a_machine_that_is_cordoned_and_drained_between_any_two_passes() {
 }
 
 #[test]
-fn a_change_that_somebody_staged_and_reverted_between_any_two_passes() {
+fn a_change_that_somebody_staged_and_reverted_between_any_two_reconciles() {
     disturbed(
         |world| {
             let role = world.garage.newest().roles[&id(0x11)].clone();
@@ -137,7 +137,7 @@ fn a_change_that_somebody_staged_and_reverted_between_any_two_passes() {
 }
 
 #[test]
-fn a_version_that_somebody_applied_between_any_two_passes() {
+fn a_version_that_somebody_applied_between_any_two_reconciles() {
     disturbed(
         |world| {
             let known = world.garage.newest();
@@ -151,7 +151,7 @@ fn a_version_that_somebody_applied_between_any_two_passes() {
 }
 
 #[test]
-fn a_label_that_somebody_takes_or_puts_back_between_any_two_passes() {
+fn a_label_that_somebody_takes_or_puts_back_between_any_two_reconciles() {
     disturbed(
         |world| {
             let stays = world.kube.get(Kind::Node, STAYS[0]).unwrap()["metadata"]["labels"].clone();
@@ -169,7 +169,7 @@ fn a_label_that_somebody_takes_or_puts_back_between_any_two_passes() {
 }
 
 #[test]
-fn a_garage_node_that_is_deleted_between_any_two_passes() {
+fn a_garage_node_that_is_deleted_between_any_two_reconciles() {
     disturbed(
         |world| {
             let records = world.kube.of(Kind::GarageNode);
@@ -182,7 +182,7 @@ fn a_garage_node_that_is_deleted_between_any_two_passes() {
 }
 
 #[test]
-fn the_machine_itself_is_powered_off_between_any_two_passes() {
+fn the_machine_itself_is_powered_off_between_any_two_reconciles() {
     disturbed(
         |world| {
             world.off = Some(SERVICED.to_owned());
