@@ -16,7 +16,7 @@ use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use crate::authority::{Authority, Leaf};
 use crate::inject::{Found, Wanted};
-use crate::manage::{CachedState, ConfirmedBundle, carried, fits};
+use crate::manage::{CachedState, ConfirmedBundle, confirm_bundle, is_leaf_current};
 use crate::phase::{Policy, RotationStep, decide};
 use crate::state::State;
 
@@ -251,7 +251,7 @@ impl Rotation {
             issuer_pem: AUTHORITIES[usize::from(issuer)].cert_pem.clone(),
             not_after: at(end),
         });
-        if !kept.is_some_and(|leaf| fits(&leaf, state, &POLICY, now)) {
+        if !kept.is_some_and(|leaf| is_leaf_current(&leaf, state, &POLICY, now)) {
             let end = state.current.leaf_end(now, POLICY.leaf_lifetime);
             replica.leaf = Some((number(&state.current.cert_pem), end.as_second()));
         }
@@ -323,7 +323,7 @@ impl Rotation {
                     let before =
                         before.map(|(b, since)| ConfirmedBundle { bundle: text(&b), since: at(since) });
                     let found = Found { differed: turn.differed, absent: false };
-                    let after = carried(before, &bundle, found, at(world.now));
+                    let after = confirm_bundle(before, &bundle, found, at(world.now));
                     world.replicas[who].carried = after.map(|c| (numbers(&c.bundle), c.since.as_second()));
                     (self.step(world, who, &turn) != RotationStep::Wait).then_some(Call::WriteSecret)
                 }
