@@ -396,7 +396,7 @@ reasons! {
         WaitingForService,
         /// False: the number of storage roles or of living nodes is not what a refill needs.
         WaitingForLayoutRoles,
-        /// False: the old identity is not down, or does not hold the pair's role.
+        /// False: the old identity is not down, or does not have the member's role.
         WaitingForOldIdentity,
         /// False: a partition lacks its quorum in some node's view.
         WaitingForQuorum,

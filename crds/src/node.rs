@@ -334,7 +334,7 @@ pub struct PartitionStatus {
 }
 
 impl GarageNode {
-    /// The pair of a pool's member; `None` for another kind of node or for names that are none.
+    /// The name of a pool member; `None` for another kind of node or for invalid names.
     pub fn pair(&self) -> Option<MemberName> {
         if self.spec.backing != Some(Backing::NodeLocalPool) {
             return None;

@@ -108,7 +108,7 @@ fn pool_member(value: &str, pool: &str, node: &str) -> Result<MemberName, Invali
     })
 }
 
-/// Value of `node-local-out-of-service`: the pair to hold.
+/// Value of `node-local-out-of-service`: the member to hold.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct HoldRequest(pub MemberName);
 
@@ -129,7 +129,7 @@ impl fmt::Display for HoldRequest {
     }
 }
 
-/// Value of `node-local-replace-identity`: the pair, and the one identity that may go.
+/// Value of `node-local-replace-identity`: the member, and the identity to replace.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct ReplaceRequest {
     /// Which member.

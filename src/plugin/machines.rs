@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use holdfast_crds::conditions::{ConditionType, PoolsReason};
 use holdfast_crds::disruption::run_hash;
 use holdfast_crds::ids::MemberName;
-use holdfast_crds::names::label;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::status::NodeLocalService;
 use holdfast_reconciler::observe::kubernetes::ready_condition;
@@ -146,6 +145,7 @@ pub fn down_by_status(site: &Site) -> Option<Notice> {
 #[cfg(test)]
 pub(crate) mod tests {
     #![allow(clippy::unwrap_used)]
+    use holdfast_crds::names::label;
     use serde_json::{Value, json};
 
     use super::*;

@@ -191,7 +191,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// A Lease whose holder has led for so many seconds, by a clock that is decades off.
+    /// A Lease whose holder has led for this many seconds, by a clock that is decades off.
     pub fn lease(holder: &str, led: i64) -> Value {
         let at = |second| format!("{:.6}", Timestamp::from_second(second).unwrap());
         json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {},

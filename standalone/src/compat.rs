@@ -1,6 +1,6 @@
 //! The paths and names of earlier releases. New code uses the items that they point to.
 //!
-//! `tests/tests/public_paths.rs` checks that they resolve.
+//! `tests/checks/public_paths.rs` checks that they resolve.
 
 use crate::Failure;
 use crate::session::{Reconciled, Session};

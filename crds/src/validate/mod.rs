@@ -54,7 +54,7 @@ pub enum Rule {
     V1,
     /// Hold and replace are never present together.
     V2,
-    /// The pair is declared and has a GarageNode.
+    /// The member is declared and has a GarageNode.
     V4,
     /// The old ID is the current identity.
     V5,

@@ -190,8 +190,8 @@ fn authorized(
     let Ok(request) = value.parse::<ReplaceRequest>() else {
         return refuse(format_args!("its GarageCluster's replace request {} is malformed", Quoted(value)));
     };
-    let same_pair = request.pair.key() == (&*old.pool, &*old.kubernetes_node);
-    if !same_pair {
+    let same_member = request.pair.key() == (&*old.pool, &*old.kubernetes_node);
+    if !same_member {
         return refuse(format_args!(
             "the current replace request is for {}",
             Quoted(&request.pair.to_string())

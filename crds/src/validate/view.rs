@@ -182,7 +182,7 @@ impl Service {
                 .is_some_and(|id| id.eq_ignore_ascii_case(&request.old_node_id.to_string()))
     }
 
-    /// The pair, as messages write it.
+    /// The member, as messages write it.
     pub fn pair(&self) -> String {
         if self.pool.is_empty() {
             return self.kubernetes_node.clone();

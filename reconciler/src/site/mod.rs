@@ -93,7 +93,7 @@ pub struct Input<'a> {
     pub observation: &'a Observation,
     /// What the processes answered.
     pub memory: &'a Memory,
-    /// The pair that is held out of service: ordinary activation skips it.
+    /// The member that is held out of service, and so is not started.
     pub held: Option<&'a MemberName>,
     /// The process's settings.
     pub settings: &'a Settings,

@@ -72,8 +72,8 @@ pub(super) async fn observe(
     Observation { kubernetes: view, garage }
 }
 
-/// What a hold or a refill looks at closely, where one stands.
-pub(super) async fn pairs(shared: &Shared, view: &KubernetesView) -> Option<LiveObjects> {
+/// Reads the member of a hold or a replacement live, if there is one.
+pub(super) async fn read_member(shared: &Shared, view: &KubernetesView) -> Option<LiveObjects> {
     let member = maintenance::live_member(&view.cluster)?;
     crate::backend::of(&member).fetch(&shared.context.client, view, shared.settings.pools.manage).await
 }

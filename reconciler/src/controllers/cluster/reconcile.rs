@@ -10,7 +10,7 @@ use kube::ResourceExt as _;
 use kube::runtime::reflector::ObjectRef;
 
 use super::memory::Memory;
-use super::observation::{observe, pairs};
+use super::observation::{observe, read_member};
 use super::read::{self, Live, Stored};
 use super::status_write::{unwatched, write};
 use super::{Error, Shared, disruption_io, ledger_io, maintenance_io, monitoring_io, removal_io, rollout_io};
@@ -164,7 +164,7 @@ async fn decide(
     memory: &mut Memory,
     now: Timestamp,
 ) -> Result<Decided, Error> {
-    let pairs = pairs(shared, &observation.kubernetes).await;
+    let live_member = read_member(shared, &observation.kubernetes).await;
     let named = rollout_io::read_named_pod(shared, &observation.kubernetes, now).await;
     let entropy: [u8; 32] = rand::random();
     let held = maintenance::held(&observation.kubernetes);
@@ -187,7 +187,7 @@ async fn decide(
     let maintained = maintenance::Input {
         observation,
         stored: &live.raw,
-        live: pairs.as_ref(),
+        live: live_member.as_ref(),
         memory: &memory.pool,
         settings: &shared.settings.pools,
         proof: &proof,

@@ -44,7 +44,7 @@ pub fn forget(kubernetes: &KubernetesView, memory: &mut Memory) {
     memory.variables.retain(|run, _| runs.contains(run));
 }
 
-/// The pair whose pins a refill is moving just now, with the old and the new identity. Where a role goes to another pair, no pin
+/// The member whose pins a replacement is moving, with the old and the new identity. If the role goes to a successor, no pin
 /// moves: the records of both follow the layout.
 pub fn replacement(input: &Input<'_>) -> Option<(MemberName, NodeId, Option<NodeId>)> {
     let service = input.observation.kubernetes.cluster.service();
@@ -53,7 +53,7 @@ pub fn replacement(input: &Input<'_>) -> Option<(MemberName, NodeId, Option<Node
     Some((service.pair()?, replacement.old_node_id, replacement.new_node_id))
 }
 
-/// The pair whose role another one takes over just now, and that one.
+/// The member whose role is moving to a successor, and that successor.
 pub fn succession(input: &Input<'_>) -> Option<(MemberName, MemberName)> {
     let service = input.observation.kubernetes.cluster.service();
     let service = service.filter(|service| service.moves_identity())?;

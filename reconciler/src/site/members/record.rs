@@ -23,7 +23,7 @@ pub struct Record {
     pub value: Value,
     /// Its name.
     pub name: String,
-    /// The pair it stands for.
+    /// The member that it describes.
     pub pair: MemberName,
     /// This operator is asked to remove the member, so its removal annotations are not those of another operator.
     pub(crate) is_to_be_removed: bool,

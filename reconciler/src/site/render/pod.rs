@@ -177,14 +177,14 @@ fn postpone_lifecycle(site: &Site, template: &PodTemplate, image: &str) -> Value
 fn as_garage(template: &PodTemplate) -> Value {
     let of_container = template.container_security_context.as_ref();
     let of_pod = template.security_context.as_ref();
-    let said =
+    let setting =
         |key: &str| of_container.and_then(|it| it.get(key)).or_else(|| of_pod.and_then(|it| it.get(key)));
     let mut context = Map::new();
     for key in ["runAsUser", "runAsGroup", "runAsNonRoot", "seLinuxOptions"] {
-        put(&mut context, key, said(key).cloned());
+        put(&mut context, key, setting(key).cloned());
     }
     // Garage's image sets no user, but the operator's does. If root is forbidden, the user comes from an unknown image.
-    if said("runAsUser").is_none() && said("runAsNonRoot") != Some(&Value::Bool(true)) {
+    if setting("runAsUser").is_none() && setting("runAsNonRoot") != Some(&Value::Bool(true)) {
         context.insert("runAsUser".into(), 0.into());
     }
     context.insert("allowPrivilegeEscalation".into(), false.into());

@@ -31,7 +31,7 @@ pub enum Event {
     Flag(bool),
     /// A write by a client.
     Write,
-    /// Writes after which the Merkle trees lag by so many seconds.
+    /// Writes after which the Merkle trees lag by this many seconds.
     Burst(i64),
     /// A process dies, or starts again (in a new Pod or not).
     Kill(usize),

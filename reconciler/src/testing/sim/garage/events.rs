@@ -90,7 +90,7 @@ impl Garage {
         }
     }
 
-    /// Clients write so much for a moment that the Merkle trees lag behind by so many seconds.
+    /// Clients write so much for a moment that the Merkle trees lag behind by this many seconds.
     pub fn burst(&mut self, lag: i64) {
         let before: Vec<Set> = self.nodes.iter().map(|n| n.items).collect();
         for _ in 0..2 {
