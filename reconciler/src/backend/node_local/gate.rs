@@ -11,7 +11,6 @@ use serde_json::json;
 use super::membership::{Member, Members};
 use crate::act::{Action, PatchBuilder};
 use crate::site::desired::model::Site;
-use crate::site::pods;
 use crate::site::pods::{self, is_pool_pod, pod_patch};
 pub use crate::site::pods::{is_gated, target_node};
 use crate::site::problem::Problem;

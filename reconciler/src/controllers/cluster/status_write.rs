@@ -25,7 +25,7 @@ pub(super) async fn write(
     let generation = live.cluster.metadata.generation;
     let due = status::plan(&live.raw["status"], parts, generation, now);
     let (namespace, name) = (live.cluster.namespace().unwrap_or_default(), live.cluster.name_any());
-    shared.metrics.stored_condition(&namespace, &name, parts, due.is_some());
+    shared.metrics.record_status(&namespace, &name, parts, due.is_some());
     let Some(due) = due else {
         memory.last = Some(live.raw["status"].clone());
         return Ok(true);

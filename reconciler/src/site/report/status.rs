@@ -6,7 +6,6 @@ use holdfast_crds::conditions::{Condition, ConditionType, PoolsReason, QuorumRea
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::names::label;
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Map, Value, json};
 
 use super::condition::is_failure;
