@@ -63,6 +63,7 @@ pub(crate) mod items {
     pub use crate::load::{admin_address, admin_token, endpoints, load, read_identities};
     use crate::observe::GarageView;
     pub use crate::observe::evaluate as judge;
+    pub use crate::site::desired::toml;
     pub use crate::site::render::config::MemberConfig as PoolConfig;
 
     pub(crate) mod disruption {

@@ -6,9 +6,9 @@ use serde_json::{Map, Value, json};
 
 use crate::act::{Kind, Object};
 use crate::site::desired::model::{OnClaims, Site};
+use crate::site::desired::toml::quoted;
 use crate::site::render::config::{self, MemberConfig};
 use crate::site::render::pod::{self, Mounted};
-use crate::site::render::toml::quoted;
 use crate::site::render::{garage_toml, labels};
 use crate::site::resources::secrets::Ready;
 use crate::site::updates::snapshot_default::INTERVAL;

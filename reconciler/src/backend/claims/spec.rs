@@ -13,9 +13,9 @@ use serde_json::Value;
 use crate::observe::KubernetesView;
 use crate::site::desired::model::{Launch, OnClaims, PodTemplate, Settings, Site};
 use crate::site::desired::spec;
+use crate::site::desired::toml::quoted;
 use crate::site::members::identity;
 use crate::site::problem::Problem;
-use crate::site::render::toml::quoted;
 
 /// Keys of a GarageNode's `storage` that override a line of garage.toml.
 const SETTINGS: [(&str, &str); 4] = [

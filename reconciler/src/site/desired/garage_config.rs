@@ -8,7 +8,7 @@ use holdfast_crds::units::{DurationText, Quantity};
 use holdfast_crds::v1beta2::GarageClusterSpec;
 
 use super::model::{Ports, TomlInput};
-use crate::site::render::toml::quoted;
+use super::toml::quoted;
 
 /// Why the spec cannot be rendered.
 type Invalid = String;

@@ -5,3 +5,4 @@ mod garage_config;
 pub mod model;
 pub mod spec;
 pub(crate) mod template;
+pub mod toml;

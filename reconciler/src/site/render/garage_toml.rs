@@ -1,7 +1,7 @@
 //! garage.toml, its keys in garage-operator's order (N2).
 
-use super::toml::{Document, quoted};
 use crate::site::desired::model::{Pool, TomlInput};
+use crate::site::desired::toml::{Document, quoted};
 
 /// Renders the file of one pool, or with `None` the file that no pool uses. `consul_token` is the token's
 /// value where the site uses one.

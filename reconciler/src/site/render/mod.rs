@@ -5,4 +5,5 @@ pub mod garage_toml;
 pub mod labels;
 pub mod pod;
 pub mod services;
-pub mod toml;
+
+pub use crate::compat::items::toml;

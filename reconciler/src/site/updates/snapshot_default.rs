@@ -9,9 +9,9 @@ use super::running_config::{self, Source};
 use super::upgrade::mount_of;
 use crate::observe::KubernetesView;
 use crate::site::desired::model::Site;
+use crate::site::desired::toml::quoted;
 use crate::site::render::config::KEY;
 use crate::site::render::pod::Mounted;
-use crate::site::render::toml::quoted;
 use crate::site::resources::secrets::{self, Ready};
 
 /// The key in garage.toml.
