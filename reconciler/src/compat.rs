@@ -66,6 +66,7 @@ pub(crate) mod items {
     pub use crate::maintenance::live_member as looked_at;
     use crate::observe::GarageView;
     pub use crate::observe::evaluate as judge;
+    pub use crate::site::desired::toml;
     pub use crate::site::render::config::MemberConfig as PoolConfig;
 
     pub(crate) mod disruption {
