@@ -191,7 +191,7 @@ pub fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> RolloutDecis
         copy: None,
         wake_after: None,
     };
-    let checked = check(facts, &mut step);
+    let checked = decide(facts, &mut step);
     step.condition = match checked {
         Ok(message) => Condition::yes(Reason::Converged, message),
         Err((reason, message)) => Condition::no(reason, message),
@@ -212,7 +212,7 @@ fn is_edited(facts: &Facts<'_>, record: &MemberRollout) -> bool {
         || tokens::is_pending(facts.pools, record)
 }
 
-fn check(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reason, String)> {
+fn decide(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reason, String)> {
     follow(facts, &mut step.record);
     // It was not changed yet, and is chosen again below if it is still the next member.
     let leaving = step.record.member.take_if(|member| member.phase == Phase::Leaving);

@@ -30,7 +30,7 @@ fn only_the_shared_files_of_the_backend_module_name_a_particular_backend() {
 #[test]
 fn fewer_than_ten_lines_outside_of_the_backends_ask_for_the_kind_of_a_member() {
     let asks = Regex::new(
-        r"(\.|MemberName::)(typed|garage_node|fixed_node)(\(\)|\))|\.pool(\.as_str\(\))?\.is_empty\(\)",
+        r"\.(typed|garage_node|fixed_node)\(\)|MemberName::(typed|garage_node|fixed_node)|\.pool(\.as_str\(\))?\.is_empty\(\)",
     )
     .unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
@@ -43,8 +43,10 @@ fn fewer_than_ten_lines_outside_of_the_backends_ask_for_the_kind_of_a_member() {
         let module = file.strip_prefix(root).unwrap().with_extension("");
         let is_in = |folders: &[&str]| module.iter().any(|part| folders.iter().any(|folder| part == *folder));
         let source = std::fs::read_to_string(&file).unwrap();
-        let lines =
-            source.lines().take_while(|line| *line != "mod tests {").filter(|line| asks.is_match(line));
+        let lines = source
+            .lines()
+            .take_while(|line| !line.ends_with("mod tests {"))
+            .filter(|line| asks.is_match(line));
         if is_in(&["backend", "ids"]) {
             inside += lines.count();
         } else if !is_in(&["tests", "testing", "compat"]) {
