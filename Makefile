@@ -190,3 +190,4 @@ soak-compatibility:
 	$(SUITES) --test cert_manager
 	tests/oldest-rust.sh
 	$(SUITES) --test install -- --ignored
+	tests/public-api.sh

@@ -4,6 +4,7 @@
 #
 #   tests/assets.sh              everything that `make test` needs
 #   tests/assets.sh lint         only cargo-deny
+#   tests/assets.sh public-api   only cargo-semver-checks
 #   tests/assets.sh controlplane only the control plane
 #   tests/assets.sh garage [V]   only Garage V (default: the newest); `try` is another name for this
 #   tests/assets.sh demo [V]     the control plane and Garage V
@@ -12,7 +13,7 @@
 #   tests/assets.sh cert-manager the control plane, and cert-manager's controllers for `make soak`
 #   tests/assets.sh path         prints the directory, builds nothing
 #   tests/assets.sh path garage [V]  prints where Garage V is or will be, builds nothing
-#   tests/assets.sh path NAME    prints where cargo-deny or mdbook is or will be, builds nothing
+#   tests/assets.sh path NAME    prints where a Rust tool, such as mdbook, is or will be, builds nothing
 #
 # Each asset is built in a temporary directory and renamed when it is complete, so an interrupted run can be started again.
 # Installed binaries of the pinned versions are used instead: from $KUBEBUILDER_ASSETS, $GARAGE_BIN or the PATH.
@@ -25,8 +26,8 @@ go_caches="$root/.go"
 # shellcheck source=tests/versions.bash
 source "$here/versions.bash"
 garage_versions="$newest_garage $oldest_garage"
-# Versions that conda-forge has prebuilt.
-declare -A crates=([cargo-deny]=0.19.0 [mdbook]=0.5.2)
+# conda-forge has the first two prebuilt in these versions.
+declare -A crates=([cargo-deny]=0.19.0 [mdbook]=0.5.2 [cargo-semver-checks]=0.51.0)
 declare -A crate_arguments=([mdbook]="--no-default-features --features search") # no server
 what=${1:-}
 [ "$what" != try ] || what=garage
@@ -37,7 +38,7 @@ if [ "$what ${2:-}" = "path garage" ]; then echo "$root/garage-${3:-$newest_gara
 if [ "$what" = path ]; then echo "$root${2:+/$2-${crates[$2]}/$2}"; exit 0; fi
 
 case $what in
-  garage | lint) "$here/needs.sh" try ;;
+  garage | lint | public-api) "$here/needs.sh" try ;;
   *) "$here/needs.sh" demo ;;
 esac
 
@@ -91,11 +92,12 @@ oldest_commands="kube-apiserver kube-controller-manager kube-scheduler"
 needs_go=
 plan_crate() { if "$here/conda.sh" --client >/dev/null; then plan "$1-${crates[$1]}" 10; else plan "$1-${crates[$1]}" 120; fi; }
 # shellcheck disable=SC2086 # lists of words
-[[ $what =~ ^(garage|lint)$ ]] || plan_controlplane "$kube_version" $controlplane_commands
+[[ $what =~ ^(garage|lint|public-api)$ ]] || plan_controlplane "$kube_version" $controlplane_commands
 case $what in
   controlplane) ;;
   cert-manager) there "cert-manager-$cert_manager_version" || { plan "cert-manager-$cert_manager_version" 300; needs_go=1; } ;;
   lint) plan_crate cargo-deny ;;
+  public-api) plan "cargo-semver-checks-${crates[cargo-semver-checks]}" 480 ;;
   bench) plan_garage "$newest_garage-release" 720 ;;
   demo | garage) plan_garage "${2:-$newest_garage}" ;;
   *)
@@ -103,7 +105,7 @@ case $what in
     [ "$what" != oldest ] || plan_controlplane "$oldest_version" $oldest_commands
     there "prometheus-$prometheus_version" || { plan "prometheus-$prometheus_version" 300; needs_go=1; }
     for v in $garage_versions; do plan_garage "$v"; done
-    for crate in "${!crates[@]}"; do plan_crate "$crate"; done ;;
+    for crate in cargo-deny mdbook; do plan_crate "$crate"; done ;;
 esac
 has_go() { [ "$(printf '%s\n' "go$conda_go" "$(go env GOVERSION 2>/dev/null)" | sort -V | head -1)" = "go$conda_go" ]; }
 if [ -n "$needs_go" ] && ! has_go; then

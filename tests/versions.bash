@@ -20,3 +20,6 @@ conda_etcd=3.4.16
 conda_helm=4.2.0
 conda_garage=2.2.0
 conda_go=1.26
+
+# The commit with which tests/public-api.sh compares the libraries.
+api_baseline=52e54d9

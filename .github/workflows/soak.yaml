@@ -39,6 +39,8 @@ jobs:
       HOLDFAST_KUBELET: required
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # tests/public-api.sh builds an earlier commit
       - uses: ./.github/actions/setup
       # Each run takes other random steps. The log shows the seed.
       - run: make soak PART=${{ matrix.part }} MINUTES=30 SEED=${{ github.run_number }}

@@ -1,7 +1,7 @@
 //! How members run. There are two backends: [`node_local`] runs a pool as a DaemonSet on HostPaths, and [`claims`] runs each
 //! member as a StatefulSet on PersistentVolumeClaims.
 //!
-//! No other module names a backend. [`of`] describes one member, and [`Declared`] runs the members of a site. Decisions use
+//! No other module names a backend. [`of`] describes one member, and [`Members`] plans the members of a site. Decisions use
 //! these terms:
 //!
 //! | Decision | Pool | Claims |

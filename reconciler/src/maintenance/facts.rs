@@ -24,7 +24,7 @@ use crate::site::resources::clients;
 use crate::site::updates::running_config;
 use crate::{disruption, operations};
 
-/// Said where it could not be kept.
+/// The message for a hold that could not be protected from Flux.
 const UNPROTECTED: &str = "Flux applies this GarageCluster and removes what plain kubectl sets, and the operator could not \
      protect the hold from that (see its log): add the annotation in Git";
 /// A Pod that still exists this many seconds after its grace period counts as hanging.
@@ -273,7 +273,7 @@ fn pods(live: Option<&LiveObjects>, now: Time) -> Result<Vec<MemberPod>, String>
         uid: pod.uid().unwrap_or_default(),
         gated: backend::of(&live.pair).never_ran(live, pod),
         deleting: pod.metadata.deletion_timestamp.is_some(),
-        // The deletion's time is the end of its grace.
+        // The deletion timestamp is the end of the grace period.
         overdue: pod
             .metadata
             .deletion_timestamp
@@ -373,7 +373,7 @@ fn is_down(garage: &GarageView, core: &Core, own: Option<NodeId>) -> bool {
     own.is_some_and(|id| !evaluate::is_seen_up(garage, core, id))
 }
 
-/// The site is whole, in the view of every storage node.
+/// Checks that every storage node reports a healthy site.
 fn health(garage: &GarageView, core: &Core, storage: &BTreeSet<NodeId>, own: Option<NodeId>) -> Check {
     if let Some(id) = own.filter(|id| storage.contains(id) && is_down(garage, core, own)) {
         return Err(format!("the member itself ({}) is already down", id.short()));

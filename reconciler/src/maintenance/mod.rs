@@ -150,7 +150,7 @@ pub fn step(input: &Input<'_>, now: Time) -> ServiceStep {
                 };
                 hold_step(input, &member, service, request, now)
             }
-            // A record that names nobody holds nobody.
+            // A record without a valid member name has no effect.
             (None, ..) => ServiceStep::default(),
         },
         None => match (&requests.hold, &requests.replace) {

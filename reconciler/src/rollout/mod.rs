@@ -35,9 +35,9 @@ const SOON: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Member {
-    /// Pool and Node.
+    /// Its name.
     pub pair: MemberName,
-    /// Its Pod that is not on its way out.
+    /// Its Pod, unless that is terminating.
     pub pod: Option<PodName>,
     /// That Pod is of the current template.
     pub is_current: bool,
@@ -47,7 +47,7 @@ pub struct Member {
     pub is_up: bool,
     /// Its Garage never started or keeps exiting, and no node sees it up.
     pub is_stuck: bool,
-    /// Who it is, where it runs.
+    /// Its identity, while it runs.
     pub node: Option<NodeId>,
     /// The current template has another Garage than its Pod.
     pub changes_version: bool,

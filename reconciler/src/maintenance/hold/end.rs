@@ -9,7 +9,7 @@ use crate::backend::{LiveState, Machine};
 /// For how many seconds a Node must be Ready again before a Pod that vanished meanwhile counts as exited. A kubelet that returns
 /// first reports its status, and then stops processes without a Pod within the grace period of 30 s.
 const ENDED_FOR: i64 = 60;
-/// What ends the doubt about a process whose Node is not Ready.
+/// How to confirm the exit of a process whose Node is not Ready.
 pub(super) const NEXT_STEPS: &str = "bring the Node back to Ready, or make sure that the machine is off and then taint the Node with \
      node.kubernetes.io/out-of-service:NoExecute";
 

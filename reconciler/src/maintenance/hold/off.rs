@@ -47,7 +47,7 @@ fn returned(facts: &HoldFacts, next: &mut NodeLocalService) -> Condition {
     if returns >= CONTESTED { contested(facts, returns) } else { deactivating(facts) }
 }
 
-/// H3: the Pod ends, and what shows that it did.
+/// H3: waits for evidence that the member's process has exited.
 pub(super) fn confirm_end(facts: &HoldFacts, next: &mut NodeLocalService) -> Condition {
     if facts.request == Annotation::Absent {
         return release(facts, next);

@@ -18,7 +18,7 @@ const BACK_FOR: i64 = 30;
 /// The request was removed, so the member is started again.
 pub(super) fn release(facts: &HoldFacts, next: &mut NodeLocalService) -> Condition {
     if next.safe_since.take().is_some() {
-        // Whatever it came up with before was seen down.
+        // Any other identity that it had run with was seen down.
         next.returned_as = None;
     }
     next.termination_unconfirmed_since = None;
@@ -127,7 +127,7 @@ fn bring_back(facts: &HoldFacts, next: &mut NodeLocalService, actions: &mut Vec<
     in_service(member)
 }
 
-/// What a hold that is over says.
+/// The condition of a finished hold.
 pub fn in_service(member: &MemberName) -> Condition {
     Condition::no(
         Reason::InService,

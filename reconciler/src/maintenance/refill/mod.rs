@@ -53,9 +53,9 @@ pub struct Successor {
 /// The inputs of a replacement. All of them come from one reconcile.
 #[derive(Debug)]
 pub struct Facts<'a> {
-    /// Now.
+    /// The time of this reconcile.
     pub now: Time,
-    /// Whom it is about.
+    /// The member whose identity is replaced.
     pub pair: MemberName,
     /// The current request.
     pub request: Option<&'a ReplaceRequest>,
