@@ -260,7 +260,7 @@ async fn a_full_disk_is_copied_to_a_larger_one(bed: Arc<Bed>) -> TestResult {
     let (node, data) = (broken(&site), site.pools[0].data());
     bed.disks.fill(&node, &data, 0)?;
     load.run(Pace { writers: 1, object_size: OBJECT, pause: Duration::from_millis(200) });
-    site.wait(&bed, "the node without room", STEP_TIMEOUT, |object| {
+    site.wait(&bed, "the node without free space", STEP_TIMEOUT, |object| {
         let reported = condition(object, REPLICATED);
         if reported["status"] == "True" { Err(reported.to_string()) } else { Ok(()) }
     })

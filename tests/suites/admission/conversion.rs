@@ -138,8 +138,8 @@ pub async fn a_manifest_moves_to_v1beta2_by_server_side_apply(bed: Arc<Bed>) -> 
         request(&bed.client, Method::PATCH, &subresource, "application/merge-patch+json", Some(&status))
             .await?;
         apply(name, "v1beta2", labelled, spec).await?;
-        apply(&format!("{name}-anew"), "v1beta2", labelled, spec).await?;
-        let (moved, recreated) = (get(&bed, &path).await?, get(&bed, &format!("{path}-anew")).await?);
+        apply(&format!("{name}-copy"), "v1beta2", labelled, spec).await?;
+        let (moved, recreated) = (get(&bed, &path).await?, get(&bed, &format!("{path}-copy")).await?);
         assert_eq!(moved["spec"], recreated["spec"], "{name}");
         for field in ["labels", "annotations"] {
             assert_eq!(moved["metadata"][field], recreated["metadata"][field], "{name}");

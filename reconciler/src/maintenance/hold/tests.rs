@@ -138,7 +138,7 @@ type Break = fn(&mut HoldFacts);
 #[case::health(|f: &mut HoldFacts| f.health = Err("240 of 256".into()), Reason::WaitingForHealth)]
 #[case::layout(|f: &mut HoldFacts| f.layout = Err("draining".into()), Reason::WaitingForLayout)]
 #[case::members(|f: &mut HoldFacts| f.members = Err("fast/kn-2".into()), Reason::WaitingForMembers)]
-#[case::room(|f: &mut HoldFacts| f.free_space = Err("no room".into()), Reason::WaitingForRoom)]
+#[case::free_space(|f: &mut HoldFacts| f.free_space = Err("no free space".into()), Reason::WaitingForRoom)]
 #[case::proof(|f: &mut HoldFacts| f.proof = Err("not proven".into()), Reason::WaitingForProof)]
 #[case::no_pod(|f: &mut HoldFacts| f.pods = Ok(Vec::new()), Reason::WaitingForMembers)]
 #[case::unread_pods(|f: &mut HoldFacts| f.pods = Err("unread".into()), Reason::WaitingForMembers)]
@@ -170,7 +170,7 @@ fn each_precondition_that_fails_waits_with_its_own_reason_and_goes_on_when_it_is
 #[case::two_of_three_are_up_at_act_time(|f: &mut HoldFacts| f.health = Err("degraded".into()))]
 #[case::layout(|f: &mut HoldFacts| f.layout = Err("staged".into()))]
 #[case::members(|f: &mut HoldFacts| f.members = Err("fast/kn-2".into()))]
-#[case::room(|f: &mut HoldFacts| f.free_space = Err("no room".into()))]
+#[case::free_space(|f: &mut HoldFacts| f.free_space = Err("no free space".into()))]
 #[case::proof(|f: &mut HoldFacts| f.proof = Err("void".into()))]
 #[case::external_operation(|f: &mut HoldFacts| f.free = Err("suspended".into()))]
 #[case::refused(|f: &mut HoldFacts| f.allowed = Err("V8".into()))]
@@ -853,7 +853,7 @@ fn a_faulty_member_that_nobody_acknowledged_waits_and_is_told_the_next_step() {
 #[case::another_is_not_active(|f: &mut HoldFacts| f.members = Err("fast/kn-2".into()), Reason::WaitingForMembers)]
 #[case::the_others_have_no_quorum(|f: &mut HoldFacts| f.rest = Err("240 of 256".into()), Reason::WaitingForMembers)]
 #[case::the_layout_is_open_by_others(|f: &mut HoldFacts| f.rest_layout = Err("draining".into()), Reason::WaitingForLayout)]
-#[case::another_has_no_free_space(|f: &mut HoldFacts| f.free_space = Err("no room".into()), Reason::WaitingForRoom)]
+#[case::another_has_no_free_space(|f: &mut HoldFacts| f.free_space = Err("no free space".into()), Reason::WaitingForRoom)]
 #[case::it_serves_under_another_identity(
     |f: &mut HoldFacts| (f.other_identity, f.other_serves) = (Some(OTHER.parse().unwrap()), true),
     Reason::WaitingForMembers
