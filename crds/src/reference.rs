@@ -1,8 +1,9 @@
-//! The reference page of the documentation, generated from the code (`HOLDFAST_UPDATE=1 cargo test --locked
-//! --workspace --test reference` writes it).
+//! The API reference of the manual, generated from the code (`HOLDFAST_UPDATE=1 cargo test --locked --workspace
+//! --test reference` writes it).
 
 use std::fmt::Write as _;
 
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use serde_json::Value;
 
 use crate::buckets::names as buckets;
@@ -139,55 +140,116 @@ pub fn validated_annotations() -> String {
     out
 }
 
-/// The page.
+/// Fields whose content Kubernetes defines and documents.
+const KUBERNETES_TYPES: &[&str] = &[
+    "affinity",
+    "conditions",
+    "containerSecurityContext",
+    "env",
+    "envFrom",
+    "extraContainers",
+    "extraVolumes",
+    "initContainers",
+    "resources",
+    "securityContext",
+    "selector",
+    "tolerations",
+    "topologySpreadConstraints",
+    "volumeClaimTemplateSpec",
+];
+
+/// Every page of the reference: its path in `docs/src`, and its text. The index comes first.
+///
+/// # Errors
+/// A defect of the definitions, which their own tests exclude.
+pub fn pages() -> Result<Vec<(String, String)>, CrdError> {
+    let mut index = heading("API reference");
+    index.push_str(
+        "\n## Annotations\n\n[Annotations](reference/annotations.md) lists the requests, and what the operator records.\n\
+         \n## Conditions\n\n[Conditions](reference/conditions.md) gives the meaning of each reason, and the next step.\n\
+         \n## Supported fields\n\n[Supported fields](reference/supported-fields.md) says which fields of a spec the operator runs.\n\
+         \n## Kinds\n\n| Kind | Describes |\n| --- | --- |\n",
+    );
+    let mut pages = vec![
+        ("reference/annotations.md".to_owned(), annotations_page()),
+        ("reference/conditions.md".to_owned(), conditions_page()),
+        (
+            "reference/supported-fields.md".to_owned(),
+            heading("Supported fields") + &crate::support::section(),
+        ),
+    ];
+    let member = " The fields of `spec.storage` mean the same as in a GarageCluster. A volume can \
+                  also name a claim of yours in `existingClaim`.";
+    for (definition, subject, note) in [
+        (crd::garage_cluster(None)?, "A site, or a handle for a Garage that runs elsewhere", ""),
+        (crd::garage_node()?, "One member of a site", member),
+        (crd::garage_bucket()?, "A bucket", ""),
+        (crd::garage_key()?, "An S3 key, and the Secret with its credentials", ""),
+        (
+            crd::garage_reference_grant()?,
+            "The access that other namespaces have to the objects of one namespace",
+            "",
+        ),
+    ] {
+        let kind = &definition.spec.names.kind;
+        let path = format!("reference/{}.md", kind.to_lowercase());
+        let _ = writeln!(index, "| [{kind}]({path}) | {subject} |");
+        pages.push((path, kind_page(&definition, &format!("{subject}.{note}"))?));
+    }
+    pages.insert(0, ("reference.md".to_owned(), index));
+    Ok(pages)
+}
+
+/// The text of all [`pages`], one after the other.
 ///
 /// # Errors
 /// A defect of the definitions, which their own tests exclude.
 pub fn page() -> Result<String, CrdError> {
-    let mut out = String::from(
-        "# Reference\n\n<!-- Generated from the code; a test fails when it is not up to date. -->\n\n## Annotations\n\n\
-         | annotation | value | meaning |\n| --- | --- | --- |\n",
-    );
+    Ok(pages()?.into_iter().map(|(_, text)| text).collect::<Vec<_>>().join("\n"))
+}
+
+fn heading(title: &str) -> String {
+    format!("# {title}\n\n<!-- Generated from the code; a test fails when it is not up to date. -->\n")
+}
+
+fn annotations_page() -> String {
+    let mut out = heading("Annotations");
+    out.push_str("\n| annotation | value | meaning |\n| --- | --- | --- |\n");
     for (key, value, meaning) in annotations() {
         let _ = writeln!(out, "| `{key}` | {value} | {meaning} |");
     }
-    out.push_str("\n## Conditions\n\n`kubectl holdfast explain REASON` prints the same text.\n");
+    out
+}
+
+fn conditions_page() -> String {
+    let mut out = heading("Conditions");
+    out.push_str("\n`kubectl holdfast explain REASON` prints the same text.\n");
     for condition in ConditionType::ALL {
-        let _ = writeln!(out, "\n### {condition}\n\n{}\n", condition_meaning(*condition));
+        let _ = writeln!(out, "\n## {condition}\n\n{}\n", condition_meaning(*condition));
         out.push_str("| status | reason | what it means | what to do |\n| --- | --- | --- | --- |\n");
         for e in TABLE.iter().filter(|e| e.condition == *condition) {
             let _ =
                 writeln!(out, "| {} | `{}` | {} | {} |", e.status, e.reason, e.meaning, e.next_for_both());
         }
     }
-    out.push_str(&crate::support::section());
-    let cluster = serde_json::to_value(crd::garage_cluster(None)?)?;
-    let node = serde_json::to_value(crd::garage_node()?)?;
-    let bucket = serde_json::to_value(crd::garage_bucket()?)?;
-    let key = serde_json::to_value(crd::garage_key()?)?;
-    let grant = serde_json::to_value(crd::garage_reference_grant()?)?;
-    for (title, definition, version, path) in [
-        ("GarageCluster `status`", &cluster, 2, "status"),
-        ("GarageNode `status`", &node, 1, "status"),
-        ("GarageCluster `spec`, v1beta2", &cluster, 2, "spec"),
-        ("GarageBucket `spec`", &bucket, 1, "spec"),
-        ("GarageBucket `status`", &bucket, 1, "status"),
-        ("GarageKey `spec`", &key, 1, "spec"),
-        ("GarageKey `status`", &key, 1, "status"),
-        ("GarageReferenceGrant `spec`", &grant, 0, "spec"),
-        ("GarageReferenceGrant `status`", &grant, 0, "status"),
-    ] {
-        let _ = writeln!(out, "\n## Fields: {title}\n\n| field | type | meaning |\n| --- | --- | --- |");
-        let pointer = format!("/spec/versions/{version}/schema/openAPIV3Schema/properties/{path}");
-        if let Some(schema) = definition.pointer(&pointer) {
-            // List the whole status. For the cluster's spec, the first levels are enough.
-            fields(&mut out, path, schema, if path == "spec" && version == 2 { 2 } else { 5 });
+    out
+}
+
+/// The fields of the version in which the kind is stored.
+fn kind_page(definition: &CustomResourceDefinition, introduction: &str) -> Result<String, CrdError> {
+    let mut out = heading(&definition.spec.names.kind);
+    for version in definition.spec.versions.iter().filter(|version| version.storage) {
+        let _ = writeln!(out, "\n`apiVersion: {}/{}`\n\n{introduction}", definition.spec.group, version.name);
+        let schema = serde_json::to_value(&version.schema)?;
+        for (title, path) in [("Spec", "spec"), ("Status", "status")] {
+            let _ = writeln!(out, "\n## {title}\n\n| field | type | meaning |\n| --- | --- | --- |");
+            fields(&mut out, path, &schema["openAPIV3Schema"]["properties"][path]);
         }
     }
     Ok(out)
 }
 
-fn fields(out: &mut String, path: &str, schema: &Value, depth: usize) {
+fn fields(out: &mut String, path: &str, schema: &Value) {
     let Some(properties) = schema["properties"].as_object() else { return };
     for (name, field) in properties {
         let items = &field["items"];
@@ -213,8 +275,8 @@ fn fields(out: &mut String, path: &str, schema: &Value, depth: usize) {
             "| `{here}` | {kind} | {} |",
             description.replace('|', "\\|").replace(['[', ']'], "")
         );
-        if depth > 1 && name != "conditions" {
-            fields(out, &here, if items.is_object() { items } else { field }, depth - 1);
+        if !KUBERNETES_TYPES.contains(&name.as_str()) {
+            fields(out, &here, if items.is_object() { items } else { field });
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Checks that the generated reference page and the chart's list of annotations are up to date.
+//! Checks that the generated reference and the chart's list of annotations are up to date.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use holdfast_crds::requests::RemovalRequestKind;
@@ -15,8 +15,20 @@ fn assert_up_to_date(file: &str, generated: &str) {
 }
 
 #[test]
-fn the_reference_page_is_up_to_date() {
-    assert_up_to_date("docs/src/reference.md", &holdfast_crds::reference::page().unwrap());
+fn the_reference_is_up_to_date() {
+    for (path, text) in holdfast_crds::reference::pages().unwrap() {
+        assert_up_to_date(&format!("docs/src/{path}"), &text);
+    }
+}
+
+#[test]
+fn each_kind_has_a_page_with_its_spec_and_its_status() {
+    let pages = holdfast_crds::reference::pages().unwrap();
+    for definition in holdfast_crds::crd::all(None).unwrap() {
+        let path = format!("reference/{}.md", definition.spec.names.kind.to_lowercase());
+        let (_, text) = pages.iter().find(|(name, _)| *name == path).unwrap_or_else(|| panic!("no {path}"));
+        assert!(text.contains("| `spec.") && text.contains("| `status."), "{path}");
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The tables as a section of the reference page.
+//! The tables as a page of the reference.
 
 use std::fmt::Write as _;
 
@@ -9,11 +9,10 @@ fn listed(names: impl Iterator<Item = String>) -> String {
     names.map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
 }
 
-/// The section "Supported fields".
+/// The page "Supported fields", without its heading.
 pub(crate) fn section() -> String {
     let mut out = String::from(
-        "\n## Supported fields\n\n\
-         Admission, `lint` and the condition `UnsupportedFields` name each field that an object uses and that the operator does not \
+        "\nAdmission, `lint` and the condition `UnsupportedFields` name each field that an object uses and that the operator does not \
          run. A field that is not listed here is kept and ignored. \"Blocks migration\" means that a running site that relies on the \
          field could break without it.\n",
     );
@@ -28,10 +27,7 @@ pub(crate) fn section() -> String {
 }
 
 fn table(out: &mut String, kind: &str, rows: &[Row]) {
-    let _ = writeln!(
-        out,
-        "\n### Supported fields of a {kind}\n\n| in | fields | run | remarks |\n| --- | --- | --- | --- |"
-    );
+    let _ = writeln!(out, "\n## {kind}\n\n| in | fields | run | remarks |\n| --- | --- | --- | --- |");
     let mut rows: Vec<&Row> = rows.iter().collect();
     rows.sort_by_key(|row| matches!(row.support, Support::Run(_)));
     for row in rows {

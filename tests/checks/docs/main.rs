@@ -19,8 +19,8 @@ fn root() -> PathBuf {
 }
 
 fn pages() -> Vec<PathBuf> {
-    let folders =
-        ["docs/src", "docs/src/rules"].map(|folder| std::fs::read_dir(root().join(folder)).unwrap());
+    let folders = ["docs/src", "docs/src/reference", "docs/src/rules"]
+        .map(|folder| std::fs::read_dir(root().join(folder)).unwrap());
     let mut pages: Vec<PathBuf> = folders.into_iter().flatten().map(|e| e.unwrap().path()).collect();
     pages.retain(|p| p.extension().is_some_and(|e| e == "md"));
     pages.sort();
