@@ -37,11 +37,12 @@ pub enum Command {
     Convert(convert::Args),
     /// Validate manifests against the admission rules before you apply them.
     Lint(lint::Args),
-    // The four below need no Kubernetes.
+    // The five below need no Kubernetes.
     Verify(holdfast_alone::cli::Verify),
     Replace(holdfast_alone::cli::Replace),
     Status(holdfast_alone::cli::Status),
     MayStop(holdfast_alone::cli::MayStop),
+    MissingBlocks(holdfast_alone::cli::MissingBlocks),
     /// Delay Garage's lifecycle worker so that it does not act on outdated tables. Runs as an init container.
     #[command(hide = true)]
     PostponeLifecycle(postpone::Args),

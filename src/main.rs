@@ -28,6 +28,7 @@ fn main() -> ExitCode {
         cli::Command::Replace(args) => holdfast_alone::replace(&args, &Timings::default()),
         cli::Command::Status(args) => holdfast_alone::status(&args),
         cli::Command::MayStop(args) => holdfast_alone::may_stop(&args, &Timings::default()),
+        cli::Command::MissingBlocks(args) => holdfast_alone::missing_blocks(&args),
         cli::Command::PostponeLifecycle(args) => commands::postpone::main(&args),
     }
 }

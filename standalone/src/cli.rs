@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use holdfast_reconciler::garage::missing_blocks::DEFAULT_LIMIT;
 pub use holdfast_terminal::duration;
 
 use crate::access::Flags;
@@ -117,6 +118,27 @@ pub struct MayStop {
     /// Keep checking until the answer is yes, for at most this long, such as 30m or 1h
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub wait: Option<Duration>,
+    /// Output format [default: text]
+    #[arg(short = 'o', long, value_enum)]
+    pub output: Option<Output>,
+}
+
+/// List the blocks that a node needs and cannot fetch, with the affected buckets and keys
+///
+/// Changes nothing in Garage. A node reports a missing block only after it has checked it, and `verify` checks all blocks.
+/// Exit codes: 0 no node reports a missing block; 3 a block is missing; 6 unknown, because a storage node did not answer; 1 read
+/// error.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  garage-holdfast missing-blocks --nodes 10.0.0.1
+  garage-holdfast missing-blocks --nodes a --limit 5000 -o json")]
+pub struct MissingBlocks {
+    /// Where, and with which token.
+    #[command(flatten)]
+    pub flags: Flags,
+    /// Show at most this many blocks, those that more nodes lack first. Each takes up to three Admin API calls
+    #[arg(long, value_name = "BLOCKS", default_value_t = DEFAULT_LIMIT)]
+    pub limit: usize,
     /// Output format [default: text]
     #[arg(short = 'o', long, value_enum)]
     pub output: Option<Output>,

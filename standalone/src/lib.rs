@@ -1,4 +1,5 @@
-//! Standalone commands for a Garage cluster without Kubernetes: `garage-holdfast verify`, `replace`, `status` and `may-stop`.
+//! Standalone commands for a Garage cluster without Kubernetes: `garage-holdfast verify`, `replace`, `status`, `may-stop` and
+//! `missing-blocks`.
 //!
 //! They use the operator's proof, [`holdfast_reconciler::proof`], with other inputs and other storage. Each step of a proof has
 //! four parts:
@@ -19,6 +20,7 @@ mod discovery;
 pub mod evidence;
 mod fetched;
 pub mod may_stop;
+mod missing_blocks;
 pub mod observation;
 pub mod replace;
 pub mod run;
@@ -153,6 +155,22 @@ pub fn may_stop(args: &cli::MayStop, timings: &Timings) -> ExitCode {
     })
 }
 
+/// `missing-blocks`.
+pub fn missing_blocks(args: &cli::MissingBlocks) -> ExitCode {
+    finish(async {
+        let report = missing_blocks::run(args, variable).await?;
+        print(&match args.output {
+            Some(cli::Output::Json) => report.json().map_err(|error| not_json(&error))?,
+            None => report.text("garage-holdfast verify"),
+        })?;
+        match report.missing {
+            0 if report.is_from_every_node() => Ok(()),
+            0 => Err(Failure::with(code::UNASKED, "")),
+            _ => Err(Failure::with(code::ACT, "")),
+        }
+    })
+}
+
 fn finish(command: impl Future<Output = Result<(), Failure>>) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let ended = match runtime {
@@ -172,9 +190,11 @@ fn finish(command: impl Future<Output = Result<(), Failure>>) -> ExitCode {
 }
 
 fn json(value: &impl serde::Serialize) -> Result<String, Failure> {
-    let text = serde_json::to_string_pretty(value);
-    text.map(|text| text + "\n")
-        .map_err(|error| Failure::error(format!("the answer could not be written as JSON: {error}")))
+    serde_json::to_string_pretty(value).map(|text| text + "\n").map_err(|error| not_json(&error))
+}
+
+fn not_json(error: &serde_json::Error) -> Failure {
+    Failure::error(format!("the answer could not be written as JSON: {error}"))
 }
 
 /// Prints to standard output. A closed pipe is not an error.

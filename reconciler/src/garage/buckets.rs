@@ -283,8 +283,9 @@ pub(super) fn with_id(call: &str, id: &str) -> String {
     with_parameter(call, "id", id)
 }
 
-fn with_parameter(call: &str, name: &str, value: &str) -> String {
-    value.bytes().fold(format!("{call}?{name}="), |mut path, byte| {
+pub(super) fn with_parameter(call: &str, name: &str, value: &str) -> String {
+    let separator = if call.contains('?') { '&' } else { '?' };
+    value.bytes().fold(format!("{call}{separator}{name}="), |mut path, byte| {
         if byte.is_ascii_alphanumeric() || b"-_.".contains(&byte) {
             path.push(char::from(byte));
         } else {

@@ -11,6 +11,7 @@ mod database;
 mod error;
 pub mod ledger;
 mod metrics;
+pub mod missing_blocks;
 mod secret;
 mod tls;
 mod url;

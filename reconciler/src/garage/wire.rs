@@ -15,7 +15,8 @@ use serde::de::{DeserializeOwned, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 pub use self::per_node::{
-    NodeInfo, block_errors, is_snapshot_locked, multi, node_info, variable_set, variables, workers,
+    NodeInfo, block_errors, is_snapshot_locked, missing_hashes, multi, node_info, variable_set, variables,
+    workers,
 };
 use super::answers::{
     Health, History, HistoryStatus, HistoryVersion, Layout, LayoutParameters, NodeState, Partition, Role,
@@ -53,7 +54,7 @@ impl<V> Default for Entries<V> {
     }
 }
 
-fn json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
+pub(super) fn json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
     serde_json::from_slice(body).map_err(|_| Error::Malformed)
 }
 

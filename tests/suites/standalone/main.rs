@@ -1,4 +1,4 @@
-//! `verify`, `replace`, `status` and `may-stop` on real Garage processes, without Kubernetes.
+//! The standalone commands on real Garage processes, without Kubernetes.
 //!
 //! This binary is also the program under test. Given a command name, it acts as `garage-holdfast` with short waits, which the
 //! released program does not offer.
@@ -11,6 +11,7 @@ mod garages;
 mod growth;
 mod long_queue;
 mod lost_metadata;
+mod missing;
 mod refused;
 mod replacing;
 mod sizes;
@@ -47,18 +48,19 @@ enum Program {
     Replace(holdfast_alone::cli::Replace),
     Status(holdfast_alone::cli::Status),
     MayStop(holdfast_alone::cli::MayStop),
+    MissingBlocks(holdfast_alone::cli::MissingBlocks),
 }
 
 fn main() -> ExitCode {
-    if std::env::args()
-        .nth(1)
-        .is_some_and(|word| ["verify", "replace", "status", "may-stop"].contains(&word.as_str()))
-    {
+    if std::env::args().nth(1).is_some_and(|word| {
+        ["verify", "replace", "status", "may-stop", "missing-blocks"].contains(&word.as_str())
+    }) {
         return match Program::parse() {
             Program::Verify(args) => holdfast_alone::verify(&args, &Timings::short()),
             Program::Replace(args) => holdfast_alone::replace(&args, &Timings::short()),
             Program::Status(args) => holdfast_alone::status(&args),
             Program::MayStop(args) => holdfast_alone::may_stop(&args, &Timings::short()),
+            Program::MissingBlocks(args) => holdfast_alone::missing_blocks(&args),
         };
     }
     let mut arguments = Arguments::from_args();
@@ -79,6 +81,7 @@ fn main() -> ExitCode {
         replacing::a_node_that_keeps_its_identity_is_verified_and_then_refilled,
         access::one_address_is_enough_and_each_access_problem_names_its_cause,
         lost_blocks_come_back_on_two_nodes,
+        missing::a_block_that_no_node_has_is_listed_with_its_objects,
         lost_metadata::block_files_survive_a_change_of_the_database_engine,
         lost_metadata::a_scrub_on_a_shared_disk_is_no_loss_but_a_later_empty_database_is,
         lost_metadata::block_files_survive_a_restore_of_snapshots_on_all_nodes,
@@ -106,6 +109,7 @@ fn main() -> ExitCode {
         a_run_that_was_interrupted_weeks_ago_scans_again,
         lost_blocks_come_back_on_the_oldest_garage,
         lost_blocks_come_back_on_the_newest_garage,
+        missing::missing_blocks_are_listed_on_four_nodes_of_the_oldest_garage,
         purging_a_block_also_deletes_an_object_that_was_written_again,
         long_queue::a_queue_of_millions_makes_no_node_silent_and_a_proof_ends_beside_it,
         stopping::a_node_that_left_the_layout_may_stop_once_its_blocks_are_handed_over,

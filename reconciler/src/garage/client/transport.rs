@@ -132,10 +132,14 @@ pub(super) async fn with_deadline<T>(
     answer
 }
 
-pub(super) async fn read_body(mut response: reqwest::Response) -> Result<Vec<u8>, Error> {
+pub(super) async fn read_body(response: reqwest::Response) -> Result<Vec<u8>, Error> {
+    read_at_most(response, MAX_BODY).await
+}
+
+pub(super) async fn read_at_most(mut response: reqwest::Response, bytes: usize) -> Result<Vec<u8>, Error> {
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(|e| transport_error(&e))? {
-        if body.len() + chunk.len() > MAX_BODY {
+        if body.len() + chunk.len() > bytes {
             return Err(Error::Malformed);
         }
         body.extend_from_slice(&chunk);

@@ -1,14 +1,21 @@
 //! Background workers, their variables, repairs and block errors.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use holdfast_crds::ids::NodeId;
 use reqwest::Method;
 use serde_json::json;
 
-use super::transport::{fetch, stream_body, with_deadline};
+use super::transport::{fetch, read_at_most, stream_body, with_deadline};
 use super::{Client, Multi, Nodes};
+use crate::garage::missing_blocks::Call;
 use crate::garage::{BlockErrors, Error, RepairKind, Worker, wire};
+
+/// Garage reads each of a block's references from a quorum, one after the other, and does not paginate its block errors.
+const LOOK_UP_DEADLINE: Duration = Duration::from_secs(60);
+/// Enough for a list of six million block errors, in bytes.
+const MAX_LOOK_UP: usize = 1 << 30;
 
 impl Client {
     /// `ListWorkers`.
@@ -26,6 +33,17 @@ impl Client {
         let request = self.request(Method::GET, url, None, Some(&self.token))?;
         let read = |response| stream_body(response, |answer| wire::block_errors(answer).map(Multi));
         with_deadline(self.http.deadlines.read, "ListBlockErrors", fetch(&self.http, request, read)).await
+    }
+
+    /// Makes one call for [`crate::garage::missing_blocks::collect`], which parses the response.
+    pub async fn look_up(&self, call: &Call) -> Result<Vec<u8>, Error> {
+        let _guard = self.wait_for_earlier_calls().await;
+        let body = call.body().map(|body| body.to_string().into_bytes());
+        let method = if body.is_some() { Method::POST } else { Method::GET };
+        let request =
+            self.request(method, format!("{}/v2/{}", self.url, call.path()), body, Some(&self.token))?;
+        let read = |response| read_at_most(response, MAX_LOOK_UP);
+        with_deadline(LOOK_UP_DEADLINE, call.endpoint(), fetch(&self.http, request, read)).await
     }
 
     /// `GetWorkerVariable`: all variables of one node.

@@ -1,6 +1,6 @@
 //! The responses of calls that take `node=`: one value or one error for each node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::Read;
 
@@ -135,6 +135,14 @@ pub fn workers(value: &str) -> Result<Vec<Worker>, Error> {
 pub fn block_errors(answer: impl Read) -> Result<BTreeMap<NodeId, Result<BlockErrors, Silence>>, Error> {
     let answer: MultiAnswer<Counted> = serde_json::from_reader(answer).map_err(|_| Error::Malformed)?;
     Ok(by_node(answer, |Counted(list)| list))
+}
+
+/// The hashes of all blocks that one node lists as missing.
+pub fn missing_hashes(value: &str) -> Result<BTreeSet<String>, Error> {
+    let entries: Vec<&RawValue> = serde_json::from_str(value).map_err(|_| Error::Malformed)?;
+    let missing =
+        |entry: &RawValue| block_error(entry.get()).map(|block| block.is_missing().then_some(block.hash));
+    entries.into_iter().map(missing).filter_map(Result::transpose).collect()
 }
 
 /// One node's list; `None` where it, or an entry of it, cannot be read.
