@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::table::{Disruptive, RemovalRequestKind, RequestKind, RequestSpec, SyntaxCheck};
 use crate::ids::{InvalidId, KubernetesNodeName, MemberName, NodeId, PoolName, Quoted, Whole};
+use crate::status::Time;
 
 /// Longest `verify-redundancy` token, in characters.
 pub const REQUEST_TOKEN_MAX: usize = 253;
@@ -62,6 +63,12 @@ pub enum InvalidRequest {
     TooLong {
         /// Characters that it has.
         length: usize,
+    },
+    /// Not an RFC 3339 time.
+    #[error("{} is not a time with a zone: write one such as 2030-01-31T22:00:00Z", Quoted(.value))]
+    NotATime {
+        /// The value as written.
+        value: String,
     },
 }
 
@@ -212,6 +219,19 @@ impl fmt::Display for RequestToken {
     }
 }
 
+/// Value of `restart-at`: the members whose Pods were created before this time are restarted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RestartRequest(pub Time);
+
+impl RestartRequest {
+    /// Reads the annotation. An empty value is ignored, and so is white space around the time.
+    pub fn parse(value: &str) -> Result<Option<Self>, InvalidRequest> {
+        let time = Some(value.trim()).filter(|time| !time.is_empty()).map(str::parse).transpose();
+        let time = time.map_err(|_| InvalidRequest::NotATime { value: value.to_owned() })?;
+        Ok(time.map(|time| Self(Time::new(time))))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
@@ -221,6 +241,19 @@ mod tests {
 
     fn hold(value: &str) -> String {
         value.parse::<HoldRequest>().unwrap_err().to_string()
+    }
+
+    #[test]
+    fn a_restart_needs_a_time_with_a_zone() {
+        let time = |value: &str| RestartRequest::parse(value).unwrap().map(|request| request.0.to_string());
+        for value in ["2030-01-31T22:00:00Z", "2030-01-31T22:00:00.9Z\n", "2030-01-31 23:00:00+01:00"] {
+            assert_eq!(time(value).as_deref(), Some("2030-01-31T22:00:00Z"), "{value}");
+        }
+        assert_eq!(time(""), None);
+        for value in ["now", "true", "2030-01-31", "2030-01-31T22:00:00", "1896127200"] {
+            let refusal = RestartRequest::parse(value).unwrap_err().to_string();
+            assert!(refusal.contains(value) && refusal.contains("write one such as"), "{refusal}");
+        }
     }
 
     #[test]

@@ -20,6 +20,9 @@ pub struct MemberRollout {
     /// A keyed digest of the tokens, or `Changed` during their rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settled_tokens: Option<String>,
+    /// The latest time in the annotation `restart-at` that has come. Members with older Pods are restarted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restart_at: Option<Time>,
     /// When the rollout started or last finished a member. Unset if there is no rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,

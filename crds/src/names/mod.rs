@@ -70,6 +70,8 @@ pub mod annotation {
             REPLACE_IDENTITY = "node-local-replace-identity";
             /// The exact image that may start on members without a metadata snapshot.
             UPGRADE_WITHOUT_SNAPSHOT = "upgrade-without-snapshot";
+            /// An RFC 3339 time: a rollout restarts each member whose Pod was created before it.
+            RESTART_AT = "restart-at";
             /// `"true"`: a site that so far ran only node-local pools also runs its members on claims.
             RUN_CLAIM_MEMBERS = "run-claim-members";
             /// Conversion: JSON array of `spec.storage.nodeLocalPools` in a v1beta1 view.

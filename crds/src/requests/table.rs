@@ -6,7 +6,7 @@
 //! [`RemovalRequestKind`] has the rows for a GarageNode. Admission, the detection of another operator's drain, the plugin's
 //! `remove --withdraw`, the reference page and the chart's webhook filter derive from them. They are not protected from Flux.
 
-use super::{Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestToken};
+use super::{Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestToken, RestartRequest};
 use crate::names::annotation::{cluster as key, node as node_key};
 use crate::status::SpentRequests;
 
@@ -186,6 +186,17 @@ requests! {
         "the exact image",
         "GarageCluster. Allows this image to start on members whose metadata snapshot cannot be taken. It has no effect on any other image.",
     ),
+    /// `restart-at`.
+    Restart => RequestSpec {
+        check: Some(|value| RestartRequest::parse(value).map(drop)),
+        protect_from_flux: true,
+        reread_before: &[Disruptive::Rollout],
+        ..RequestSpec::new(
+            key::RESTART_AT,
+            "a time with its zone, such as `2030-01-31T22:00:00Z`",
+            "GarageCluster. From this time on, a rollout restarts each member whose Pod was created before it. Removing the annotation cancels the remaining restarts. An empty value is ignored.",
+        )
+    },
 }
 
 requests! {

@@ -1,9 +1,10 @@
-//! Applies a change of the spec or of a token to the members one at a time. Pure. Its rules are N32 to N39 and N110 in
-//! `docs/src/rules/members.md`.
+//! Applies a change of the spec or of a token, or a requested restart, to the members one at a time. Pure. Its rules are N32 to N39,
+//! N110 and N140 in `docs/src/rules/members.md`.
 //!
 //! The workloads of both backends use `OnDelete`, so deleting a Pod updates it. The operator deletes one Pod at a time, when the site
 //! can tolerate the loss of a node (`disruption`). It records each step in `status.memberRollout` before it acts.
 
+mod restart;
 mod snapshots;
 #[cfg(test)]
 mod tests;
@@ -19,6 +20,7 @@ use holdfast_crds::status::Time;
 
 use crate::act::{Action, Kind, Target};
 pub use crate::compat::items::rollout::Step;
+pub use restart::Restart;
 pub use snapshots::{Copied, Pending, Space, Upgrade};
 pub use tokens::{OldToken, Tokens};
 
@@ -81,6 +83,8 @@ pub struct Pools {
     pub written_nodes: Option<String>,
     /// The admin and metrics tokens; `None` while their Secrets cannot be read.
     pub tokens: Option<Tokens>,
+    /// The request for a restart.
+    pub restart: Restart,
 }
 
 /// The Pod that `status.memberRollout` names.
@@ -181,6 +185,7 @@ pub fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> RolloutDecis
         record.settled_tokens = None;
     }
     tokens::observe(facts.pools, &mut record);
+    restart::observe(facts, &mut record);
     record.settled_nodes = record.settled_nodes.take().or_else(|| facts.pools.written_nodes.clone());
     record.observed_generation = facts.generation;
     let mut step = RolloutDecision {
@@ -196,12 +201,40 @@ pub fn step(facts: &Facts<'_>, previous: Option<&MemberRollout>) -> RolloutDecis
         Ok(message) => Condition::yes(Reason::Converged, message),
         Err((reason, message)) => Condition::no(reason, message),
     };
+    restart::report_waiting(facts, &mut step);
     step.old_token = tokens::condition(facts, &step);
     let rolls = step.record.member.is_some()
         || step.condition.reason == Reason::RollingOut
-        || step.condition.reason == Reason::Waiting && is_edited(facts, &step.record);
+        || step.condition.reason == Reason::Waiting && is_requested(facts, &step.record);
     step.record.since = step.record.since.filter(|_| rolls).or_else(|| rolls.then_some(facts.now));
     step
+}
+
+/// Whether an edit or a request for a restart asks for a rollout.
+fn is_requested(facts: &Facts<'_>, record: &MemberRollout) -> bool {
+    is_edited(facts, record) || !restart::remaining(facts.pools, record).is_empty()
+}
+
+/// The members that a rollout has yet to restart, and the words for them. A requested restart on its own takes only the members that it
+/// names, so that a difference that appears meanwhile restarts none of them twice (N34).
+fn outdated<'a>(
+    facts: &Facts<'a>,
+    members: &'a [Member],
+    record: &MemberRollout,
+) -> (Vec<&'a Member>, String) {
+    let requested = restart::remaining(facts.pools, record);
+    let takes_older = requested.is_empty() || is_edited(facts, record);
+    let is_older = |member: &Member| takes_older && member.pod.is_some() && !member.is_current;
+    let outdated: Vec<&Member> =
+        members.iter().filter(|member| is_older(member) || requested.contains(&member.pair)).collect();
+    let state = match (outdated.len() == 1, outdated.iter().all(|member| is_older(member))) {
+        (true, true) => "runs an older configuration",
+        (false, true) => "run an older configuration",
+        (true, false) => "has yet to restart",
+        (false, false) => "have yet to restart",
+    };
+    let words = format!("{} of {} members {state}", outdated.len(), members.len());
+    (outdated, words)
 }
 
 /// Whether the cluster, a hand-written GarageNode or a token was edited since the last rollout.
@@ -222,13 +255,7 @@ fn decide(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reas
             "the pools' workloads do not match the spec yet; see NodeLocalPoolsReady".to_owned(),
         ));
     };
-    let all = members.len();
-    let outdated: Vec<&Member> =
-        members.iter().filter(|member| member.pod.is_some() && !member.is_current).collect();
-    let old = match outdated.len() {
-        1 => format!("1 of {all} members runs an older configuration"),
-        many => format!("{many} of {all} members run an older configuration"),
-    };
+    let (outdated, old) = outdated(facts, members, &step.record);
     let withheld = snapshots::prepare(facts, step);
     if let Some(why) = &facts.pools.refused {
         return Err((Reason::Refused, why.clone()));
@@ -236,7 +263,7 @@ fn decide(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reas
     let rolls = !outdated.is_empty()
         && !facts.pools.by_hand
         && facts.no_spare.is_none()
-        && is_edited(facts, &step.record);
+        && is_requested(facts, &step.record);
     // The generation is not settled while its image is withheld: it has yet to be rolled out.
     if let Some(wait) = withheld.as_ref().filter(|_| !rolls) {
         return Err(wait.clone());
@@ -264,7 +291,7 @@ fn decide(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reas
             ),
         ));
     }
-    if !is_edited(facts, &step.record) {
+    if !is_requested(facts, &step.record) {
         return Err((
             Reason::Waiting,
             format!(

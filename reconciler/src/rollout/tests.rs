@@ -1,5 +1,6 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod restart;
 mod snapshots;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,7 +6,7 @@ use holdfast_crds::conditions::{Condition, OldTokenReason, RolloutReason};
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::rollout::MemberRollout;
 
-use super::{Facts, Pools, RolloutDecision, is_edited};
+use super::{Facts, Pools, RolloutDecision, is_requested};
 
 /// `settledTokens` from a change until every member has the current tokens. The previous digest is not kept, because a change back
 /// to it must be rolled out too.
@@ -108,7 +108,7 @@ fn manual_action(facts: &Facts<'_>, tokens: &Tokens, step: &RolloutDecision) -> 
         "No member restarts until you fix what StorageRolloutReady reports".to_owned()
     } else if pools.by_hand || facts.no_spare.is_some() {
         "Delete their Pods one at a time, as StorageRolloutReady describes".to_owned()
-    } else if is_edited(facts, &step.record) {
+    } else if is_requested(facts, &step.record) {
         return left_out;
     } else {
         format!(

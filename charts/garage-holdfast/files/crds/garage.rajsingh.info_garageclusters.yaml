@@ -2452,6 +2452,10 @@ spec:
                   preparedImage:
                     description: The image with another Garage version that may enter the Pod templates, because the members have their snapshots.
                     type: string
+                  restartAt:
+                    description: The latest time in the annotation `restart-at` that has come. Members with older Pods are restarted.
+                    format: date-time
+                    type: string
                   settledGeneration:
                     description: Spec changes up to this `metadata.generation` are not rolled out automatically.
                     format: int64
@@ -7815,6 +7819,10 @@ spec:
                     type: integer
                   preparedImage:
                     description: The image with another Garage version that may enter the Pod templates, because the members have their snapshots.
+                    type: string
+                  restartAt:
+                    description: The latest time in the annotation `restart-at` that has come. Members with older Pods are restarted.
+                    format: date-time
                     type: string
                   settledGeneration:
                     description: Spec changes up to this `metadata.generation` are not rolled out automatically.

@@ -1,14 +1,17 @@
 //! What a rollout needs to know about the members.
 
 use holdfast_crds::conditions::PoolsReason;
+use holdfast_crds::names::annotation::cluster::RESTART_AT;
 use holdfast_crds::names::h16;
+use holdfast_crds::requests::RestartRequest;
+use holdfast_crds::status::Time;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use super::{image, upgrade};
 use crate::act::{Action, Kind};
 use crate::observe::{Core, Observation, evaluate};
-use crate::rollout::{self, PodName, Pools};
+use crate::rollout::{self, PodName, Pools, Restart};
 use crate::site::desired::model::Site;
 use crate::site::members::member::{Member, Roster};
 use crate::site::pods;
@@ -54,7 +57,20 @@ pub(crate) fn read(
         written_nodes: written_nodes(site),
         // `operate::step` reads them, also for a site that is not operated.
         tokens: None,
+        restart: restart(members, observation),
     }
+}
+
+/// The annotation `restart-at`, and the age of each member's Pod.
+fn restart(members: &Roster<'_>, observation: &Observation) -> Restart {
+    let Some(value) = observation.kubernetes.cluster.annotation(RESTART_AT) else {
+        return Restart::default();
+    };
+    let created = members.all.values().filter_map(|member| {
+        let created = member.pod?.metadata.creation_timestamp.as_ref()?;
+        Some((member.name.clone(), Time::new(created.0)))
+    });
+    Restart { request: RestartRequest::parse(value).transpose(), created: created.collect() }
 }
 
 /// A digest of the generations of the hand-written GarageNodes. Editing one does not change the cluster's generation.
