@@ -263,6 +263,9 @@ pub enum Command {
         #[arg(long)]
         dry_run: bool,
     },
+    /// Diagnosis.
+    #[command(flatten)]
+    Diagnose(crate::diagnose::Command),
     /// Check a migration from garage-operator, print its steps, and confirm the result
     ///
     /// Reads all namespaces and changes nothing. Run it before you install the operator, and again afterwards. Exit codes: 0 nothing
@@ -330,6 +333,8 @@ pub enum Goal {
     Replacement,
     /// The member is removed, and its disk is free
     Removal,
+    /// Every member has restarted, as `restart` requested
+    Restart,
     /// The next machine may be stopped, for example to reboot. Do not wipe a disk based on this
     Next,
 }

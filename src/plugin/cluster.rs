@@ -1,6 +1,7 @@
 //! All of the plugin's calls to the API server.
 
 mod claims;
+mod diagnose;
 mod inventory;
 
 use std::collections::BTreeSet;
@@ -18,6 +19,7 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config};
 
 pub use self::claims::Namespaced;
+pub use self::diagnose::{LogStream, OPERATOR};
 pub use self::inventory::Resource;
 use crate::backend::claims::kept::Inventory;
 use crate::cli::Target;

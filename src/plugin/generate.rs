@@ -91,7 +91,10 @@ mod tests {
             assert_eq!(end, "");
             lines.lines().map(|line| line.split('\t').next().unwrap().to_owned()).collect()
         };
-        assert_eq!(names(&["re"]), ["release", "replace", "replace-claims", "restore-snapshot", "remove"]);
+        assert_eq!(
+            names(&["re"]),
+            ["release", "replace", "replace-claims", "restore-snapshot", "remove", "restart", "report"]
+        );
         assert!(names(&[""]).len() > 6 && names(&[]).len() > 6);
         assert_eq!(names(&["wait", "--for", "re"]), ["redundancy", "release", "replacement", "removal"]);
         assert_eq!(names(&["status", "-o", ""]), ["json", "yaml"]);

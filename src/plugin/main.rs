@@ -6,6 +6,7 @@ mod advice_tests;
 mod backend;
 mod cli;
 mod cluster;
+mod diagnose;
 mod explain;
 mod freshness;
 mod generate;
@@ -171,6 +172,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             let direction = if back { migrate::Direction::Back } else { migrate::Direction::Here };
             Box::pin(migrate::run(&api, target, direction, verify, operator.lease)).await
         }
+        Command::Diagnose(command) => Box::pin(diagnose::run(&api, target, command)).await,
         Command::Explain { .. } | Command::Completions { .. } | Command::Man { .. } => Ok(()),
     }
 }

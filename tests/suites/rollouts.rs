@@ -38,6 +38,7 @@ fn main() -> ExitCode {
         &bed::Options::default(),
         vec![
             test!(members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost),
+            test!(a_requested_restart_takes_each_member_once_whatever_git_restores),
             test!(a_new_release_comes_to_one_member_after_the_other_under_load_and_nothing_is_lost),
             test!(an_image_that_does_not_exist_stops_at_the_first_member_and_can_be_taken_back),
             test!(a_machine_that_reboots_during_a_rollout_is_waited_for),
@@ -222,8 +223,8 @@ async fn only_the_new_token_works(bed: &Bed, site: &Site, token: &str) -> TestRe
     Ok(())
 }
 
-/// A new admin token starts the rollout, and a new Garage version joins it after the first member. The test has a site of its own,
-/// and is the only one of this suite that `make test` runs.
+/// A new admin token starts the rollout, and a new Garage version joins it after the first member. The test has a site of its own.
+/// Of this suite, `make test` runs only this test and the next.
 async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_lost(
     bed: Arc<Bed>,
 ) -> TestResult {
@@ -264,6 +265,79 @@ async fn members_on_claims_are_upgraded_one_at_a_time_under_load_and_nothing_is_
     }
     let delete = ["-n", &site.namespace, "delete", "garagecluster", &site.name, "--timeout=10m"];
     bed.kubectl(&delete).await?;
+    Ok(())
+}
+
+/// Git has the request of an earlier restart, and its tool restores that value in the middle of this one.
+async fn a_requested_restart_takes_each_member_once_whatever_git_restores(bed: Arc<Bed>) -> TestResult {
+    const REQUEST: &str = "garage.rajsingh.info/restart-at";
+    let site = Site {
+        namespace: "restarted".to_owned(),
+        claim_nodes: ["kn-21", "kn-22", "kn-23"].map(str::to_owned).to_vec(),
+        spec: json!({"network": {"rpcTimeout": "10s"}}),
+        ..Site::on_claims(assets::GARAGE)
+    };
+    let mut in_git = site.garage_cluster();
+    in_git["metadata"]["annotations"] = json!({REQUEST: "2020-01-01T00:00:00Z"});
+    let in_git = in_git.to_string();
+    let apply =
+        ["apply", "--server-side", "--force-conflicts", "--field-manager=kustomize-controller", "-f", "-"];
+    let plugin = async |words: &str, code: i32| {
+        let args: Vec<&str> = ["-n", &site.namespace].into_iter().chain(words.split(' ')).collect();
+        let output = bed.plugin(&args).await?;
+        assert_eq!(output.code, Some(code), "{words}: {output:?}");
+        Ok::<_, Error>(output.out + &output.err)
+    };
+    assets::garage(assets::GARAGE)?;
+    bed.ensure_operator().await?;
+    site.prepare(&bed).await?;
+    bed.apply(&site.manifest()?).await?;
+    site.wait_up_within(&bed, CAUGHT_UP).await?;
+    let _comparisons = Comparisons::begin(&bed, &site);
+    let before = pods(&bed, &site).await?;
+    bed.kubectl_with(&apply, Some(&in_git)).await?;
+    plugin("wait --for restart --timeout 10m", 0).await?;
+    let refusal = site.annotate(&bed, REQUEST, Some("now")).await.expect_err("that is no time").to_string();
+    assert!(refusal.contains("is not a time"), "{refusal}");
+    plugin("restart --dry-run", 0).await?;
+    assert_eq!(pods(&bed, &site).await?, before, "an old request or a dry run restarted a member");
+
+    let client = Client::begin(&bed, &site, Duration::from_secs(1)).await?;
+    assert!(plugin("restart --wait --timeout 1s", 4).await?.contains("will restore its value"));
+    plugin("restart", 5).await?;
+    let mut seen: BTreeSet<String> = before.into_values().collect();
+    let api: Api<Pod> = Api::namespaced(bed.client.clone(), &site.namespace);
+    let one_at_a_time = wait::until(api, "three new Pods", ROLLED, |all| {
+        let runs = |pod: &&Pod| {
+            let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+            pod.metadata.deletion_timestamp.is_none() && phase == Some("Running")
+        };
+        let running: Vec<String> =
+            all.iter().filter(runs).filter_map(|pod| pod.metadata.uid.clone()).collect();
+        assert!(running.len() >= 2, "two members are down at once");
+        seen.extend(running);
+        if seen.len() >= 6 { Ok(()) } else { Err(format!("{seen:?}")) }
+    });
+    let restore = async {
+        site.wait_reason(&bed, "StorageRolloutReady", "RollingOut", CAUGHT_UP).await?;
+        bed.kubectl_with(&apply, Some(&in_git)).await?;
+        plugin("wait --for restart --timeout 18m", 0).await
+    };
+    tokio::try_join!(one_at_a_time, restore)?;
+    assert_eq!(client.end(&bed, &site).await?, [""; 0], "requests failed");
+
+    let after = pods(&bed, &site).await?;
+    assert!(after.values().all(|uid| seen.contains(uid)), "a member restarted twice");
+    plugin(&format!("withdraw {} restart-at", site.name), 0).await?;
+    site.wait(&bed, "the operator to see the removal", NOTICED, |object| {
+        let record = &object["status"]["memberRollout"];
+        if record["restartAt"].is_null() { Ok(()) } else { Err(record.to_string()) }
+    })
+    .await?;
+    let object = site.get(&bed.client).await?.data;
+    assert_eq!(condition(&object, "StorageRolloutReady")["reason"], "Converged");
+    assert_eq!(pods(&bed, &site).await?, after);
+    bed.kubectl(&["-n", &site.namespace, "delete", "garagecluster", &site.name, "--timeout=10m"]).await?;
     Ok(())
 }
 

@@ -16,17 +16,31 @@ const PAGE: u32 = 200;
 pub struct Resource<'a>(pub &'a str, pub &'a str, pub &'a str);
 
 impl Cluster {
-    fn everywhere(&self, Resource(api_version, kind, plural): Resource<'_>) -> Api<DynamicObject> {
-        let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
-        let resource =
-            ApiResource::from_gvk_with_plural(&GroupVersion::gv(group, version).with_kind(kind), plural);
-        Api::all_with(self.client.clone(), &resource)
-    }
-
     /// The objects of all namespaces that match a label selector.
     pub async fn list_all(&self, resource: Resource<'_>, selector: &str) -> Result<Vec<Value>, Failure> {
-        let api = self.everywhere(resource);
-        let mut params = ListParams::default().labels(selector).limit(PAGE);
+        self.list_json(resource, None, ListParams::default().labels(selector)).await
+    }
+
+    /// Only the metadata of such objects, so that no secret is transferred.
+    pub async fn list_metadata(&self, resource: Resource<'_>, selector: &str) -> Result<Vec<Value>, Failure> {
+        let (api, params) = (self.dynamic(resource, None), ListParams::default().labels(selector));
+        let found = self.call(resource.2, "", api.list_metadata(&params)).await?;
+        found.items.iter().map(|item| as_json(resource, item)).collect()
+    }
+
+    /// An object that is in no namespace, if it exists.
+    pub async fn get_global(&self, resource: Resource<'_>, name: &str) -> Result<Option<Value>, Failure> {
+        self.get_json(resource, None, name).await
+    }
+
+    /// The objects of one namespace, or of all. They are not parsed, so one with an invalid value is returned too.
+    pub async fn list_json(
+        &self,
+        resource: Resource<'_>,
+        namespace: Option<&str>,
+        params: ListParams,
+    ) -> Result<Vec<Value>, Failure> {
+        let (api, mut params) = (self.dynamic(resource, namespace), params.limit(PAGE));
         let mut all = Vec::new();
         loop {
             let page = self.call(resource.2, "", api.list(&params)).await?;
@@ -40,17 +54,29 @@ impl Cluster {
         }
     }
 
-    /// Only the metadata of such objects, so that no secret is transferred.
-    pub async fn list_metadata(&self, resource: Resource<'_>, selector: &str) -> Result<Vec<Value>, Failure> {
-        let (api, params) = (self.everywhere(resource), ListParams::default().labels(selector));
-        let found = self.call(resource.2, "", api.list_metadata(&params)).await?;
-        found.items.iter().map(|item| as_json(resource, item)).collect()
+    /// One object, if it exists.
+    pub async fn get_json(
+        &self,
+        resource: Resource<'_>,
+        namespace: Option<&str>,
+        name: &str,
+    ) -> Result<Option<Value>, Failure> {
+        let found = self.call(resource.2, name, self.dynamic(resource, namespace).get_opt(name)).await?;
+        found.map(|item| as_json(resource, &item)).transpose()
     }
 
-    /// An object that is in no namespace, if it exists.
-    pub async fn get_global(&self, resource: Resource<'_>, name: &str) -> Result<Option<Value>, Failure> {
-        let found = self.call(resource.2, name, self.everywhere(resource).get_opt(name)).await?;
-        found.map(|item| as_json(resource, &item)).transpose()
+    fn dynamic(
+        &self,
+        Resource(api_version, kind, plural): Resource<'_>,
+        namespace: Option<&str>,
+    ) -> Api<DynamicObject> {
+        let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+        let resource =
+            ApiResource::from_gvk_with_plural(&GroupVersion::gv(group, version).with_kind(kind), plural);
+        match namespace {
+            Some(namespace) => Api::namespaced_with(self.client.clone(), namespace, &resource),
+            None => Api::all_with(self.client.clone(), &resource),
+        }
     }
 }
 

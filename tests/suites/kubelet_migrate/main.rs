@@ -1,8 +1,10 @@
-//! The migration from garage-operator, followed on real kubelets and under client load.
+//! The migration from garage-operator, followed on real kubelets and under client load. The migrated site then serves the tests of
+//! the diagnostic commands.
 //!
 //! Each test continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod diagnose;
 mod previous;
 #[path = "../claims/steps.rs"]
 #[allow(dead_code, reason = "the suites for claims use the rest")]
@@ -14,6 +16,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
+use diagnose::{
+    a_block_that_no_member_has_is_listed_with_its_object, a_report_has_the_site_and_its_logs_and_no_secret,
+    garage_runs_in_a_member_with_its_input_and_its_exit_code, logs_are_merged_and_followed_across_a_crash,
+};
 use holdfast_crds::requests::RequestKind;
 use holdfast_tests::bed::kubelets::{self, Kubelets};
 use holdfast_tests::bed::{self, Bed, assets, tools};
@@ -51,6 +57,10 @@ fn main() -> ExitCode {
             test!(a_migrated_member_is_refilled_and_the_others_keep_their_pods),
             test!(the_way_back_leaves_no_condition_of_this_operator),
             test!(a_second_migration_reviews_the_buckets_again),
+            test!(garage_runs_in_a_member_with_its_input_and_its_exit_code),
+            test!(logs_are_merged_and_followed_across_a_crash),
+            test!(a_block_that_no_member_has_is_listed_with_its_object),
+            test!(a_report_has_the_site_and_its_logs_and_no_secret),
             test!(a_migrated_site_is_deleted_and_keeps_its_claims),
         ],
     )
@@ -224,6 +234,8 @@ async fn a_migrated_member_is_refilled_and_the_others_keep_their_pods(bed: Arc<B
     let member = admin.member_on("kn-2").await?;
     admin.run(&format!("hold {member}"), 0).await?;
     admin.wait_for("hold").await?;
+    assert!(!admin.run("garage -- status", 0).await?.contains(&format!("using member {member}")));
+    assert!(admin.run(&format!("garage --member {member} -- status"), 3).await?.contains("is not running"));
     bed.apply(&claims::manifest("kn-2", SECOND)?).await?;
     admin.run(&format!("replace-claims {member} --new all --yes"), 0).await?;
     admin.release_and_replace(&member).await?;

@@ -1,0 +1,126 @@
+//! `garage`: runs Garage's command line in a member, through `kubectl exec`.
+
+use std::ffi::{OsStr, OsString};
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+
+use clap::Args;
+
+use super::members::{self, Chosen, GARAGE};
+use crate::cli::Target;
+use crate::cluster::{Cluster, Site};
+use crate::{Failure, code};
+
+/// The subcommands of Garage that open the metadata database themselves, instead of calling the running process.
+const OFFLINE: [&str; 3] = ["server", "offline-repair", "convert-db"];
+
+/// The arguments of `garage`.
+#[derive(Debug, Args)]
+pub struct Arguments {
+    /// Name of the GarageCluster [default: the only one in the namespace]
+    cluster: Option<String>,
+    /// Use this member, even if it is not healthy: its GarageNode, POOL/NODE, or the name of its Node
+    #[arg(short = 'm', long)]
+    member: Option<String>,
+    /// The arguments of Garage
+    #[arg(last = true, required = true, value_name = "ARGS")]
+    words: Vec<OsString>,
+}
+
+/// Replaces this process with kubectl, which therefore gets the standard streams and the signals. Returns only on failure.
+pub async fn run(api: &Cluster, target: &Target, arguments: &Arguments) -> Result<(), Failure> {
+    if let Some(offline) = subcommand(&arguments.words).filter(|word| OFFLINE.iter().any(|it| word == it)) {
+        return Err(Failure::with(
+            code::ACT,
+            format!(
+                "`garage {}` was not run: it would open the database of a running member. Hold the member, and run it in a Pod of its \
+                 own that mounts the member's disks",
+                offline.display()
+            ),
+        ));
+    }
+    let (_, chosen) = choose(api, arguments.cluster.as_deref(), arguments.member.as_deref()).await?;
+    Err(not_started(&command(target, api.namespace(), &chosen.pod).args(&arguments.words).exec()))
+}
+
+/// Chooses the member, and names it on standard error, because some commands apply only to that node.
+pub(super) async fn choose(
+    api: &Cluster,
+    site: Option<&str>,
+    member: Option<&str>,
+) -> Result<(Site, Chosen), Failure> {
+    let name = super::site_name(api, site).await?;
+    let (site, pods) = futures::try_join!(Box::pin(api.site(&name)), api.site_pods(&name))?;
+    let chosen = members::choose(&site, &pods, member)?;
+    match chosen.fault {
+        Some(fault) => eprintln!("warning: {} {fault}", chosen.member),
+        None if member.is_none() => eprintln!("using member {} (Pod {})", chosen.member, chosen.pod),
+        None => {}
+    }
+    Ok((site, chosen))
+}
+
+/// The kubectl command that runs Garage in a Pod. Garage's arguments follow, and no shell reads them.
+pub(super) fn command(target: &Target, namespace: &str, pod: &str) -> Command {
+    let mut kubectl = Command::new("kubectl");
+    kubectl.args(["exec", "--stdin", "--namespace", namespace, "--container", GARAGE]);
+    if let Some(context) = &target.context {
+        kubectl.arg("--context").arg(context);
+    }
+    if let Some(file) = &target.kubeconfig {
+        kubectl.arg("--kubeconfig").arg(file);
+    }
+    kubectl.args([pod, "--", "/garage"]);
+    kubectl
+}
+
+/// The failure when kubectl cannot be started.
+pub(super) fn not_started(error: &std::io::Error) -> Failure {
+    Failure::error(format!("kubectl could not be started: {error}. This command needs it on the PATH"))
+}
+
+/// The first word that is neither a flag nor the value of one. Each of Garage's global flags that runs a command takes a value.
+fn subcommand(words: &[OsString]) -> Option<&OsStr> {
+    let mut words = words.iter();
+    loop {
+        let word = words.next()?;
+        match word.as_encoded_bytes() {
+            [b'-', b'-', long @ ..] if !long.is_empty() && !long.contains(&b'=') => drop(words.next()),
+            [b'-', short] if *short != b'-' => drop(words.next()),
+            [b'-', ..] => {}
+            _ => return Some(word),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_subcommand_is_found_after_global_flags() {
+        for (line, expected) in [
+            ("server", Some("server")),
+            ("-c /etc/server server", Some("server")),
+            ("-c/etc/garage.toml --rpc-host=a offline-repair --yes", Some("offline-repair")),
+            ("--config server status", Some("status")),
+            ("bucket info server", Some("bucket")),
+            ("--help", None),
+        ] {
+            let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
+            assert_eq!(subcommand(&words), expected.map(OsStr::new), "{line}");
+        }
+    }
+
+    #[test]
+    fn kubectl_uses_the_cluster_in_which_the_member_was_chosen() {
+        let target =
+            Target { context: Some("prod".into()), kubeconfig: Some("a b".into()), ..Target::default() };
+        let command = command(&target, "objects", "pod-1");
+        let words: Vec<_> = command.get_args().map(OsStr::to_string_lossy).collect();
+        assert_eq!(
+            words.join("|"),
+            "exec|--stdin|--namespace|objects|--container|garage|--context|prod|--kubeconfig|a b|pod-1|--|/garage"
+        );
+    }
+}

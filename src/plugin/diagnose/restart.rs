@@ -1,0 +1,241 @@
+//! `restart`: requests a rollout that restarts every member (N140).
+
+use std::time::Duration;
+
+use clap::Args;
+use holdfast_crds::conditions::{ConditionType, RolloutReason};
+use holdfast_crds::names::annotation::cluster::RESTART_AT;
+use holdfast_crds::requests::RestartRequest;
+use holdfast_crds::rollout::MemberRollout;
+use holdfast_crds::spec::UpdateStrategyType;
+use holdfast_crds::status::Time;
+use holdfast_reconciler::disruption::no_spare;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
+
+use crate::cli::{Goal, Operator};
+use crate::cluster::{Cluster, Site};
+use crate::freshness::Checker;
+use crate::request::{self, Change, Plan};
+use crate::verdict::{Verdict, condition, not_yet, words};
+use crate::wait::{self, WaitOptions};
+use crate::{Failure, code, writers};
+
+/// The arguments of `restart`.
+#[derive(Debug, Args)]
+pub struct Arguments {
+    /// Name of the GarageCluster [default: the only one in the namespace]
+    cluster: Option<String>,
+    /// Start over while a restart is in progress. The members that it has restarted are restarted again
+    #[arg(long)]
+    again: bool,
+    /// Wait until every member has restarted and caught up
+    #[arg(long, conflicts_with = "dry_run")]
+    wait: bool,
+    /// Maximum time to wait, such as 90s, 30m or 12h. The restart continues afterwards [default: no limit]
+    #[arg(long, requires = "wait", value_parser = holdfast_terminal::duration)]
+    timeout: Option<Duration>,
+    /// Submit a server-side dry run without persisting the change
+    #[arg(long)]
+    dry_run: bool,
+    /// Where the operator is.
+    #[command(flatten)]
+    operator: Operator,
+}
+
+/// Requests the restart, and waits for it if asked to.
+pub async fn run(api: &Cluster, arguments: Arguments) -> Result<(), Failure> {
+    let name = super::site_name(api, arguments.cluster.as_deref()).await?;
+    let at = time_after(&api.site_pods(&name).await?, Timestamp::now());
+    api.perform(&name, |site| plan(site, at, arguments.again), false, arguments.dry_run).await?;
+    if !arguments.wait {
+        return Ok(());
+    }
+    let options = WaitOptions { goal: Goal::Restart, timeout: arguments.timeout, keep_waiting: false };
+    Box::pin(wait::run(api, Some(&name), options, Some(Checker::new(api, arguments.operator.lease)))).await
+}
+
+/// The current time. If this computer's clock is behind, it is a time that still includes the newest Pod.
+fn time_after(pods: &[Pod], now: Timestamp) -> Time {
+    let created = pods.iter().filter_map(|pod| pod.metadata.creation_timestamp.as_ref());
+    created.map(|created| Time::new(created.0).plus_seconds(1)).fold(Time::new(now), Time::max)
+}
+
+fn record(site: &Site) -> Option<&MemberRollout> {
+    site.cluster.status.as_ref()?.member_rollout.as_ref()
+}
+
+/// Where the operator would restart no member, nothing is requested: the request would take effect at some later change of the spec.
+fn plan(site: &Site, at: Time, again: bool) -> Result<Plan, Failure> {
+    let (name, arguments) = (site.name(), site.arguments());
+    let refuse =
+        |why: String| Err(Failure::with(code::ACT, format!("no restart of {name} was requested: {why}")));
+    let Some(record) = record(site) else {
+        return refuse(format!(
+            "this operator does not run its members, or has not reconciled it yet; check `kubectl holdfast status{arguments}`"
+        ));
+    };
+    if let Some(why) = no_spare(&site.cluster) {
+        return refuse(format!(
+            "{why}, so the operator restarts no member. Delete the Pods one at a time, when clients can tolerate an interruption"
+        ));
+    }
+    if site.cluster.spec.update_strategy() == UpdateStrategyType::OnDelete {
+        return refuse(format!(
+            "spec.updateStrategy is OnDelete, so the operator restarts no member. Delete the Pods one at a time, and run \
+             `kubectl holdfast wait{arguments} --for next` before each one"
+        ));
+    }
+    let rollout = condition(&site.cluster, ConditionType::StorageRolloutReady);
+    if let Some(refused) = rollout.filter(|it| it.reason == RolloutReason::Refused.as_str()) {
+        return refuse(format!(
+            "fix the spec first, because the operator does not roll it out: {}",
+            refused.message
+        ));
+    }
+    let earlier = site.cluster.annotation(RESTART_AT).and_then(|value| RestartRequest::parse(value).ok()?);
+    let is_open = |earlier: &RestartRequest| record.since.is_some() || record.restart_at < Some(earlier.0);
+    if let Some(earlier) = earlier.filter(|earlier| !again && earlier.0 <= at && is_open(earlier)) {
+        return Err(Failure::with(
+            code::NOTHING,
+            format!(
+                "{name} has a request for a restart at {}, and a rollout is pending or in progress: wait for it with \
+                 `kubectl holdfast wait{arguments} --for restart`, or add --again to restart every member once more",
+                earlier.0
+            ),
+        ));
+    }
+    let mut plan = request::plan(
+        site,
+        Change::one(RESTART_AT, Some(at.to_string())),
+        "the members will restart one at a time, each when the previous one has caught up. A restart invalidates the current proof".to_owned(),
+        format!("run `kubectl holdfast wait{arguments} --for restart`"),
+    )?;
+    plan.warnings.extend(
+        earlier
+            .filter(|earlier| earlier.0 > at)
+            .map(|it| format!("this replaces the restart that is scheduled for {}", it.0)),
+    );
+    if site.cluster.spec.is_suspended() {
+        plan.warnings.push("no member restarts until you unset spec.maintenance.suspended".to_owned());
+    } else if let Some(blocked) =
+        condition(&site.cluster, ConditionType::DisruptionAllowed).filter(|it| it.status != "True")
+    {
+        plan.warnings
+            .push(format!("no running member restarts until DisruptionAllowed is True: {}", blocked.message));
+    }
+    plan.warnings.extend(writers::applied_by(&site.cluster, RESTART_AT).map(|manager| {
+        format!(
+            "{manager:?} applies {RESTART_AT} from a manifest, and will restore its value. An earlier time does not affect this restart"
+        )
+    }));
+    Ok(plan)
+}
+
+/// `wait --for restart`.
+pub fn verdict(site: &Site) -> Verdict {
+    let requested = match site.cluster.annotation(RESTART_AT).map(RestartRequest::parse) {
+        Some(Ok(Some(RestartRequest(at)))) => at,
+        Some(Err(why)) => return Verdict::Act(format!("{RESTART_AT} is ignored: {why}")),
+        None | Some(Ok(None)) => {
+            return Verdict::Nothing(format!(
+                "no restart is requested; request one with `kubectl holdfast restart{}`",
+                site.arguments()
+            ));
+        }
+    };
+    if record(site).and_then(|record| record.restart_at) < Some(requested) {
+        return Verdict::Waiting(format!(
+            "the operator has not begun the restart at {requested}; it needs that time to come, a site that is not suspended, and a \
+             release that knows {RESTART_AT}"
+        ));
+    }
+    match condition(&site.cluster, ConditionType::StorageRolloutReady) {
+        Some(done) if done.status == "True" => {
+            Verdict::Reached(format!("the restart is complete: {}", done.message))
+        }
+        Some(manual) if manual.reason == RolloutReason::OnDelete.as_str() => Verdict::Act(words(manual)),
+        other => not_yet(site, other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::report::tests::{cluster, member};
+
+    const BEFORE: &str = "2026-01-01T00:00:00Z";
+    const NOW: &str = "2026-01-02T00:00:00Z";
+
+    fn site(annotation: Option<&str>, mut record: Value, reason: &str) -> Site {
+        (record["settledGeneration"], record["observedGeneration"]) = (json!(1), json!(1));
+        let condition = json!({"type": "StorageRolloutReady", "status": if reason == "Converged" { "True" } else { "False" },
+            "reason": reason, "message": "the message", "lastTransitionTime": BEFORE});
+        let annotations = annotation.map_or(json!({}), |value| json!({RESTART_AT: value}));
+        let status = json!({"memberRollout": record, "conditions": [condition]});
+        Site::new(cluster(&annotations, &status), (1..=3).map(member).collect())
+    }
+
+    fn planned(site: &Site, again: bool) -> Result<Plan, Failure> {
+        plan(site, Time::new(NOW.parse().unwrap()), again)
+    }
+
+    #[test]
+    fn a_restart_changes_one_annotation_and_includes_every_pod_whatever_the_clock_says() {
+        let idle = site(Some(BEFORE), json!({"restartAt": BEFORE}), "Converged");
+        let patch = request::patch(&idle, &planned(&idle, false).unwrap());
+        assert_eq!(patch["metadata"]["annotations"], json!({RESTART_AT: NOW}));
+
+        let pods = [serde_json::from_value(json!({"metadata": {"creationTimestamp": NOW}})).unwrap()];
+        let after = |now: &str| time_after(&pods, now.parse().unwrap()).to_string();
+        assert_eq!(after(BEFORE), "2026-01-02T00:00:01Z");
+        assert_eq!(after("2026-01-03T00:00:00.5Z"), "2026-01-03T00:00:00Z");
+    }
+
+    #[test]
+    fn nothing_is_requested_where_the_operator_would_restart_no_member() {
+        let with = |spec: Value| {
+            let mut site = site(None, json!({}), "Converged");
+            site.cluster.spec = serde_json::from_value(spec).unwrap();
+            Box::new(site)
+        };
+        for (site, words) in [
+            (with(json!({"updateStrategy": {"type": "OnDelete"}})), "--for next"),
+            (with(json!({"replication": {"factor": 1}})), "tolerate an interruption"),
+            (with(json!({"replication": {"factor": 2}})), "tolerate an interruption"),
+            (Box::new(site(None, json!({}), "Refused")), "fix the spec first"),
+            (Box::new(Site::new(cluster(&json!({}), &json!({})), Vec::new())), "does not run its members"),
+        ] {
+            let failure = planned(&site, true).unwrap_err();
+            assert!(failure.code == code::ACT && failure.what.contains(words), "{failure:?}");
+        }
+    }
+
+    #[test]
+    fn a_restart_in_progress_starts_over_only_on_request() {
+        for record in [json!({}), json!({"restartAt": BEFORE, "since": BEFORE})] {
+            let busy = site(Some(BEFORE), record, "RollingOut");
+            assert_eq!(planned(&busy, false).unwrap_err().code, code::NOTHING);
+            planned(&busy, true).unwrap();
+        }
+        let scheduled = planned(&site(Some("2062-01-01T00:00:00Z"), json!({}), "Converged"), false).unwrap();
+        assert!(scheduled.warnings[0].contains("scheduled for 2062"), "{scheduled:?}");
+    }
+
+    #[test]
+    fn a_status_from_before_the_request_does_not_end_the_wait() {
+        let of =
+            |annotation, seen: &str, reason| verdict(&site(annotation, json!({"restartAt": seen}), reason));
+        assert!(matches!(of(Some(NOW), BEFORE, "Converged"), Verdict::Waiting(_)));
+        assert!(matches!(of(Some(NOW), NOW, "RollingOut"), Verdict::Waiting(_)));
+        assert!(matches!(of(Some(NOW), NOW, "Converged"), Verdict::Reached(_)));
+        // Git has restored an earlier time.
+        assert!(matches!(of(Some(BEFORE), NOW, "Converged"), Verdict::Reached(_)));
+        assert!(matches!(of(Some(NOW), NOW, "OnDelete"), Verdict::Act(_)));
+        assert!(matches!(of(Some("soon"), NOW, "Converged"), Verdict::Act(_)));
+        assert!(matches!(of(None, NOW, "Converged"), Verdict::Nothing(_)));
+    }
+}
