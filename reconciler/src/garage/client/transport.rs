@@ -132,14 +132,17 @@ pub(super) async fn with_deadline<T>(
     answer
 }
 
-pub(super) async fn read_body(response: reqwest::Response) -> Result<Vec<u8>, Error> {
-    read_at_most(response, MAX_BODY).await
+/// Not an `async fn`, which would hold the response twice in every call of an observation.
+pub(super) fn read_body(response: reqwest::Response) -> impl Future<Output = Result<Vec<u8>, Error>> {
+    read_at_most::<MAX_BODY>(response)
 }
 
-pub(super) async fn read_at_most(mut response: reqwest::Response, bytes: usize) -> Result<Vec<u8>, Error> {
+pub(super) async fn read_at_most<const BYTES: usize>(
+    mut response: reqwest::Response,
+) -> Result<Vec<u8>, Error> {
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(|e| transport_error(&e))? {
-        if body.len() + chunk.len() > bytes {
+        if body.len() + chunk.len() > BYTES {
             return Err(Error::Malformed);
         }
         body.extend_from_slice(&chunk);

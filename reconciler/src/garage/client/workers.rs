@@ -42,7 +42,7 @@ impl Client {
         let method = if body.is_some() { Method::POST } else { Method::GET };
         let request =
             self.request(method, format!("{}/v2/{}", self.url, call.path()), body, Some(&self.token))?;
-        let read = |response| read_at_most(response, MAX_LOOK_UP);
+        let read = read_at_most::<MAX_LOOK_UP>;
         with_deadline(LOOK_UP_DEADLINE, call.endpoint(), fetch(&self.http, request, read)).await
     }
 
