@@ -1,6 +1,7 @@
 //! How long a refill will take: blocks fetched and left, the rate, and an estimate (P44). Time is an argument.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::units::count;
@@ -36,6 +37,9 @@ pub struct Sample {
 pub struct Fetched {
     /// Garage's counter when it was last read. It starts at zero with the process.
     counter: u64,
+    /// Garage's count of failed resync attempts when it was last read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    failed: Option<u64>,
     /// The sum, across restarts of Garage.
     pub total: u64,
 }
@@ -43,13 +47,26 @@ pub struct Fetched {
 impl Fetched {
     /// With the first reading of the counter.
     pub const fn starting_at(counter: u64) -> Self {
-        Self { counter, total: 0 }
+        Self { counter, failed: None, total: 0 }
     }
 
     /// Takes a further reading.
     pub fn add(&mut self, counter: u64) {
-        self.total = self.total.saturating_add(counter.checked_sub(self.counter).unwrap_or(counter));
-        self.counter = counter;
+        self.add_less(counter, None);
+    }
+
+    /// Takes a further reading, with Garage's count of failed resync attempts. Garage counts a block as fetched before it writes
+    /// it, so a full disk raises both counters with each retry. Failures of other kinds raise only one, and take nothing back.
+    pub fn add_less(&mut self, counter: u64, failed: Option<u64>) {
+        let counts = self.failed.zip(failed);
+        let has_restarted = counter < self.counter || counts.is_some_and(|(then, now)| now < then);
+        let (received, lost) = if has_restarted {
+            (counter, failed.unwrap_or(0))
+        } else {
+            (counter - self.counter, counts.map_or(0, |(then, now)| now - then))
+        };
+        self.total = self.total.saturating_add(received.saturating_sub(lost));
+        (self.counter, self.failed) = (counter, failed);
     }
 }
 
@@ -59,6 +76,10 @@ pub struct Progress {
     behind: BTreeMap<NodeId, Track>,
     /// When the log last got numbers, and the lines.
     logged: Option<(i64, Vec<String>)>,
+    /// Garage's RPC timeout, if it is known.
+    rpc_timeout: Option<Duration>,
+    /// The number of blocks that each node should store, where it is known.
+    blocks: BTreeMap<NodeId, u64>,
 }
 
 #[derive(Debug)]
@@ -71,6 +92,16 @@ struct Track {
 }
 
 impl Progress {
+    /// For a cluster with this RPC timeout; `None` if it is not known.
+    pub fn with_rpc_timeout(rpc_timeout: Option<Duration>) -> Self {
+        Self { rpc_timeout, ..Self::default() }
+    }
+
+    /// Takes the number of blocks that each node should store.
+    pub fn set_blocks(&mut self, blocks: impl IntoIterator<Item = (NodeId, u64)>) {
+        self.blocks = blocks.into_iter().collect();
+    }
+
     /// Takes the samples of all storage nodes at the second `at`.
     pub fn observe(&mut self, at: i64, samples: &[Sample]) {
         let mut before = std::mem::take(&mut self.behind);
@@ -103,7 +134,9 @@ impl Progress {
 
     /// One line for each node that is behind.
     pub fn lines(&self) -> Vec<String> {
-        self.behind.values().filter_map(Track::line).collect()
+        let line =
+            |(id, track): (&NodeId, &Track)| track.line(self.blocks.get(id).copied(), self.rpc_timeout);
+        self.behind.iter().filter_map(line).collect()
     }
 
     /// Shows `picture` with the progress below it. A log gets the progress only now and then.
@@ -129,7 +162,7 @@ impl Progress {
 }
 
 impl Track {
-    fn line(&self) -> Option<String> {
+    fn line(&self, blocks: Option<u64>, rpc_timeout: Option<Duration>) -> Option<String> {
         let (&(begun, first), &(at, left)) = self.left.front().zip(self.left.back())?;
         let (done, seconds) = (first.saturating_sub(left), (at - begun).unsigned_abs());
         let outlook = if !self.synced {
@@ -144,16 +177,21 @@ impl Track {
             let remaining = i64::try_from(left.saturating_mul(seconds).div_ceil(done)).unwrap_or(i64::MAX);
             format!("{rate} blocks/s, about {} to go", span(remaining))
         } else if self.last.idle {
-            "Garage starts on them two RPC timeouts (10m by default) after it learned of them".to_owned()
+            let twice =
+                |timeout: Duration| span(timeout.as_secs().saturating_mul(2).try_into().unwrap_or(i64::MAX));
+            let delay = rpc_timeout.map_or_else(|| "10m by default".to_owned(), twice);
+            format!("Garage starts on them two RPC timeouts ({delay}) after it learned of them")
         } else {
             "measuring the rate".to_owned()
         };
         let fetched = self.last.fetched.map(|blocks| format!("{} fetched, ", count(blocks, "block")));
-        Some(format!(
-            "{}: {}{left} left to check or fetch; {outlook}",
-            self.last.name,
-            fetched.unwrap_or_default()
-        ))
+        // A blocks repair queues the fetched blocks again.
+        let work = match blocks.zip(self.last.fetched).map(|(all, fetched)| all.saturating_sub(fetched)) {
+            Some(0) if self.synced => "check and none to fetch".to_owned(),
+            Some(most) if self.synced && most < left => format!("check and at most {most} to fetch"),
+            _ => "check or fetch".to_owned(),
+        };
+        Some(format!("{}: {}{left} left to {work}; {outlook}", self.last.name, fetched.unwrap_or_default()))
     }
 }
 
@@ -237,6 +275,28 @@ mod tests {
             fetched.add(counter);
         }
         assert_eq!(fetched.total, 30);
+    }
+
+    #[test]
+    fn a_block_that_could_not_be_written_does_not_count_as_fetched() {
+        let mut fetched = Fetched::starting_at(0);
+        // Twenty blocks fail twice on a full disk. After a restart, a peer is down for a while, and then all ninety arrive.
+        for (counter, failed) in [(0, 0), (20, 20), (40, 40), (0, 0), (0, 15), (90, 15)] {
+            fetched.add_less(counter, Some(failed));
+        }
+        assert_eq!(fetched.total, 90);
+    }
+
+    #[test]
+    fn a_line_has_the_real_timeout_and_no_more_to_fetch_than_the_node_stores() {
+        let mut progress = Progress::with_rpc_timeout(Some(Duration::from_secs(7)));
+        for (blocks, words) in
+            [(7, "and none to fetch"), (57, "and at most 50 to fetch"), (900, "check or fetch")]
+        {
+            progress.set_blocks([(NodeId::from_bytes([1; 32]), blocks)]);
+            let line = see(&mut progress, 0, 400, true, false);
+            assert!(line.contains(words) && line.contains("two RPC timeouts (14s)"), "{line}");
+        }
     }
 
     #[test]

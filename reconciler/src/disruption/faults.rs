@@ -4,6 +4,7 @@
 use std::fmt;
 
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::units::decimal_size;
 
 use crate::observe::evaluate::{self, DatabaseFault, Disk, Room};
 use crate::proof::Facts;
@@ -46,9 +47,45 @@ impl fmt::Display for Fault {
 }
 
 impl Fault {
+    /// The text with the values behind it. A condition does without them, because each change would write the status.
+    pub fn with_evidence(self, facts: &Facts<'_>, id: NodeId) -> String {
+        let evidence = match self {
+            Self::Full(disk) => low_space(facts, id, disk),
+            Self::Database(DatabaseFault::Damaged) => {
+                Some(format!("{self} ({})", failing_workers(facts, id)))
+            }
+            _ => None,
+        };
+        evidence.unwrap_or_else(|| self.to_string())
+    }
+
     /// As a sentence about this node.
     pub(super) fn of(self, id: NodeId) -> String {
         format!("storage node {} {self}", id.short())
+    }
+}
+
+fn low_space(facts: &Facts<'_>, id: NodeId, disk: Disk) -> Option<String> {
+    let node = facts.core.nodes.get(&id)?;
+    let partition = if disk == Disk::Data { node.data_partition } else { node.metadata_partition }?;
+    Some(format!(
+        "has too little free space in its {disk} ({}, and less than {} counts as full)",
+        decimal_size(partition.available),
+        decimal_size(evaluate::min_free_space(partition.total))
+    ))
+}
+
+/// Garage's error texts are not kept, because they may contain anything. This names the command that shows one.
+fn failing_workers(facts: &Facts<'_>, id: NodeId) -> String {
+    let workers = facts.garage.workers.get(&id).into_iter().flatten().flatten();
+    let failing = workers.filter(|worker| worker.consecutive_errors > 1);
+    // A sync worker also fails because of other nodes.
+    match failing.max_by_key(|worker| (!worker.name.ends_with(" sync"), worker.consecutive_errors)) {
+        Some(worker) => format!(
+            "its worker {:?} failed {} times in a row, and `garage worker info {}` on that node shows the error",
+            worker.name, worker.consecutive_errors, worker.id
+        ),
+        None => "it cannot list its block errors, and its log shows why".to_owned(),
     }
 }
 

@@ -78,7 +78,8 @@ pub fn requests(page: &str) -> Requests {
     Requests { answered, millis, failed }
 }
 
-/// The blocks that a node's resync has fetched since its start. The counter has no line until it first rises.
+/// The blocks that a node's resync has fetched since its start, including each one that it then failed to write. The counter has no
+/// line until it first rises.
 pub fn fetched_blocks(page: &str) -> Option<u64> {
     let value = page.lines().find_map(|line| line.strip_prefix("block_resync_recv_counter "));
     value.map_or(Some(0), |value| value.trim().parse().ok())
