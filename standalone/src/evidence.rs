@@ -48,6 +48,9 @@ pub struct Record {
     /// The unfinished replacement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) replacing: Option<Replacing>,
+    /// The old identity of each node to which the administrator was told to move a role, until its replacement begins.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) manual_swaps: BTreeMap<NodeId, NodeId>,
     /// The worker settings that may be raised, with the values to restore.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) speeds: BTreeMap<NodeId, Refill>,

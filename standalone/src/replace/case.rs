@@ -86,6 +86,12 @@ pub(super) fn classify(
             other.short()
         ));
     }
+    if let Some(&old) = record.manual_swaps.get(&node)
+        && !roles.contains_key(&old)
+        && named.is_none_or(|name| is_named(old, name))
+    {
+        return Ok(Case::Swapped(old));
+    }
     // An identity that only an older layout version still has.
     let tracked = core.history.trackers.iter().flat_map(|trackers| trackers.keys().copied());
     let removed: Vec<NodeId> =
@@ -216,6 +222,13 @@ mod tests {
         };
         assert_eq!(case(3, None, swapped, &Record::new()), Ok(Case::Swapped(id(9))));
         assert_eq!(case(1, None, swapped, &Record::new()), Ok(Case::Running));
+    }
+
+    #[test]
+    fn a_role_that_was_moved_as_told_is_recognized_after_the_layout_has_settled() {
+        let record = Record { manual_swaps: [(id(3), id(9)), (id(2), id(1))].into(), ..Record::new() };
+        assert_eq!(case(3, None, |_| {}, &record), Ok(Case::Swapped(id(9))));
+        assert_eq!(case(2, None, |_| {}, &record), Ok(Case::Running), "node 1 still has its role");
     }
 
     #[test]

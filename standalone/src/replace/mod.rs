@@ -4,6 +4,7 @@
 //! state file. `swap` then moves the role if the identity is new, and the proof of `verify` refills the node.
 
 pub(crate) mod case;
+mod refusal;
 mod swap;
 mod target;
 mod text;
@@ -12,10 +13,11 @@ use std::io::Write as _;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use holdfast_crds::conditions::FullyReplicatedReason;
+use holdfast_crds::conditions::FullyReplicatedReason as Reason;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::Time;
 use holdfast_reconciler::maintenance::refill::swap::Intent;
+use holdfast_reconciler::observe::evaluate::{Disk, Room};
 use holdfast_reconciler::observe::{Core, evaluate};
 use holdfast_reconciler::proof::{Settings, Timings};
 use holdfast_terminal::shell::quote;
@@ -60,6 +62,8 @@ impl Replacing {
     pub(crate) fn unfinished(&self) -> String {
         let risk = if self.changes_layout() {
             ". Until its layout has settled, one more failure may stop the cluster"
+        } else if self.case == Case::Running {
+            ". If the node is to keep its disk, a successful `garage-holdfast verify` ends the replacement instead"
         } else {
             ""
         };
@@ -345,6 +349,7 @@ impl<'a> Job<'a> {
         };
         self.session.update(|record| {
             record.replacing = Some(replacing.clone());
+            record.manual_swaps.remove(&replacing.node);
             remember(record, observation, Time::new(Timestamp::now()));
             record.fetched.clear();
             fetched::count(&mut record.fetched, observation);
@@ -359,12 +364,15 @@ impl<'a> Job<'a> {
         let resumes = proving && verify::is_resumable(&self.session.record);
         self.screen.say(Some(verify::introduction(&self.session, resumes, false)));
         let (mut speed, mut blocks, mut rpc) = (Speed::new(node), 0, self.target.rpc);
+        let mut is_full = false;
         let after_each = async |session: &mut Session, seen: &Observation, screen: &mut Screen| {
             session.update(|record| {
                 record.replacing.iter_mut().for_each(|replacing| replacing.proving = true);
             })?;
             blocks = seen.backlogs.get(&node).map_or(blocks, |backlog| backlog.sizes.blocks);
             rpc = rpc.or_else(|| seen.garage.core.as_ref().ok()?.nodes.get(&node)?.addr);
+            let state = seen.garage.core.as_ref().ok().and_then(|core| core.nodes.get(&node));
+            is_full = state.is_some_and(|state| evaluate::room(state) == Room::None(Disk::Data));
             let proof = session.record.redundancy.as_ref().and_then(|status| status.verification.as_ref());
             let is_scanned = proof
                 .is_some_and(|proof| !proof.phase.is_active() || proof.completed_node_ids.contains(&node));
@@ -378,20 +386,13 @@ impl<'a> Job<'a> {
             failure_grace: FAILURE_GRACE,
         };
         let proven = verify::prove(&mut self.session, options, self.screen, after_each).await;
-        // While metadata may be lost, do not advise stopping a node for a new disk.
-        let is_loss =
-            |outcome: &verify::Outcome| outcome.reason == FullyReplicatedReason::MetadataMayBeLost.as_str();
-        let outcome = proven.map_err(|(failure, outcome)| match case {
-            Case::Running if failure.code == code::ACT && !outcome.as_deref().is_some_and(is_loss) => Failure {
-                what: format!(
-                    "{}\nIf the failing disk itself prevents the proof, stop Garage on that node, keep its disk unchanged, and run \
-                     this command again for the next steps.",
-                    failure.what
-                ),
-                ..failure
-            },
-            _ => failure,
-        })?;
+        let outcome = match proven {
+            Ok(outcome) => outcome,
+            Err((failure, Some(outcome))) if case == Case::Running && failure.code == code::ACT => {
+                return Err(self.not_proven_while_running(failure, outcome.reason, is_full));
+            }
+            Err((failure, _)) => return Err(failure),
+        };
         let fetched = self.session.record.fetched.get(&node).map_or(0, |fetched| fetched.total);
         self.session.update(|record| record.replacing = None)?;
         let (address, result) = (&self.target.address, outcome.text());
@@ -409,6 +410,26 @@ impl<'a> Job<'a> {
             "{result}{address} has all of its blocks. If its disk is already replaced, you may discard the old one and start on the \
              next node.\nIf not: {steps}\n"
         ))
+    }
+
+    /// The proof has stopped for this reason, and nothing shows that the node's disk was replaced.
+    fn not_proven_while_running(&mut self, mut failure: Failure, reason: &str, is_full: bool) -> Failure {
+        // A new disk helps with neither, and would be one copy less.
+        let is_loss = [Reason::MetadataMayBeLost, Reason::BlockErrors].iter().any(|it| it.as_str() == reason);
+        if !is_loss {
+            failure.what.push_str(
+                "\nIf the failing disk itself prevents the proof, stop Garage on that node, keep its disk unchanged, and run this \
+                 command again for the next steps.",
+            );
+        }
+        // No repair was launched, and a full data disk is not a new one, so there is nothing to finish. Any other may be empty.
+        if is_full
+            && reason == Reason::PreconditionsNotMet.as_str()
+            && let Err(unsaved) = self.session.update(|record| record.replacing = None)
+        {
+            failure.what = format!("{}\nAlso: {}", failure.what, unsaved.what);
+        }
+        failure
     }
 }
 

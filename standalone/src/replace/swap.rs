@@ -12,7 +12,7 @@ use holdfast_reconciler::maintenance::refill::{NewProcess, Waits};
 use holdfast_reconciler::observe::{Role, evaluate};
 use jiff::Timestamp;
 
-use super::{Job, Replacing, Target, text};
+use super::{Job, Replacing, Target, refusal};
 use crate::observation::{Observation, observe_once};
 use crate::session::remember;
 use crate::{Failure, code, discovery, fetched};
@@ -102,7 +102,7 @@ impl Job<'_> {
             if timer.is_over(waits.0, &seen, old) {
                 return Err(self.refusal(&waits, &seen, old, "the layout was not changed: "));
             }
-            self.screen.show(format!("waiting: {}\n", waits.1));
+            self.screen.show(refusal::waiting(&waits, self.factor));
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -137,8 +137,8 @@ impl Job<'_> {
         loop {
             let (old, versions) = (intent.replacement.old_node_id, &intent.replacement);
             let seen = self.observe(versions.layout_version.or(versions.base_layout_version)).await;
-            let step =
-                self.swap(&seen).step(&intent).map_err(|waits| self.refusal(&waits, &seen, old, ""))?;
+            let step = self.swap(&seen).step(&intent);
+            let step = step.map_err(|waits| self.refusal(&waits, &seen, old, ""))?;
             intent = step.intent;
             let node = intent.replacement.new_node_id.unwrap_or(self.target.node);
             self.session.update(|record| {
@@ -186,9 +186,17 @@ impl Job<'_> {
         }
     }
 
-    fn refusal(&self, (reason, why): &Waits, seen: &Observation, old: NodeId, prefix: &str) -> Failure {
-        let next_step =
-            text::next_step(*reason, self.factor, seen.garage.core.as_ref().ok(), old, &self.target);
-        Failure::with(code::ACT, format!("{prefix}{why}. {next_step}"))
+    /// If the administrator is told to move the role, the state file notes it: afterwards, Garage no longer shows whose role it was.
+    fn refusal(&mut self, waits: &Waits, seen: &Observation, old: NodeId, prefix: &str) -> Failure {
+        let refusal = refusal::explain(waits, self.factor, &seen.garage, old, &self.target);
+        let mut what = format!("{prefix}{}", refusal.text);
+        if refusal.is_manual && !self.args.dry_run {
+            let saved = self.session.update(|record| {
+                remember(record, seen, Time::new(Timestamp::now()));
+                record.manual_swaps.insert(self.target.node, old);
+            });
+            what.extend(saved.err().map(|failure| format!("\nAlso: {}", failure.what)));
+        }
+        Failure::with(code::ACT, what)
     }
 }

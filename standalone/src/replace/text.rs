@@ -1,13 +1,11 @@
 //! What `replace` tells the administrator: the plan, the manual steps and what may follow. Pure.
 
-use holdfast_crds::conditions::IdentityReplacedReason as Reason;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::units::decimal_size;
 use holdfast_reconciler::observe::{Core, Role, evaluate};
 use holdfast_terminal::shell::quote;
 
 use super::case::Case;
-use super::target::Target;
 use crate::access::Address;
 use crate::style::span;
 
@@ -54,7 +52,10 @@ pub(super) fn no_process(address: &Address, why: &str, core: Option<&Core>, fact
             );
         }
     };
-    format!("{head}. {state}. If its disk has failed:\n{}", bring_back(address))
+    format!(
+        "{head}. {state}. Check that {address} is that node's address. If it is, and its disk has failed:\n{}",
+        bring_back(address)
+    )
 }
 
 pub(super) const ONLY_COPY: &str = "replication_factor is 1, so no other node has this node's data: copy the old disk to the new \
@@ -145,45 +146,4 @@ pub(super) fn next(address: &Address, node: NodeId, case: Case, rpc: Option<std:
         node.short(),
         old = old.short(),
     )
-}
-
-/// The next step after a refusal, where the operator's message gives none that applies here.
-pub(super) fn next_step(
-    reason: Reason,
-    factor: usize,
-    core: Option<&Core>,
-    old: NodeId,
-    target: &Target,
-) -> String {
-    let (new, at) = (target.node, target.rpc.map_or_else(|| "HOST:PORT".to_owned(), |rpc| rpc.to_string()));
-    let manual_steps = core.and_then(|core| {
-        let role = core.layout.roles.get(&old)?;
-        let tags: String = role.tags.iter().flat_map(|tag| [" --tag=".to_owned(), quote(tag)]).collect();
-        let (zone, version) = (quote(&role.zone), core.layout.version.next());
-        let commands = format!(
-            "  garage node connect {}\n  garage layout assign {} --zone={zone} --capacity={}{tags} --replace {}\n  garage layout apply --version {version}",
-            quote(&format!("{new}@{at}")),
-            new.short(),
-            role.capacity?,
-            old.short()
-        );
-        Some((commands, version))
-    });
-    match (reason, manual_steps) {
-        (Reason::WaitingForQuorum, Some((commands, version))) if factor == 2 => format!(
-            "With replication_factor 2, only you can decide to continue with the one remaining copy. Stop all clients, run these \
-             commands on the healthy node, and then this command again:\n{commands}\n  garage layout \
-             skip-dead-nodes --version {version} --allow-missing-data"
-        ),
-        (Reason::WaitingForRoom, Some((commands, _))) => format!(
-            "If the disk is the right one and large enough, move the role yourself with a capacity that fits, and then run this \
-             command again at once:\n{commands}"
-        ),
-        (Reason::WaitingForPeers, _) => {
-            "Check that it has the cluster's rpc_secret and replication_factor, and that the nodes can reach each other's RPC port"
-                .to_owned()
-        }
-        (Reason::ForeignStagedChanges, _) => "`garage layout revert --yes` reverts them".to_owned(),
-        _ => "Fix that, and run the same command again".to_owned(),
-    }
 }

@@ -89,8 +89,8 @@ async fn new_identity(version: &str) -> Result<Fixture, Error> {
     let (address, client) = (fixture.garages.nodes[2].admin.to_string(), fixture.garages.client(0));
     let old = fail(&mut fixture, 2).await?;
     let role = client.layout().await?.roles[&old].clone();
-    expect_output(replace(&fixture, &address, &[]), 3, &["nobody answers", &old.short(), "data_layout"])
-        .await?;
+    let steps = ["nobody answers", &old.short(), "is that node's address", "data_layout"];
+    expect_output(replace(&fixture, &address, &[]), 3, &steps).await?;
 
     fixture.garages.nodes[2].wipe(Disks::Both)?;
     fixture.garages.begin(2).await?;
@@ -104,7 +104,7 @@ async fn new_identity(version: &str) -> Result<Fixture, Error> {
     expect_output(
         replace(&fixture, &address, &["--yes", "--old-identity", &living]),
         3,
-        &["still seen as up"],
+        &["still seen as up", "Do not stop it", &format!("use --old-identity {}", old.short())],
     )
     .await?;
 
@@ -246,11 +246,10 @@ pub async fn with_two_copies_the_administrator_moves_the_role() -> Result<(), Er
         let output = garage.output()?;
         assert!(output.status.success(), "{line}: {output:?}");
     }
-    expect_output(
-        replace(&fixture, &address, &["--yes", "--old-identity", &old.short()]),
-        0,
-        &["all of its blocks"],
-    )
-    .await?;
+    assert!(!printed.contains("replication.factor") && !printed.contains("runbook"), "{printed}");
+    let client = fixture.garages.client(0);
+    until("the layout has settled", async || Ok(client.history().await?.trackers.is_none())).await?;
+    let taken_over = format!("already has the role of {}", old.short());
+    expect_output(replace(&fixture, &address, &["--yes"]), 0, &[&taken_over, "Replaced: "]).await?;
     is_replaced(&fixture, 1, old, &role).await
 }
