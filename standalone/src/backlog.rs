@@ -59,6 +59,11 @@ impl Backlog {
     }
 }
 
+/// The resync attempts that have failed since the process started.
+pub(crate) fn failed_resyncs(page: &str) -> Option<u64> {
+    samples(page, "block_resync_error_counter", "").next().unwrap_or(Some(0))
+}
+
 /// The values of a metric's series that have this label; `None` for a value that is not a count.
 fn samples<'a>(page: &'a str, name: &'a str, label: &'a str) -> impl Iterator<Item = Option<u64>> + 'a {
     page.lines().filter_map(move |line| {
@@ -77,6 +82,10 @@ pub(crate) enum Behind {
     LacksRows { has: u64, peer: u64 },
     /// It has this many references from a table sync whose blocks it has not fetched.
     Unfetched(u64),
+    /// The same in a cluster whose nodes also give partitions away. That queues blocks too, and makes a sync send references.
+    Moving(u64),
+    /// Its queue holds little else than this many blocks that it no longer needs.
+    Surplus(u64),
     /// Its queue has this many checks that no write since its start explains.
     Unexplained(u64),
     /// This node without a storage role still has data for it or for another storage node.
@@ -100,6 +109,17 @@ impl fmt::Display for Behind {
             Self::Unfetched(blocks) => {
                 write!(f, "is still being refilled: it may lack up to {blocks} blocks")
             }
+            Self::Moving(blocks) => {
+                write!(
+                    f,
+                    "is still being refilled or rebalanced: it has up to {blocks} blocks to fetch or to hand over"
+                )
+            }
+            Self::Surplus(blocks) => write!(
+                f,
+                "is rebalancing: it has up to {blocks} blocks to hand over, whose space is freed ten minutes or more after the \
+                 layout has settled"
+            ),
             Self::Unexplained(blocks) => {
                 write!(f, "was restarted or repaired recently and has not yet checked {blocks} blocks")
             }
@@ -148,6 +168,29 @@ pub(crate) fn missed_by(observation: &Observation, without: Option<NodeId>, id: 
     missed(observation, without, &BTreeSet::from([id])).into_values().fold(0, u64::saturating_add)
 }
 
+/// Whether each storage node stores every partition. Only then do all nodes have the same rows.
+fn each_has_all(observation: &Observation, core: &Core) -> bool {
+    observation.factor.is_some_and(|factor| evaluate::storage_nodes(core).count() <= factor as usize)
+}
+
+/// About how many blocks a storage node keeps for partitions that it has given away, unless they are few. It drops their
+/// references at once, but counts and queues each block until it has deleted it (G59). A deleted object keeps its references.
+pub(crate) fn surplus(observation: &Observation, core: &Core, id: NodeId) -> Option<u64> {
+    let own = observation.backlogs.get(&id).filter(|_| !each_has_all(observation, core))?;
+    let pending = own.queued.saturating_add(workers(observation, id).as_ref().map_or(0, deferred));
+    let blocks = own.sizes.blocks.saturating_sub(own.sizes.block_refs).min(pending);
+    (blocks > own.sizes.block_refs / REFILL_SHARE).then_some(blocks)
+}
+
+/// Whether no storage node has a block to fetch, now or as part of a refill, except those that are in error.
+pub(crate) fn is_fetching_over(observation: &Observation) -> bool {
+    let Ok(core) = &observation.garage.core else { return false };
+    let is_idle = |id| workers(observation, id).is_some_and(|workers| workers.resync.nothing_due());
+    let is_refill =
+        |sign: &Behind| matches!(sign, Behind::LacksRows { .. } | Behind::Unfetched(_) | Behind::Moving(_));
+    evaluate::storage_nodes(core).all(is_idle) && !behind(observation, core, None).values().any(is_refill)
+}
+
 /// N45: the storage nodes that were asked, except `without`, that may lack data.
 pub(crate) fn behind(
     observation: &Observation,
@@ -155,8 +198,7 @@ pub(crate) fn behind(
     without: Option<NodeId>,
 ) -> BTreeMap<NodeId, Behind> {
     let storage: BTreeSet<NodeId> = evaluate::storage_nodes(core).collect();
-    // Only then do all nodes have the same rows.
-    let each_has_all = observation.factor.is_some_and(|factor| storage.len() <= factor as usize);
+    let each_has_all = each_has_all(observation, core);
     let largest = |rows: fn(&TableSizes) -> u64| {
         storage
             .iter()
@@ -181,10 +223,16 @@ pub(crate) fn behind(
             return Some(Behind::LacksRows { has, peer });
         }
         let waiting = own.queued.saturating_sub(own.errors);
-        let unfetched =
-            waiting.saturating_add(deferred(&workers)).min(own.refs_synced.saturating_sub(own.fetched));
-        if unfetched > own.sizes.block_refs / REFILL_SHARE {
-            return Some(Behind::Unfetched(unfetched));
+        let pending = waiting.saturating_add(deferred(&workers));
+        let unfetched = pending.min(own.refs_synced.saturating_sub(own.fetched));
+        let few = own.sizes.block_refs / REFILL_SHARE;
+        if unfetched > few {
+            // The surplus is an estimate, so it changes only the words.
+            return Some(match surplus(observation, core, id) {
+                _ if each_has_all => Behind::Unfetched(unfetched),
+                Some(blocks) if pending.saturating_sub(blocks) <= few => Behind::Surplus(blocks),
+                _ => Behind::Moving(unfetched),
+            });
         }
         // The counters do not say when a write failed. A node that has every row and no check left has made up for them.
         let is_complete = each_has_all

@@ -12,7 +12,8 @@ use crate::observation::Observation;
 /// Adds an observation to the counts.
 pub(crate) fn count(fetched: &mut BTreeMap<NodeId, Fetched>, observation: &Observation) {
     for (id, backlog) in &observation.backlogs {
-        fetched.entry(*id).or_insert(Fetched::starting_at(backlog.fetched)).add(backlog.fetched);
+        let failed = observation.failed_resyncs.get(id).copied();
+        fetched.entry(*id).or_insert(Fetched::starting_at(backlog.fetched)).add_less(backlog.fetched, failed);
     }
 }
 

@@ -30,7 +30,7 @@ use crate::session::{doubt, is_young, remember};
 use crate::status::verified_at;
 use crate::verify::{names, reached};
 use crate::watch::{Caught, Seen, Watch};
-use crate::{Failure, causes, code};
+use crate::{Failure, causes, code, missing_blocks};
 
 /// Between two observations of one check.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -121,7 +121,8 @@ async fn check(
             let verified_at = proof.as_ref().ok().and_then(|proof| verified_at(proof.as_ref()?, &seen));
             if let Caught::NotBefore(at) = watch.advance(&seen, Some(node), verified_at) {
                 let unread = proof.err().map(|failure| format!(". No proof could be read: {}", failure.what));
-                advice = Some(watch.advice(at, clock) + &unread.unwrap_or_default());
+                let how = if args.wait.is_some() { "wait" } else { "add `--wait 1h` to wait" };
+                advice = Some(watch.advice(how, at, clock) + &unread.unwrap_or_default());
             }
         }
         let answer = decide(node, &seen, &window, advice.as_deref(), &names(&record, &observation));
@@ -249,14 +250,23 @@ fn decide(
     has_spare(seen)?;
     are_connected(&others, seen, &call)?;
     let found = seen.facts(Some(node), |facts| {
-        others.iter().find_map(|id| Some((*id, *faults::all(facts, *id).first()?)))
+        let first = others.iter().find_map(|id| Some((*id, *faults::all(facts, *id).first()?)));
+        first.map(|(id, fault)| (id, fault, fault.with_evidence(facts, id)))
     });
-    if let Some((id, fault)) = found.or_else(|what| not_yet(format!("Garage did not answer: {what}")))? {
-        let what = format!("node {} {fault}", call(id));
+    if let Some((id, fault, text)) =
+        found.or_else(|what| not_yet(format!("Garage did not answer: {what}")))?
+    {
+        let what = format!("node {} {text}", call(id));
         return match fault {
             Fault::Down | Fault::JustStarted => no(format!("{what}: two nodes would be down at once")),
-            Fault::Full(_) | Fault::Database(_) => no(format!("{what}: writes would fail without this node")),
-            Fault::LacksBlocks(_) => no(format!("{what}: this node may have the only copy")),
+            Fault::Full(_) => no(format!("{what}: once it is full, writes fail without this node")),
+            Fault::Database(_) => no(format!("{what}: writes would fail without this node")),
+            Fault::LacksBlocks(_) if missing_blocks::lacks_the_same(seen.observation, node, id) => {
+                no(format!("{what}, and so is this node: resolve that first. {}", missing_blocks::LIST))
+            }
+            Fault::LacksBlocks(_) => {
+                no(format!("{what}: this node may have the only copy. {}", missing_blocks::LIST))
+            }
             Fault::SpaceUnknown(_) | Fault::Silent => not_yet(what),
         };
     }

@@ -12,7 +12,7 @@ use holdfast_reconciler::observe::{Ask, Endpoint, GarageView, Limits, NotObserve
 use jiff::Timestamp;
 
 use crate::access::{Access, Address};
-use crate::backlog::Backlog;
+use crate::backlog::{self, Backlog};
 use crate::run;
 use crate::scopes::is_denied;
 
@@ -86,6 +86,8 @@ pub struct Observation {
     pub factor: Option<u32>,
     /// The median of the nodes' clocks.
     pub clock: Option<Timestamp>,
+    /// Each process's count of failed resync attempts.
+    pub(crate) failed_resyncs: BTreeMap<NodeId, u64>,
     /// When the observation began.
     pub(crate) begun: (Instant, Time),
     /// Nodes that refused every token for their metrics page.
@@ -163,7 +165,7 @@ pub async fn observe_once(
     let pages =
         join_all(met.iter().map(|(id, one)| async move { (*id, one, page(http, access, one).await) })).await;
     let mut marks = BTreeMap::new();
-    let mut backlogs = BTreeMap::new();
+    let (mut backlogs, mut failed_resyncs) = (BTreeMap::new(), BTreeMap::new());
     let mut factor = None;
     let (mut closed, mut reopened) = (BTreeSet::new(), BTreeMap::new());
     for (id, one, page) in pages {
@@ -180,6 +182,7 @@ pub async fn observe_once(
         };
         let mark = page.as_deref().and_then(run::mark);
         backlogs.extend(page.as_deref().and_then(Backlog::read).map(|backlog| (id, backlog)));
+        failed_resyncs.extend(page.as_deref().and_then(backlog::failed_resyncs).map(|failed| (id, failed)));
         factor = factor.or_else(|| run::replication_factor(page.as_deref()?));
         match (mark, &mut garage.peer_views) {
             (Some(mark), _) => {
@@ -192,7 +195,19 @@ pub async fn observe_once(
             (None, None) => {}
         }
     }
-    Observation { met, nobody, garage, marks, backlogs, factor, clock, begun, closed, reopened }
+    Observation {
+        met,
+        nobody,
+        garage,
+        marks,
+        backlogs,
+        factor,
+        clock,
+        failed_resyncs,
+        begun,
+        closed,
+        reopened,
+    }
 }
 
 /// An observation for a command's answer. It is retried if a node answered but the cluster's state did not arrive in time, as

@@ -12,11 +12,13 @@ use holdfast_crds::units::decimal_size;
 use holdfast_reconciler::clock::Clock;
 use holdfast_reconciler::disruption::faults::{self, Fault};
 use holdfast_reconciler::garage::Version;
+use holdfast_reconciler::observe::evaluate::DatabaseFault;
 use holdfast_reconciler::observe::{Core, evaluate};
 use holdfast_reconciler::proof::{self, Settings, Timings, Workers};
 use serde::Serialize;
 
 use crate::access::Access;
+use crate::backlog::Behind;
 use crate::discovery::{revisit, survey};
 use crate::evidence::{Record, place};
 use crate::observation::Observation;
@@ -25,7 +27,7 @@ use crate::session::{doubt, remember, site};
 use crate::style::{Cell, Style, columns};
 use crate::verify::{names, operated, reached};
 use crate::watch::{Caught, Seen, Watch};
-use crate::{Failure, backlog, causes, cli, speed};
+use crate::{Failure, backlog, causes, cli, missing_blocks, speed};
 
 /// A cluster at one moment.
 #[derive(Debug, Serialize)]
@@ -132,12 +134,17 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
     let mut proof = evaluate_proof(record.clone(), &seen, core, &access, doubt, now);
     let timings = Timings::default();
     let observed = Seen { observation: &seen, core, access: &access, timings: &timings, clock: doubt, now };
+    let is_replacing = record.as_ref().is_some_and(|record| record.replacing.is_some());
     let mut advice = None;
     if !backlog::behind(&seen, core, None).is_empty() {
         let mut watch = Watch::open(path);
         let verified_at = record.as_ref().and_then(|record| verified_at(record, &observed));
         if let Caught::NotBefore(at) = watch.advance(&observed, None, verified_at) {
-            advice = Some(watch.advice(at, doubt));
+            advice = Some(if is_replacing {
+                "finish the replacement".to_owned()
+            } else {
+                watch.advice("repeat this command", at, doubt)
+            });
         }
     }
     let mut known = record.unwrap_or_else(Record::new);
@@ -175,7 +182,12 @@ fn evaluate_proof(
     let verified_at =
         record.as_ref().and_then(|record| record.redundancy.as_ref()?.verification.as_ref()?.verified_at);
     let not = |what: String| Proof { stands: false, verified_at, what };
+    let is_replacing = record.as_ref().is_some_and(|record| record.replacing.is_some());
+    let by_replacement = "the unfinished replacement ends with a proof";
     let Some(mut record) = record.filter(|record| record.redundancy.is_some()) else {
+        if is_replacing {
+            return not(by_replacement.to_owned());
+        }
         let none = || "no proof is recorded on this machine: run `garage-holdfast verify`".to_owned();
         return not(operated(core).unwrap_or_else(none));
     };
@@ -184,8 +196,10 @@ fn evaluate_proof(
     if phase.is_some_and(|phase| phase.is_active() || phase == Phase::Partial) {
         let last_state =
             record.said.map(|stored| format!("{}: {}", stored.reason, stored.message)).unwrap_or_default();
+        let resume = "a proof is not finished: run `garage-holdfast verify` to resume it";
         return not(format!(
-            "a proof is not finished: run `garage-holdfast verify` to resume it. Last state: {last_state}"
+            "{}. Last state: {last_state}",
+            if is_replacing { by_replacement } else { resume }
         ));
     }
     let site = site(&record, observation, access, doubt);
@@ -313,26 +327,18 @@ pub(crate) fn checks(
         silent.chain(unasked).chain(closed).collect(),
     );
     let found = seen.facts(None, |facts| {
-        let of =
-            |id: &NodeId| faults::all(facts, *id).into_iter().map(|fault| (*id, fault)).collect::<Vec<_>>();
+        let of = |id: &NodeId| {
+            let line = |fault: Fault| {
+                let next = next_step(seen, *id, fault).map(|next| format!(": {next}")).unwrap_or_default();
+                (fault, format!("node {} {}{next}", call(*id), fault.with_evidence(facts, *id)))
+            };
+            faults::all(facts, *id).into_iter().map(line).collect::<Vec<_>>()
+        };
         storage.iter().flat_map(of).collect::<Vec<_>>()
     });
     let faults = |is: fn(&Fault) -> bool| -> Vec<String> {
         match &found {
-            Ok(found) => found
-                .iter()
-                .filter(|(_, fault)| is(fault))
-                .map(|(id, fault)| match fault {
-                    Fault::Down => {
-                        format!(
-                            "node {} {fault}: {}",
-                            call(*id),
-                            causes::down(access, observation, core, *id)
-                        )
-                    }
-                    _ => format!("node {} {fault}", call(*id)),
-                })
-                .collect(),
+            Ok(found) => found.iter().filter(|(fault, _)| is(fault)).map(|(_, line)| line.clone()).collect(),
             Err(what) => vec![format!("the state of the nodes is not known: no answer from {what}")],
         }
     };
@@ -371,17 +377,35 @@ pub(crate) fn checks(
         faults(|fault| matches!(fault, Fault::Full(_) | Fault::SpaceUnknown(_))),
     );
     check("databases", "all metadata databases work", faults(|fault| matches!(fault, Fault::Database(_))));
-    let lacking = faults(|fault| matches!(fault, Fault::LacksBlocks(_) | Fault::Silent));
+    let mut lacking = faults(|fault| matches!(fault, Fault::LacksBlocks(_) | Fault::Silent));
+    lacking.extend(missing_blocks::lost(observation));
     check("blocks", "no storage node reports a missing block", lacking);
-    let behind = catching_up.into_iter().flat_map(|advice| {
-        backlog::behind(observation, core, None)
-            .into_iter()
-            .map(move |(id, sign)| format!("node {} {sign}: {advice}", call(id)))
-    });
-    check("caught_up", "no storage node is being refilled or has missed writes", behind.collect());
+    let behind = catching_up.map(|_| backlog::behind(observation, core, None)).unwrap_or_default();
+    let line = |(id, sign)| Some(format!("node {} {sign}: {}", call(id), catching_up?));
+    let lines = behind.clone().into_iter().filter_map(line).collect();
+    check("caught_up", "no storage node is being refilled or has missed writes", lines);
+    // Space that is still to be freed is no fault.
+    let giving = storage.iter().filter(|id| !behind.contains_key(id));
+    for (id, blocks) in giving.filter_map(|id| Some((*id, backlog::surplus(observation, core, *id)?))) {
+        check("rebalancing", &format!("node {} {}", call(id), Behind::Surplus(blocks)), Vec::new());
+    }
     check("clocks", "the clocks agree", seen.clock.iter().map(|&why| why.to_owned()).collect());
     all.dedup();
     all
+}
+
+fn next_step(seen: &Seen<'_>, id: NodeId, fault: Fault) -> Option<String> {
+    let next = match fault {
+        Fault::Down => return Some(causes::down(seen.access, seen.observation, seen.core, id)),
+        Fault::Full(_) | Fault::Database(DatabaseFault::Full) => "free some space, or enlarge the disk",
+        Fault::Database(DatabaseFault::Damaged) => {
+            "check its metadata disk. If the errors persist and no other node has a fault, stop it and run `garage-holdfast \
+             replace` with its address, which lists the steps for lost metadata"
+        }
+        Fault::LacksBlocks(_) => missing_blocks::LIST,
+        Fault::JustStarted | Fault::SpaceUnknown(_) | Fault::Silent => return None,
+    };
+    Some(next.to_owned())
 }
 
 impl Overview {

@@ -26,7 +26,7 @@ use crate::observation::Observation;
 use crate::screen::{self, Screen};
 use crate::session::{Reconciled, Session, has_launched, is_unfinished, is_young};
 use crate::style::span;
-use crate::{Failure, code, fetched};
+use crate::{Failure, backlog, code, fetched, missing_blocks};
 
 /// A failure must persist this long.
 const FAILURE_GRACE: Duration = Duration::from_secs(8);
@@ -117,7 +117,12 @@ pub async fn run(
     };
     let outcome = prove(&mut session, options, screen, async |_, _, _| Ok(())).await?;
     // The proof was the last step of any replacement.
-    session.update(|record| record.replacing = None).map_err(without_outcome)?;
+    let finish = |record: &mut Record| {
+        record.replacing = None;
+        // Only the identities that have no role yet may still get one.
+        record.manual_swaps.retain(|id, _| !outcome.nodes.iter().any(|node| node.node_id == Some(*id)));
+    };
+    session.update(finish).map_err(without_outcome)?;
     Ok(outcome)
 }
 
@@ -168,7 +173,8 @@ pub(crate) async fn prove(
     }
 
     let mut bad: Option<(Verdict, Instant)> = None;
-    let (mut answered, mut progress) = (Instant::now(), Progress::default());
+    let (mut answered, mut progress) =
+        (Instant::now(), Progress::with_rpc_timeout(session.access.rpc_timeout));
     loop {
         let (previous, observed_at) = (session.record.redundancy.clone(), Time::new(Timestamp::now()));
         let reconciled = Box::pin(session.reconcile()).await.map_err(without_outcome)?;
@@ -190,6 +196,11 @@ pub(crate) async fn prove(
                 }
                 bad = Some((verdict, since));
             }
+            Verdict::Waiting
+                if !options.keep_waiting && has_only_lost_blocks_left(&session.record, &reconciled) =>
+            {
+                return Err((Failure::with(code::ACT, outcome.message.clone()), Some(Box::new(outcome))));
+            }
             Verdict::Waiting => bad = None,
         }
         let samples = fetched::samples(
@@ -197,6 +208,7 @@ pub(crate) async fn prove(
             &session.record.fetched,
             &names(&session.record, &reconciled.look),
         );
+        progress.set_blocks(reconciled.look.backlogs.iter().map(|(id, own)| (*id, own.sizes.blocks)));
         progress.observe(observed_at.as_second(), &samples);
         let picture = picture(screen, session, &outcome);
         progress.show(screen, picture, observed_at.as_second());
@@ -252,15 +264,18 @@ pub(crate) fn introduction(session: &Session, resumes: bool, gentler: bool) -> S
         .rpc_timeout
         .map_or(timings.rpc_timeout, |t| i64::try_from(t.as_secs()).unwrap_or(i64::MAX));
     let nodes = i64::try_from(record.asked.len().max(1)).unwrap_or(1);
-    let least = least_duration(nodes, timings, timeout);
+    let takes = if resumes {
+        "Finished steps are not repeated.".to_owned()
+    } else {
+        format!("This takes at least {}.", span(least_duration(nodes, timings, timeout)))
+    };
     format!(
         "{begins}The nodes run Garage's `tables` and `blocks` repairs, one node at a time: each compares its tables with its \
-         peers and fetches the blocks that it lacks. A quiet period follows, in which no block may be missing. This takes at least {}.\n\
+         peers and fetches the blocks that it lacks. A quiet period follows, in which no block may be missing. {takes}\n\
          Clients are still served.{gentler}\n\
          The proof assumes an rpc_timeout_msec of at most {timeout} s on every node. If yours is longer, set --rpc-timeout, or \
          the proof may miss lost blocks.\n\
          Progress is saved in {}. After Ctrl-C, run the same command to resume.",
-        span(least),
         session.store.path().display()
     )
 }
@@ -288,6 +303,15 @@ fn verdict_of(condition: &Condition, record: &Record, keep_waiting: bool) -> Ver
     }
 }
 
+/// P47: a block is on no node, so the proof cannot end, and the repairs of all other blocks are done.
+fn has_only_lost_blocks_left(record: &Record, reconciled: &Reconciled) -> bool {
+    let phase = record.redundancy.as_ref().and_then(|r| r.verification.as_ref()).map(|v| v.phase);
+    reconciled.condition.reason == Reason::BlockErrors
+        && phase == Some(Phase::Settling)
+        && missing_blocks::lost(&reconciled.look).is_some()
+        && backlog::is_fetching_over(&reconciled.look)
+}
+
 fn has_only_failures(record: &Record) -> bool {
     let deferred = record.redundancy.as_ref().map_or(&[][..], |r| &r.deferred_nodes);
     !deferred.is_empty() && deferred.iter().all(|node| node.reason == DeferReason::RepairFailed)
@@ -295,10 +319,17 @@ fn has_only_failures(record: &Record) -> bool {
 
 fn outcome(session: &Session, reconciled: &Reconciled) -> Outcome {
     let silent = reconciled.condition.reason == Reason::NotObserved;
+    let mut message = reconciled.condition.message.clone();
+    if matches!(reconciled.condition.reason, Reason::BlockErrors | Reason::Stalled)
+        && missing_blocks::is_any_reported(&reconciled.look)
+    {
+        message.extend(missing_blocks::lost(&reconciled.look).map(|lost| format!("; {lost}")));
+        message = format!("{message}. {}", missing_blocks::LIST);
+    }
     Outcome {
         proven: reconciled.condition.status == ConditionStatus::True,
         reason: reconciled.condition.reason.as_str(),
-        message: reconciled.condition.message.clone(),
+        message,
         oldest_scan_at: session
             .record
             .redundancy

@@ -183,12 +183,11 @@ impl Watch {
         caught
     }
 
-    /// The next step for nodes that have not caught up.
-    pub(crate) fn advice(&self, earliest: Option<Time>, clock: Option<&str>) -> String {
-        let mut advice =
-            "`garage-holdfast may-stop NODE --wait 1h` waits until the node has caught up".to_owned();
+    /// The next step for nodes that have not caught up. `how` says how to wait with this command.
+    pub(crate) fn advice(&self, how: &str, earliest: Option<Time>, clock: Option<&str>) -> String {
+        let mut advice = format!("{how} until the node has caught up");
         advice.extend(earliest.map(|at| format!(" (not before {at})")));
-        advice.push_str(", and a successful `garage-holdfast verify` also confirms that");
+        advice.push_str(". A successful `garage-holdfast verify` also confirms that");
         advice.extend(clock.map(|why| format!(". The wait cannot advance: {why}")));
         advice.extend(
             self.trouble.as_ref().map(|why| format!(". The wait is not saved for the next command: {why}")),

@@ -127,6 +127,7 @@ fn whole() -> Observation {
         backlogs: ids.iter().map(backlog).collect(),
         factor: Some(3),
         clock: None,
+        failed_resyncs: BTreeMap::new(),
         begun: (Instant::now(), at(0)),
         closed: BTreeSet::new(),
         reopened: BTreeMap::new(),
@@ -281,14 +282,17 @@ fn a_fault_of_another_node_is_a_no_and_status_reports_it() {
                     .unwrap()
                     .available = 0;
             },
-            "no free space",
+            "too little free space in its metadata partition (0 B, and less than 21 GB counts as full)",
         ),
         (|observation| drop(observation.garage.block_errors.remove(&id(2))), "does not report"),
         (
             |observation| drop(observation.garage.block_errors.insert(id(2), Err(Silence::Failed))),
             "damaged metadata database",
         ),
-        (|observation| worker(observation, 2, 2).consecutive_errors = 5, "damaged metadata database"),
+        (
+            |observation| worker(observation, 2, 2).consecutive_errors = 5,
+            "Merkle\" failed 5 times in a row, and `garage worker info 3`",
+        ),
         (
             |observation| {
                 let views = observation.garage.peer_views.as_mut().unwrap();
@@ -322,6 +326,64 @@ fn a_fault_of_another_node_is_a_no_and_status_reports_it() {
         assert!(message.contains(why), "{why}: {message}");
         assert!(wrong(&observation).contains(why), "{why}: {}", wrong(&observation));
     }
+}
+
+fn lack(observation: &mut Observation, node: u8, hashes: &[&str]) {
+    let block = |hash: &&str| BlockError {
+        hash: (*hash).to_owned(),
+        refcount: 1,
+        error_count: 1,
+        last_try_secs_ago: 0,
+        next_try_in_secs: 60,
+    };
+    observation.garage.block_errors.insert(id(node), Ok(hashes.iter().map(block).collect()));
+}
+
+#[test]
+fn a_node_that_lacks_a_block_too_is_not_said_to_have_the_only_copy() {
+    let mut observation = changed(|observation| (1..=3).for_each(|node| lack(observation, node, &["a"])));
+    let message = asked(1, &[&observation]).unwrap_err();
+    assert!(message.contains("and so is this node") && message.contains("missing-blocks"), "{message}");
+    assert!(wrong(&observation).contains("1 block is missing on every node"));
+    lack(&mut observation, 1, &["b"]);
+    assert!(asked(1, &[&observation]).unwrap_err().contains("may have the only copy"));
+    assert!(!wrong(&observation).contains("on every node"));
+}
+
+#[test]
+fn a_proof_does_not_give_up_on_a_lost_block_while_others_are_still_to_be_fetched() {
+    assert!(backlog::is_fetching_over(&whole()));
+    let changes: [Change; 3] = [
+        |observation| worker(observation, 3, 0).state = WorkerState::Busy,
+        |observation| backlog(observation, 3).refs_synced = 10_000,
+        |observation| kill(observation, 3),
+    ];
+    for change in changes {
+        assert!(!backlog::is_fetching_over(&changed(change)));
+    }
+}
+
+#[test]
+fn a_node_that_gave_partitions_away_is_rebalancing_and_the_answer_is_still_no() {
+    let mut observation = changed(|observation| {
+        let role = core(observation).layout.roles[&id(1)].clone();
+        core(observation).layout.roles.insert(id(4), role);
+        backlog(observation, 4).sizes.block_refs = 100;
+        let giver = backlog(observation, 2);
+        (giver.sizes.block_refs, giver.queued, giver.refs_synced) = (7500, 2500, 3000);
+    });
+    for message in [asked(1, &[&observation]).unwrap_err(), wrong(&observation)] {
+        assert!(message.contains("is rebalancing: it has up to 2500 blocks to hand over"), "{message}");
+        assert!(!message.contains("refilled"), "{message}");
+    }
+    backlog(&mut observation, 2).queued = 4000;
+    assert!(wrong(&observation).contains("refilled or rebalanced"));
+    backlog(&mut observation, 2).refs_synced = 0;
+    let all = seen(&observation, 0, |seen| checks(seen, Some("wait"), &BTreeMap::new()));
+    assert!(
+        all.iter().all(|check| check.ok) && all.iter().any(|check| check.name == "rebalancing"),
+        "{all:?}"
+    );
 }
 
 #[test]
@@ -456,6 +518,6 @@ fn a_wait_that_cannot_be_saved_says_so_and_goes_on_in_memory() {
     std::fs::write(state.with_extension("catch-up"), "{").unwrap();
     let mut watch = Watch::open(Ok(&state));
     assert_ne!(advance(&mut watch, 2000), Caught::Up);
-    assert!(watch.advice(None, None).contains("state.catch-up"));
+    assert!(watch.advice("wait", None, None).contains("state.catch-up"));
     assert_eq!([2720, 3390].map(|second| advance(&mut watch, second))[1], Caught::Up);
 }

@@ -88,6 +88,7 @@ fn main() -> ExitCode {
         refused::bad_input_gets_one_clear_sentence_and_launches_nothing,
         a_node_may_stop_only_while_the_others_carry_the_cluster,
         stopping::a_node_that_left_the_layout_may_not_stop_while_it_has_blocks,
+        stopping::a_node_with_a_smaller_capacity_is_rebalancing_and_not_being_refilled,
         stopping::no_node_may_stop_until_another_has_the_writes_that_it_missed,
         stopping::a_busy_cluster_gets_yes_and_one_with_an_empty_node_gets_no_until_it_is_refilled,
     ];

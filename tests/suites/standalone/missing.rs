@@ -107,6 +107,17 @@ pub async fn a_block_that_no_node_has_is_listed_with_its_objects() -> Result<(),
     scoped.env("GARAGE_ADMIN_TOKEN", scoped_token(&fixture, &scopes).await?);
     expect_output(scoped, 3, &["its objects could not be read", "lacks the scope GetBlockInfo"]).await?;
 
+    let lost = "2 blocks are missing on every node that should store them";
+    let list = "garage-holdfast missing-blocks";
+    expect_output(command(&fixture, "status", &[]), 3, &[lost, list]).await?;
+    let first = fixture.garages.nodes[0].id.short();
+    expect_output(command(&fixture, "may-stop", &[&first]), 3, &["and so is this node", list]).await?;
+    // The proof cannot end, but it first repairs what it can.
+    let repairable = fixture.garages.nodes[2].blocks()?.swap_remove(0);
+    fs::remove_file(&repairable)?;
+    expect_output(fixture.verify("state.json"), 3, &[lost, "keep every old disk", list]).await?;
+    assert!(repairable.exists());
+
     let down = fail(&mut fixture, 2).await?.short();
     let words = [&down, "lacks: it is down", "2 of its 3 nodes, and possibly on all", "\"copy\""];
     expect_output(command(&fixture, "missing-blocks", &[]), 3, &words).await.map(drop)

@@ -133,6 +133,26 @@ pub async fn a_node_that_left_the_layout_may_not_stop_while_it_has_blocks() -> R
     Ok(())
 }
 
+pub async fn a_node_with_a_smaller_capacity_is_rebalancing_and_not_being_refilled() -> Result<(), Error> {
+    let fixture = cluster(4).await?;
+    fixture.load.write(OBJECTS, OBJECT).await?;
+    let (giver, client) = (&fixture.garages.nodes[3], fixture.garages.client(0));
+    let role = Role { zone: "here".to_owned(), capacity: Some(20_000_000), tags: Vec::new() };
+    client.update_layout(&[StagedChange { id: giver.id, role: Some(role) }], None).await?;
+    client.apply_layout(LayoutVersion(2)).await?;
+    until("the layout has settled", async || settled(&fixture).await).await?;
+    // Its next table sync drops the references that it no longer needs.
+    client.launch_repair(giver.id, RepairKind::Tables).await?;
+    let says = |what: &str| format!("({}) is {what}", giver.id.short());
+    until("status says that it is rebalancing", async || {
+        let mut status = program("status", &fixture.garages.addresses(), &fixture.state("state.json"));
+        let (_, output, _) = end(status.spawn()?).await?;
+        assert!(!output.contains(&says("still being refilled:")) && !output.contains(" NODE "), "{output}");
+        Ok(output.contains(&says("rebalancing: it has up to")))
+    })
+    .await
+}
+
 /// Garage keeps an unreferenced block for ten minutes.
 pub async fn a_node_that_left_the_layout_may_stop_once_its_blocks_are_handed_over() -> Result<(), Error> {
     let fixture = with_a_leaving_node().await?;
