@@ -31,15 +31,18 @@ fn read_json(text: &str) -> Option<Vec<Document<'_>>> {
     let mut documents = Vec::new();
     let mut stream = serde_json::Deserializer::from_str(text).into_iter::<&RawValue>();
     let mut from = 0;
+    // The lines and the characters of the last line before the offset `counted`.
+    let (mut counted, mut line, mut column) = (0, 0, 0);
     while let Some(value) = stream.next() {
         value.ok()?;
         let slice = text.get(from..stream.byte_offset())?;
         let start = from + (slice.len() - slice.trim_start().len());
         let slice = slice.trim();
         from = stream.byte_offset();
-        let before = text.get(..start)?;
-        let line = before.matches('\n').count();
-        let column = before.rsplit('\n').next().unwrap_or_default().chars().count();
+        for character in text.get(counted..start)?.chars() {
+            (line, column) = if character == '\n' { (line + 1, 0) } else { (line, column + 1) };
+        }
+        counted = start;
         // JSON is YAML, and the YAML reader knows places.
         let content = read_yaml(slice).pop().map_or_else(
             || {
