@@ -35,7 +35,7 @@ pub enum Command {
     Crds(CrdsArgs),
     /// Convert GarageCluster manifests between v1beta1 and v1beta2.
     Convert(convert::Args),
-    /// Validate manifests against the admission rules before you apply them.
+    /// Validate manifests before you apply them, and find what the operator cannot run.
     Lint(lint::Args),
     // The five below need no Kubernetes.
     Verify(holdfast_alone::cli::Verify),

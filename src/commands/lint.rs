@@ -1,11 +1,12 @@
 //! `garage-holdfast lint`: validates files against the admission rules.
 
+use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::ValueEnum;
-use holdfast_crds::lint::{Live, Offline, Report, lint};
+use holdfast_crds::lint::{KUSTOMIZATION_FILES, Live, Offline, Origin, Source, lint_all};
 
 use super::convert::read_file;
 use super::live::Cluster;
@@ -20,13 +21,25 @@ pub enum Output {
     Json,
 }
 
-/// Validates GarageCluster and GarageNode manifests against the admission rules before you apply them.
+/// Validates manifests against the admission rules before you apply them, and finds what the operator cannot run.
 ///
 /// Reads YAML and JSON files, directories of them (`*.yaml`, `*.yml`, `*.json`), and the output of Kustomize or Helm on
-/// standard input. Rules that need a live cluster are listed as unchecked.
+/// standard input. All of them count as one input. Rules that need a live cluster are listed as unchecked.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Examples:
+#[command(after_help = "Findings:
+  error    The object would be refused, or the file is not a manifest
+  blocker  A site, bucket or key would not work as the input says
+  warning  Something has no effect, or may be a mistake
+
+Exit codes:
+  0  No error
+  1  An error
+  2  A file or the context cannot be read
+  3  A blocker but no error, with --fail-on-blockers
+
+Examples:
   garage-holdfast lint manifests/
+  helm template site ./chart | garage-holdfast lint --fail-on-blockers -
   kustomize build . | garage-holdfast lint --context production -")]
 pub struct Args {
     /// Files or directories; `-` is standard input.
@@ -38,6 +51,9 @@ pub struct Args {
     /// Also check the rules that need a live cluster, using this kubeconfig context.
     #[arg(long, value_name = "CONTEXT")]
     pub context: Option<String>,
+    /// Exit with code 3 if there is a blocker.
+    #[arg(long)]
+    pub fail_on_blockers: bool,
 }
 
 /// Validates with or without a live cluster, depending on the arguments.
@@ -54,24 +70,15 @@ pub fn main(args: &Args) -> ExitCode {
     }
 }
 
-/// Validates and prints. 0: no findings, 1: something would be rejected, 2: a file cannot be read.
+/// Validates and prints. The help lists the exit codes.
 fn run(args: &Args, live: &dyn Live) -> ExitCode {
-    let mut report = Report::default();
-    for path in &args.paths {
-        let linted = files(path).map_err(|error| format!("{}: {error}", path.display())).and_then(|files| {
-            for file in files {
-                let name =
-                    if file == Path::new("-") { "standard input".into() } else { file.to_string_lossy() };
-                let text = read_file(&file).map_err(|error| format!("{name}: {error}"))?;
-                report.merge(lint(&name, &text, live));
-            }
-            Ok(())
-        });
-        if let Err(error) = linted {
+    let report = match sources(&args.paths) {
+        Ok(sources) => lint_all(&sources, live),
+        Err(error) => {
             eprintln!("error: {error}");
             return ExitCode::from(2);
         }
-    }
+    };
     let text = match args.output {
         Output::Text => report.to_text(),
         Output::Json => report.to_json() + "\n",
@@ -80,7 +87,56 @@ fn run(args: &Args, live: &dyn Live) -> ExitCode {
         eprintln!("error: standard output: {error}");
         return ExitCode::from(2);
     }
-    if report.failed() { ExitCode::from(1) } else { ExitCode::SUCCESS }
+    if report.failed() {
+        ExitCode::from(1)
+    } else if args.fail_on_blockers && report.is_blocked() {
+        ExitCode::from(3)
+    } else {
+        ExitCode::SUCCESS
+    }
+}
+
+/// Reads the input, and the kustomizations that can list its files as patches.
+fn sources(paths: &[PathBuf]) -> Result<Vec<Source>, String> {
+    let mut sources = Vec::new();
+    let mut nearby = BTreeSet::new();
+    for path in paths {
+        let failed = |error| format!("{}: {error}", path.display());
+        if path == Path::new("-") {
+            let name = "standard input".to_owned();
+            let text = read_file(path).map_err(|error| format!("{name}: {error}"))?;
+            sources.push(Source { name, path: None, text, origin: Origin::Named });
+            continue;
+        }
+        let origin = if path.is_dir() { Origin::InDirectory } else { Origin::Named };
+        let files = files(path).map_err(failed)?;
+        if files.is_empty() {
+            sources.push(Source {
+                name: path.display().to_string(),
+                path: None,
+                text: String::new(),
+                origin,
+            });
+        }
+        for file in files {
+            sources.push(source(&file, origin)?);
+        }
+        // Patches are usually beside their kustomization, or in a directory below it.
+        let absolute = std::path::absolute(path).map_err(failed)?;
+        let directories = absolute.ancestors().skip(1).take(2);
+        nearby.extend(directories.flat_map(|directory| KUSTOMIZATION_FILES.map(|name| directory.join(name))));
+    }
+    // The user did not ask for these files, so one that cannot be read must not fail the command.
+    let nearby = nearby.iter().filter(|file| file.is_file());
+    sources.extend(nearby.filter_map(|file| source(file, Origin::Nearby).ok()));
+    Ok(sources)
+}
+
+fn source(file: &Path, origin: Origin) -> Result<Source, String> {
+    let name = file.display().to_string();
+    let failed = |error| format!("{name}: {error}");
+    let (text, path) = (read_file(file).map_err(failed)?, std::path::absolute(file).map_err(failed)?);
+    Ok(Source { name, path: Some(path), text, origin })
 }
 
 /// The file itself, or the manifests in a directory and those below it, sorted.

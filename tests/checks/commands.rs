@@ -70,11 +70,12 @@ fn json(output: &Output) -> Value {
     serde_json::from_slice(&output.stdout).unwrap_or_else(|e| panic!("{e}: {}", text(&output.stdout)))
 }
 
-/// `LINE:COLUMN SEVERITY RULE` of each finding of a JSON report.
+/// `LINE:COLUMN LEVEL RULE` of each finding of a JSON report.
 fn findings(report: &Value) -> Vec<String> {
     let one = |f: &Value| {
         let word = |name: &str| f[name].as_str().unwrap_or_default().to_owned();
-        format!("{}:{} {} {}", f["line"], f["column"], word("severity"), word("rule"))
+        let level = if f["blocker"] == true { "blocker".to_owned() } else { word("severity") };
+        format!("{}:{} {level} {}", f["line"], f["column"], word("rule"))
     };
     report["findings"].as_array().unwrap().iter().map(one).collect()
 }
@@ -126,9 +127,58 @@ fn lint_of_the_directory_is_the_lint_of_all_its_manifests() {
     let expected: Vec<String> = manifests().into_iter().flat_map(|(_, expected, _)| expected).collect();
     assert_eq!(findings(&report), expected);
     let words = text(&run(&["lint", &directory], "").stdout);
-    let errors = expected.iter().filter(|finding| finding.contains(" error ")).count();
-    let warnings = expected.len() - errors;
-    assert!(words.contains(&format!("{errors} errors, {warnings} warnings")), "{words}");
+    let [errors, blockers, warnings] = [" error ", " blocker ", " warning "]
+        .map(|level| expected.iter().filter(|finding| finding.contains(level)).count());
+    assert!(words.contains(&format!("{errors} errors, {blockers} blockers, {warnings} warnings")), "{words}");
+}
+
+#[test]
+fn lint_fails_on_a_blocker_only_with_its_flag() {
+    let fixture = |name: &str| std::fs::read_to_string(fixtures().join(name)).unwrap();
+    let (blocked, refused) = (fixture("warn-unsupported-fields.yaml"), fixture("bad-hold-empty.yaml"));
+    for (input, codes) in [
+        (fixture("good-pool-cluster.yaml"), [0, 0]),
+        (fixture("warn-memory-unit.yaml"), [0, 0]),
+        (blocked.clone(), [0, 3]),
+        (format!("{blocked}---\n{refused}"), [1, 1]),
+        // The output of a generator that has failed.
+        (String::new(), [0, 3]),
+        ("metadata_dir = \"/meta\"\n".to_owned(), [1, 1]),
+    ] {
+        let code = |args: &[&str]| run(args, &input).status.code().unwrap();
+        assert_eq!([code(&["lint", "-"]), code(&["lint", "--fail-on-blockers", "-"])], codes, "{input}");
+    }
+}
+
+#[test]
+fn lint_finds_nothing_in_the_examples() {
+    for example in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples")).unwrap() {
+        let output = run(&["lint", "-o", "json", &example.unwrap().path().display().to_string()], "");
+        assert_eq!(findings(&json(&output)), [""; 0], "{}", text(&output.stdout));
+    }
+}
+
+#[test]
+fn lint_knows_a_single_patch_by_the_kustomization_near_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let patch = folder.path().join("patches/class.yaml");
+    std::fs::create_dir(patch.parent().unwrap()).unwrap();
+    let manifest = "apiVersion: garage.rajsingh.info/v1beta1\nkind: GarageNode\nmetadata: {name: a}\n\
+                    spec: {storage: {data: {storageClassName: fast}}}\n";
+    std::fs::write(&patch, manifest).unwrap();
+    let lint = |path: &Path| run(&["lint", "--fail-on-blockers", &path.display().to_string()], "");
+    let unknown = lint(&patch);
+    assert_eq!(unknown.status.code(), Some(1));
+    assert!(text(&unknown.stdout).contains("If this is a base or a patch"), "{}", text(&unknown.stdout));
+
+    std::fs::write(folder.path().join("kustomization.yaml"), "patches:\n- path: patches/class.yaml\n")
+        .unwrap();
+    for path in [&patch, patch.parent().unwrap(), folder.path()] {
+        let output = lint(path);
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
+        assert!(text(&output.stdout).contains("this is a Kustomize patch"), "{}", text(&output.stdout));
+    }
+    assert_eq!(lint(tempfile::tempdir().unwrap().path()).status.code(), Some(3), "an empty directory");
 }
 
 #[test]

@@ -2,15 +2,19 @@
 
 use serde_json::Value;
 
-use super::{Severity, Subject, report};
-use crate::buckets::{Object, Rule};
+use super::Subject;
+use super::grants::Grants;
+use super::report::{self, Level};
+use super::subject::{Parsed, contains_placeholder};
+use crate::buckets::{Object, Problem, Rule};
 use crate::manifest::has_placeholder;
 use crate::validate::Fact;
 
+/// Parses the object, and reports what it asks for and does not get.
 pub(super) fn check_object(subject: &mut Subject<'_>, kind: &str) {
     let value = subject.value();
     let Some(object) = Object::parse(kind, &value) else {
-        // A partial manifest has a warning already, and a placeholder is listed as unchecked.
+        // A partial manifest has a finding already, and a placeholder is listed as unchecked.
         let required = if kind == "GarageReferenceGrant" { "from" } else { "clusterRef" };
         if subject.unfilled.is_empty() && !value["spec"][required].is_null() {
             subject.report_unparsable(&format!(
@@ -19,74 +23,62 @@ pub(super) fn check_object(subject: &mut Subject<'_>, kind: &str) {
         }
         return;
     };
-    let root = subject.object;
-    let at = |field: &str| {
-        root.get(&["spec"]).and_then(|spec| spec.member(field)).map_or(root.at, |(name, _)| name.at)
-    };
     for (field, warning) in object.warnings() {
-        subject.add(at(field), Severity::Warning, "unsupported", warning);
+        // A warning about `clusterRef` means that the operator does not manage the object at all.
+        let level = Level::blocker_if(field == "clusterRef");
+        subject.add(subject.at(&["spec", field]), level, "unsupported", warning);
     }
-    let live = subject.live();
+    subject.parsed = Parsed::Access(object);
+}
+
+/// Runs the admission rules. What the cluster cannot answer, the grants of the input may.
+pub(super) fn check_rules(subject: &mut Subject<'_>, grants: &Grants) {
+    let Parsed::Access(object) = &subject.parsed else { return };
+    let (object, value) = (object.clone(), subject.value());
+    let (kind, live) = (subject.text(&["kind"]), subject.live());
     let old = match live.stored(kind, subject.namespace(), subject.name()) {
         Fact::Known(Some(json)) => serde_json::from_str(&json).ok().and_then(|old| Object::parse(kind, &old)),
         _ => None,
     };
-    let catalog = match object.needs().map(|needs| live.catalog(&needs)) {
-        Some(Fact::Known(catalog)) => Some(catalog),
-        Some(Fact::Unknown(_)) => {
-            subject.unchecked(
-                at("clusterRef"),
-                "B3, B4, B5",
-                "whether grants allow its references, and who manages what it names",
-            );
+    let catalog = object.needs().and_then(|needs| match live.catalog(&needs) {
+        Fact::Known(catalog) => Some(catalog),
+        Fact::Unknown(_) => {
+            grants.decide(subject, &object, &needs);
             None
         }
-        None => None,
-    };
-    for problem in object.problems(old.as_ref(), catalog.as_ref()) {
-        let field = problem.field;
-        let is_unfilled = contains_placeholder(&value["spec"][field])
-            || subject.unfilled.iter().any(|(_, path)| path.starts_with(&format!("spec.{field}")))
-            || has_placeholder(&problem.message)
-            || (problem.rule != Rule::B1 && contains_placeholder(&value["spec"]["clusterRef"]));
-        // Kustomize or Flux may set the namespace later.
-        let needs_namespace = field == "importKey"
-            && subject.namespace().is_empty()
-            && !value["spec"][field]["secretRef"]["namespace"].is_null();
-        if is_unfilled || needs_namespace {
-            subject.unchecked(
-                at(field),
-                report::PLACEHOLDER,
-                format!("spec.{field} can be checked only when all values are filled in"),
-            );
-        } else {
-            subject.error(at(field), problem.rule.id(), problem.message);
+    });
+    let mut refused = object.problems(old.as_ref(), catalog.as_ref());
+    if let Some(catalog) = catalog {
+        for problem in grants.apply_to(catalog, &object, &mut refused) {
+            report_problem(subject, &value, Level::Blocker, problem);
         }
+    }
+    for problem in refused {
+        report_problem(subject, &value, Level::Error, problem);
     }
 }
 
-fn contains_placeholder(value: &Value) -> bool {
-    match value {
-        Value::String(text) => has_placeholder(text),
-        Value::Array(elements) => elements.iter().any(contains_placeholder),
-        Value::Object(members) => members.values().any(contains_placeholder),
-        _ => false,
+fn report_problem(subject: &mut Subject<'_>, value: &Value, level: Level, problem: Problem) {
+    let (field, path) = (problem.field, format!("spec.{}", problem.field));
+    let at = subject.at(&["spec", field]);
+    if subject.unfilled.iter().any(|(_, unfilled)| unfilled.starts_with(&path)) {
+        // The schema's check has listed it as unchecked.
+        return;
     }
-}
-
-/// Warns about a kind of another operator that this one does not implement.
-pub(super) fn warn_if_unsupported(subject: &mut Subject<'_>) {
-    let group = subject.text(&["apiVersion"]).split('/').next().unwrap_or_default();
-    let is_for_garage = subject.text(&["driverName"]) == crate::names::GROUP
-        || subject.text(&["spec", "driverName"]) == crate::names::GROUP;
-    let message = match (group, subject.text(&["kind"])) {
-        (crate::names::GROUP, "GarageAdminToken") => {
-            "GarageAdminToken is not supported; create the Secret that spec.admin.adminTokenSecretRef names"
-        }
-        ("objectstorage.k8s.io", _) if is_for_garage => {
-            "COSI is not supported; use GarageBucket and GarageKey"
-        }
-        _ => return,
-    };
-    subject.add(subject.object.at, Severity::Warning, "unsupported", message);
+    let is_unfilled = contains_placeholder(&value["spec"][field])
+        || has_placeholder(&problem.message)
+        || (problem.rule != Rule::B1 && contains_placeholder(&value["spec"]["clusterRef"]));
+    // Kustomize or Flux may set the namespace later.
+    let needs_namespace = field == "importKey"
+        && subject.namespace().is_empty()
+        && !value["spec"][field]["secretRef"]["namespace"].is_null();
+    if is_unfilled || needs_namespace {
+        subject.unchecked(
+            at,
+            report::PLACEHOLDER,
+            format!("{path} can be checked only when all values are filled in"),
+        );
+    } else {
+        subject.add(at, level, problem.rule.id(), problem.message);
+    }
 }

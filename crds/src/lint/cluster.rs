@@ -4,6 +4,9 @@ use std::borrow::Cow;
 
 use serde_json::{Value, json};
 
+use super::kustomize::Role;
+use super::sites::Site;
+use super::subject::Parsed;
 use super::{Severity, Subject, snapshots};
 use crate::convert::{Problem, Version, convert_value};
 use crate::extras;
@@ -33,15 +36,12 @@ pub(super) fn check_object(subject: &mut Subject<'_>) {
     };
     let convertible = converts(subject, &value, view.version);
     pools(subject);
-    match subject.live().cluster(subject.namespace(), subject.name()) {
-        Fact::Known(old) => {
-            snapshots::check(subject, old.as_deref());
-            live(subject, value, old.as_deref(), view.version);
-        }
-        Fact::Unknown(_) => {
-            snapshots::check(subject, None);
-            offline(subject, &view, convertible);
-        }
+    subject.parsed = Parsed::Cluster(Site::of(subject, &view));
+    let stored = subject.live().cluster(subject.namespace(), subject.name());
+    snapshots::check(subject, &view, &stored);
+    match stored {
+        Fact::Known(old) => live(subject, value, old.as_deref(), view.version),
+        Fact::Unknown(_) => offline(subject, &view, convertible),
     }
 }
 
@@ -64,6 +64,8 @@ fn converts(subject: &mut Subject<'_>, value: &Value, version: Version) -> bool 
 
 pub(super) fn report(subject: &mut Subject<'_>, findings: Findings) {
     match findings {
+        // They follow from defaults, which the base may override.
+        Ok(_) if subject.role == Role::Patch => {}
         Ok(warnings) => {
             for warning in warnings {
                 // A value that is filled in later may be fine.
@@ -189,7 +191,7 @@ fn live(subject: &mut Subject<'_>, mut new: Value, old: Option<&str>, version: V
     let operation = if old.is_some() { Operation::Update } else { Operation::Create };
     match Request::from_json(Kind::GarageCluster, operation, version, "", old.as_deref(), Some(&new)) {
         Ok(request) => {
-            let members = subject.live().members(subject.namespace(), subject.name());
+            let members = subject.members(subject.name());
             report(
                 subject,
                 findings(&request, &Lookup { members, site: Fact::Known(None), ..Lookup::default() }),

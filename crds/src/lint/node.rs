@@ -2,10 +2,11 @@
 
 use super::Subject;
 use super::cluster::report;
+use super::subject::Parsed;
 use crate::convert::Version;
 use crate::names::annotation::node::RECOVERY_PIN;
 use crate::validate::{
-    About, Change, Fact, Findings, Kind, Lookup, NodeView, Operation, Parent, Request,
+    About, Change, Fact, Findings, Kind, Lookup, Member, NodeView, Operation, Parent, Request,
     Subject as AdmissionSubject, findings,
 };
 
@@ -18,6 +19,9 @@ pub(super) fn check_object(subject: &mut Subject<'_>) {
             return;
         }
     };
+    if view.on_claims || view.pool_backed {
+        subject.parsed = Parsed::Member(Member::from(&view));
+    }
     let at = subject.annotation_at(RECOVERY_PIN);
     match subject.live().node(subject.namespace(), subject.name()) {
         Fact::Unknown(_) => {
@@ -55,7 +59,7 @@ pub(super) fn check_object(subject: &mut Subject<'_>) {
                     return;
                 }
             };
-            let members = subject.live().members(subject.namespace(), &view.cluster);
+            let members = subject.members(&view.cluster);
             // A removal depends on the disk usage at the time of the apply, so only the webhook validates it.
             let lookup = Lookup {
                 parent: parent(subject, &view),

@@ -5,6 +5,7 @@
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::JSONSchemaProps;
 
+use super::kustomize::Role;
 use super::{Severity, Subject};
 use crate::manifest::{Data, Node, Position};
 
@@ -24,7 +25,8 @@ pub(super) fn field(
     schema: &JSONSchemaProps,
 ) {
     let is_typed = schema.type_.is_some() || schema.x_kubernetes_int_or_string == Some(true);
-    if is_null(node) && is_typed && schema.default.is_none() && schema.nullable != Some(true) {
+    let is_refused = is_null(node) && is_typed && schema.default.is_none() && schema.nullable != Some(true);
+    if is_refused && subject.role != Role::Patch {
         let message = format!(
             "{path} has no value (null), which a server-side apply refuses; give it a value or remove the key"
         );

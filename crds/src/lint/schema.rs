@@ -13,6 +13,7 @@ use regex_lite::Regex;
 use serde_json::Value;
 
 use super::cel::{self, Holds};
+use super::report::Level;
 use super::{Severity, Subject, nulls};
 use crate::convert::fields::FLAT;
 use crate::crd;
@@ -76,6 +77,10 @@ fn walk(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSchemaP
             Some("integer") => "a whole number",
             Some("string") => "a string; put it in quotes",
             Some("array") => "a list",
+            // In v1alpha1, these were only a name.
+            Some("object") if is_text && [".bucketRef", ".keyRef"].iter().any(|end| path.ends_with(end)) => {
+                &format!("a mapping; write {{name: {}}}", shown(node))
+            }
             Some("object") => "a mapping",
             Some("boolean") => "true or false",
             Some("number") => "a number",
@@ -132,9 +137,9 @@ fn walk(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSchemaP
 fn members(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSchemaProps) {
     for wanted in schema.required.iter().flatten() {
         if node.member(wanted).is_none() {
-            // An apply merges: another manifest may have it.
+            // Not an error, because an apply merges: another manifest may have it.
             let message = format!("{path} has no {wanted}, which a new object requires");
-            subject.add(node.at, Severity::Warning, "schema", message);
+            subject.missing(node.at, Level::Blocker, "schema", &message);
         }
     }
     for rule in schema.x_kubernetes_validations.iter().flatten() {
@@ -145,7 +150,7 @@ fn members(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSche
             Some(Holds::Incomplete) => {
                 let message =
                     format!("{path}: {what}; the API server refuses a new object that breaks this rule");
-                subject.add(node.at, Severity::Warning, "schema", message);
+                subject.missing(node.at, Level::Blocker, "schema", &message);
             }
             Some(Holds::Yes) | None => {}
         }
@@ -165,6 +170,12 @@ fn members(subject: &mut Subject<'_>, path: &str, node: &Node, schema: &JSONSche
             let path = format!("{path}.{}", name.text);
             nulls::field(subject, &path, name.at, value, schema);
             walk(subject, &path, value, schema);
+            continue;
+        }
+        if name.text == "enabled" && matches!(path, "spec.admin" | "spec.s3Api") {
+            let message =
+                format!("{path}.enabled has no effect, because this API is always on; remove the field");
+            subject.add(name.at, Severity::Warning, "unknown field", message);
             continue;
         }
         if let Some(place) = moved(subject, path, &name.text) {

@@ -2,18 +2,20 @@
 
 use serde_json::Value;
 
+use super::kustomize::Role;
 use super::{Severity, Subject};
 use crate::manifest::has_placeholder;
-use crate::snapshots::{NONE_TAKEN, refusal};
+use crate::snapshots::{DEFAULT_INTERVAL, NONE_TAKEN, refusal};
+use crate::validate::{ClusterView, Fact};
 
 const RULE: &str = "snapshots";
+const PATH: [&str; 3] = ["spec", "storage", "metadataAutoSnapshotInterval"];
 
-/// `stored` is the object in the cluster. A manifest alone does not show whether its site is new and gets the default.
-pub(super) fn check(subject: &mut Subject<'_>, stored: Option<&str>) {
-    let Some(storage) = subject.object.get(&["spec", "storage"]) else { return };
-    let Some(field) = storage.get(&["metadataAutoSnapshotInterval"]) else {
-        if stored.is_some_and(takes_none) {
-            subject.add(storage.at, Severity::Warning, RULE, NONE_TAKEN);
+/// `stored` is the object in the cluster.
+pub(super) fn check(subject: &mut Subject<'_>, view: &ClusterView<'_>, stored: &Fact<Option<String>>) {
+    let Some(field) = subject.object.get(&PATH).filter(|field| !super::nulls::is_null(field)) else {
+        if view.storage && !view.connect_to && subject.role == Role::Whole && !subject.is_open(&PATH) {
+            without_interval(subject, view, stored);
         }
         return;
     };
@@ -25,6 +27,31 @@ pub(super) fn check(subject: &mut Subject<'_>, stored: Option<&str>) {
         let message = "metadata snapshots are off and the replication factor is 1, so a damaged database loses every object; \
                        set metadataAutoSnapshotInterval to 6h";
         subject.add(field.at, Severity::Warning, RULE, message);
+    }
+}
+
+/// A manifest alone does not show whether its site is new and gets the default.
+fn without_interval(subject: &mut Subject<'_>, view: &ClusterView<'_>, stored: &Fact<Option<String>>) {
+    let at = subject.at(&PATH);
+    let step = format!("set spec.storage.metadataAutoSnapshotInterval to {DEFAULT_INTERVAL}");
+    match stored {
+        Fact::Known(Some(stored)) if takes_none(stored) => {
+            subject.add(at, Severity::Warning, RULE, NONE_TAKEN);
+        }
+        Fact::Known(_) => {}
+        Fact::Unknown(_) if view.factor == 1 => {
+            let message = format!(
+                "only a new site takes metadata snapshots by default, and with replication factor 1, a damaged database \
+                 without them loses every object; {step}"
+            );
+            subject.add(at, Severity::Warning, RULE, message);
+        }
+        Fact::Unknown(_) => {
+            let message = format!(
+                "whether the site takes metadata snapshots, as only a new one does by default; {step}"
+            );
+            subject.unchecked(at, RULE, message);
+        }
     }
 }
 
@@ -40,7 +67,7 @@ mod tests {
 
     use super::*;
     use crate::lint::{Live, lint};
-    use crate::validate::{Fact, Member};
+    use crate::validate::Member;
 
     struct Stored(Option<String>);
 

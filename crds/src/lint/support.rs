@@ -1,37 +1,41 @@
-//! Warns about the fields that the operator does not run (V40), and about values with a wrong unit.
+//! Reports the fields that the operator does not run (V40), and values with a wrong unit.
 
+use super::kustomize::{self, Role};
+use super::report::Level;
 use super::{Severity, Subject};
-use crate::manifest::{Node, Position};
 use crate::support::{Values, unsupported};
 use crate::validate::unit_slips;
 
 pub(super) fn warn(subject: &mut Subject<'_>) {
-    for finding in unsupported(&subject.value()) {
-        let (at, depth) = locate(subject.object, &finding.path);
-        // A manifest that lacks the field's parent too may be a patch.
-        let is_partial = finding.values == Values::Missing && depth + 1 < finding.path.len();
-        let is_unfilled = finding.values == Values::Missing
-            && subject.unfilled.iter().any(|(_, path)| finding.field().starts_with(path.as_str()));
-        // The schema's warning is more specific: it suggests a spelling or a place.
-        let is_reported = !finding.is_known && subject.report.findings.iter().any(|other| other.at == at);
-        if !is_partial && !is_unfilled && !is_reported {
-            let rule = if finding.is_known { "V40" } else { "unknown field" };
-            subject.add(at, Severity::Warning, rule, finding.to_string());
+    let value = subject.value();
+    let mut findings = unsupported(&value);
+    // The advice for these peers assumes a handle. A gateway needs them, and has a finding of its own.
+    if findings.iter().any(|finding| finding.path == ["spec", "gateway"]) {
+        findings.retain(|finding| finding.path != ["spec", "connectTo", "bootstrapPeers"]);
+    }
+    for finding in findings {
+        let (at, level) = (subject.locate(&finding.path).0, Level::blocker_if(finding.forbids_migration));
+        if finding.values == Values::Missing {
+            let field = finding.field();
+            let is_parent = |path: &str| {
+                field.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+            };
+            if !subject.unfilled.iter().any(|(_, path)| is_parent(path)) {
+                subject.missing(at, level, "V40", &finding.to_string());
+            }
+        } else if finding.is_known {
+            subject.add(at, level, "V40", finding.to_string());
+        } else {
+            // The schema's warning is more specific: it suggests a spelling or a place.
+            let is_reported = subject.found.findings.iter().any(|other| other.finding.at == at);
+            let is_directive = subject.role == Role::Patch
+                && finding.path.last().is_some_and(|key| kustomize::is_directive(key));
+            if !is_reported && !is_directive {
+                subject.add(at, level, "unknown field", finding.to_string());
+            }
         }
     }
-    for slip in unit_slips(&subject.value()) {
-        subject.add(locate(subject.object, &slip.path).0, Severity::Warning, "V41", slip.message);
+    for slip in unit_slips(&value) {
+        subject.add(subject.locate(&slip.path).0, Severity::Warning, "V41", slip.message);
     }
-}
-
-/// The position of the last step of the path that the manifest has, and the number of steps to it.
-fn locate(object: &Node, path: &[String]) -> (Position, usize) {
-    let (mut node, mut at) = (object, object.at);
-    for (depth, key) in path.iter().enumerate() {
-        let element = || node.elements().get(key.parse::<usize>().ok()?).map(|element| (element.at, element));
-        let member = node.member(key).map(|(name, value)| (name.at, value));
-        let Some(next) = member.or_else(element) else { return (at, depth) };
-        (at, node) = next;
-    }
-    (at, path.len())
 }

@@ -1,6 +1,6 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 //! Each file in `tests/fixtures/lint` says in its last comments what is expected of it:
-//! `# expect: LINE:COLUMN SEVERITY RULE` for each finding and `# unchecked: LINE:COLUMN RULES`; nothing for a good one.
+//! `# expect: LINE:COLUMN LEVEL RULE` for each finding and `# unchecked: LINE:COLUMN RULES`; nothing for a good one.
 
 use std::fs;
 use std::path::Path;
@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::*;
 use crate::convert::{Version, convert_value};
+use crate::manifest::read;
 
 fn fixtures() -> Vec<(String, String)> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/lint");
@@ -29,19 +30,11 @@ fn every_fixture_yields_its_expected_findings() {
         let directives = |prefix: &str| -> Vec<String> {
             text.lines().filter_map(|l| l.strip_prefix(prefix)).map(|l| l.trim().to_owned()).collect()
         };
-        let report = lint(&file, &text, &Offline);
-        let found: Vec<String> = report
-            .findings
-            .iter()
-            .map(|f| {
-                format!(
-                    "{} {} {}",
-                    f.at,
-                    if f.severity == Severity::Error { "error" } else { "warning" },
-                    f.rule
-                )
-            })
-            .collect();
+        let source = Source { name: file.clone(), path: None, text: text.clone(), origin: Origin::Named };
+        let report = lint_all(&[source], &Offline);
+        let found = report.findings.iter();
+        let found: Vec<String> =
+            found.map(|it| format!("{} {} {}", it.finding.at, it.level().word(), it.finding.rule)).collect();
         let unchecked: Vec<String> =
             report.unchecked.iter().map(|u| format!("{} {}", u.at, u.rules)).collect();
         if found != directives("# expect:") || unchecked != directives("# unchecked:") {
@@ -97,7 +90,7 @@ impl Live for Stored {
 fn with_a_cluster_the_verdict_is_the_webhooks() {
     let cluster = |hold: &str| {
         format!(
-            "apiVersion: garage.rajsingh.info/v1beta2\nkind: GarageCluster\nmetadata:\n  name: a\n  namespace: o\n  annotations:\n    note: x\n{hold}spec:\n  replication: {{factor: 3}}\n  storage:\n    replicas: 0\n    podDisruptionBudget: {{enabled: true}}\n    nodeLocalPools:\n    - name: fast\n      capacity: 1Ti\n      metadata: {{hostPath: /m}}\n      data: {{hostPath: /d}}\n      selector: {{}}\n"
+            "apiVersion: garage.rajsingh.info/v1beta2\nkind: GarageCluster\nmetadata:\n  name: a\n  namespace: o\n  annotations:\n    note: x\n{hold}spec:\n  replication: {{factor: 3}}\n  storage:\n    replicas: 0\n    podDisruptionBudget: {{enabled: true}}\n    nodeLocalPools:\n    - name: fast\n      capacity: 1Ti\n      metadata: {{hostPath: /m}}\n      data: {{hostPath: /d}}\n      selector: {{}}\n  admin: {{adminTokenSecretRef: {{name: admin, key: token}}}}\n"
         )
     };
     let hold = "    garage.rajsingh.info/node-local-out-of-service: fast/kn-1\n";
@@ -128,7 +121,7 @@ fn with_a_cluster_the_verdict_is_the_webhooks() {
 fn a_finding_about_a_spec_field_is_at_that_field() {
     let cluster = |image: &str, factor: u8| {
         format!(
-            "apiVersion: garage.rajsingh.info/v1beta2\nkind: GarageCluster\nmetadata: {{name: a, namespace: o}}\nspec:\n  image: {image}\n  replication:\n    factor: {factor}\n  storage:\n    replicas: 0\n    nodeLocalPools:\n    - {{name: fast, capacity: 1Ti, metadata: {{hostPath: /m}}, data: {{hostPath: /d}}, selector: {{}}}}\n"
+            "apiVersion: garage.rajsingh.info/v1beta2\nkind: GarageCluster\nmetadata: {{name: a, namespace: o}}\nspec:\n  image: {image}\n  replication:\n    factor: {factor}\n  storage:\n    replicas: 0\n    nodeLocalPools:\n    - {{name: fast, capacity: 1Ti, metadata: {{hostPath: /m}}, data: {{hostPath: /d}}, selector: {{}}}}\n  admin: {{adminTokenSecretRef: {{name: admin, key: token}}}}\n"
         )
     };
     let stored = read(&cluster("garage:v2.5.0", 3)).1.pop().unwrap().content.unwrap().to_value().to_string();
@@ -148,7 +141,7 @@ fn a_v1beta1_manifest_is_compared_with_the_v1beta1_view_of_what_is_stored() {
     let stored = json!({
         "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
         "metadata": {"name": "a", "namespace": "o", "annotations": {"garage.rajsingh.info/holdfast-carried": r#"{"/spec/gateway":false}"#}},
-        "spec": {"storage": {"replicas": 0, "nodeLocalPools": [
+        "spec": {"admin": {"adminTokenSecretRef": {"name": "admin", "key": "token"}}, "storage": {"replicas": 0, "nodeLocalPools": [
             {"name": "fast", "capacity": "1Ti", "selector": {}, "metadata": {"hostPath": "/m"}, "data": {"hostPath": "/d"}}]}},
     });
     let live = Stored { cluster: Some(stored.to_string()), node: None, members: vec![] };
@@ -215,7 +208,7 @@ fn what_names_no_namespace_is_looked_for_where_kubectl_would_apply_it() {
     let json = |yaml: &str| Some(read(yaml).1.pop().unwrap().content.unwrap().to_value().to_string());
     let cluster = |namespace: &str| {
         format!(
-            "apiVersion: garage.rajsingh.info/v1beta2\nkind: GarageCluster\nmetadata:\n  name: a\n{namespace}  annotations:\n    garage.rajsingh.info/node-local-out-of-service: fast/kn-1\nspec:\n  replication: {{factor: 3}}\n  storage:\n    replicas: 0\n    podDisruptionBudget: {{enabled: true}}\n    nodeLocalPools:\n    - name: fast\n      capacity: 1Ti\n      metadata: {{hostPath: /m}}\n      data: {{hostPath: /d}}\n      selector: {{}}\n"
+            "apiVersion: garage.rajsingh.info/v1beta2\nkind: GarageCluster\nmetadata:\n  name: a\n{namespace}  annotations:\n    garage.rajsingh.info/node-local-out-of-service: fast/kn-1\nspec:\n  replication: {{factor: 3}}\n  storage:\n    replicas: 0\n    podDisruptionBudget: {{enabled: true}}\n    nodeLocalPools:\n    - name: fast\n      capacity: 1Ti\n      metadata: {{hostPath: /m}}\n      data: {{hostPath: /d}}\n      selector: {{}}\n  admin: {{adminTokenSecretRef: {{name: admin, key: token}}}}\n"
         )
     };
     let node = |namespace: &str| {

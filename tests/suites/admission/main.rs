@@ -5,6 +5,7 @@ mod cases;
 mod certificates;
 mod conversion;
 mod flux;
+mod grants;
 mod nulls;
 mod support;
 mod unserved;
@@ -30,6 +31,7 @@ use conversion::{
     an_unknown_version_and_a_damaged_carrier_fail_by_name, conversion_answers_while_the_api_server_is_down,
 };
 use flux::a_hold_by_plain_kubectl_gets_a_warning_that_flux_reverts_it;
+use grants::lint_predicts_what_a_grant_allows;
 use holdfast_tests::suite;
 use holdfast_tests::{admission_cases, bed, test};
 use nulls::lint_names_exactly_the_nulls_that_a_server_side_apply_refuses;
@@ -44,6 +46,7 @@ fn main() -> ExitCode {
             test!(the_installed_webhooks_answer_at_once_without_a_leader),
             test!(an_object_stored_as_v1alpha1_survives_an_upgrade_and_no_conversion_fails),
             test!(lint_names_exactly_the_nulls_that_a_server_side_apply_refuses),
+            test!(lint_predicts_what_a_grant_allows),
             test!(every_case_gets_its_verdict_from_the_real_api_server),
             test!(a_hold_by_plain_kubectl_gets_a_warning_that_flux_reverts_it),
             test!(a_v1beta1_client_edits_an_object_with_pools_and_a_gateway_and_nothing_is_lost),

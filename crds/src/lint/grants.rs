@@ -1,0 +1,217 @@
+//! Decides references to other namespaces from the grants of the input (V43).
+//!
+//! An input can leave open what a grant allows: a namespace is set later, a value is a placeholder, or a selector needs
+//! labels. The rules therefore run on two catalogs. A reference is allowed if the certain one allows it, and is a finding only
+//! if the possible one does not.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+
+use super::Subject;
+use super::kustomize::{self, Role};
+use super::report::Level;
+use super::subject::{Parsed, contains_placeholder, is_known};
+use crate::buckets::{
+    BucketScope, Catalog, FromKind, GarageReferenceGrant, GarageReferenceGrantSpec, GrantFrom, GrantTo, Name,
+    Needs, Object, Problem, Rule, ToKind,
+};
+use crate::ids::Quoted;
+use crate::manifest::{Node, has_placeholder};
+use crate::names::GROUP;
+
+/// The label that Kubernetes sets on every namespace.
+const NAME_LABEL: &str = "kubernetes.io/metadata.name";
+/// In the possible catalog, the label of a namespace that is set later, and could be any.
+const ANY_NAMESPACE: &str = "any";
+
+#[derive(Default)]
+pub(super) struct Grants {
+    certain: Catalog,
+    possible: Catalog,
+    /// The namespaces of which the input has a grant.
+    namespaces: BTreeSet<String>,
+    /// The namespace of a grant is set later.
+    has_unplaced: bool,
+}
+
+impl Grants {
+    pub(super) fn of(subjects: &[Subject<'_>]) -> Self {
+        let mut grants = Self::default();
+        let mut referred_to = BTreeSet::new();
+        for subject in subjects {
+            if subject.text(&["kind"]) == "Namespace" {
+                grants.add_namespace(subject);
+            }
+            let Parsed::Access(object) = &subject.parsed else { continue };
+            referred_to.extend(object.needs().into_iter().flat_map(|needs| needs.grants));
+            let labels = if is_known(subject.namespace()) { BTreeMap::new() } else { any_namespace() };
+            grants.possible.namespaces.insert(subject.namespace().to_owned(), labels);
+            if let Object::Bucket(bucket) = object {
+                grants.certain.buckets.insert(Name::of(&**bucket), bucket.clone().into());
+            }
+        }
+        grants.possible.buckets = grants.certain.buckets.clone();
+        let is_grant = |subject: &&Subject<'_>| {
+            subject.text(&["kind"]) == "GarageReferenceGrant"
+                && subject.text(&["apiVersion"]).starts_with(GROUP)
+        };
+        for (index, subject) in subjects.iter().filter(is_grant).enumerate() {
+            grants.add_grant(subject, index, &referred_to);
+        }
+        grants
+    }
+
+    fn add_namespace(&mut self, subject: &Subject<'_>) {
+        let labels = subject.object.get(&["metadata", "labels"]).map(Node::members).unwrap_or_default();
+        let labels = labels.iter().filter_map(|(name, value)| Some((name.text.as_str(), value.as_str()?)));
+        let labels = labels.chain([(NAME_LABEL, subject.name())]);
+        let labels = labels.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        self.certain.namespaces.insert(subject.name().to_owned(), labels.collect());
+    }
+
+    fn add_grant(&mut self, subject: &Subject<'_>, index: usize, referred_to: &BTreeSet<String>) {
+        let written = match &subject.parsed {
+            Parsed::Access(Object::Grant(grant)) if subject.role == Role::Whole => Some(&**grant),
+            _ => None,
+        };
+        // An input can have two grants of one name, such as those of two overlays.
+        let insert = |catalog: &mut Catalog, namespace: &str, grant: Arc<GarageReferenceGrant>| {
+            let mut name = Name::new(namespace, subject.name());
+            if catalog.grants.contains_key(&name) {
+                name.name = format!("{}/{index}", name.name);
+            }
+            catalog.grants.insert(name, grant);
+        };
+        let namespace = subject.namespace();
+        if let Some(grant) = written.filter(|_| !namespace.is_empty()) {
+            insert(&mut self.certain, namespace, grant.clone().into());
+        }
+        let has_open_value =
+            subject.object.get(&["spec"]).is_some_and(|spec| contains_placeholder(&spec.to_value()));
+        let spec = written.filter(|_| !has_open_value).map_or_else(everything, |grant| widened(&grant.spec));
+        let possible = Arc::new(GarageReferenceGrant::new(subject.name(), spec));
+        if is_known(namespace) {
+            self.namespaces.insert(namespace.to_owned());
+            insert(&mut self.possible, namespace, possible);
+        } else {
+            self.has_unplaced = true;
+            for namespace in referred_to {
+                insert(&mut self.possible, namespace, possible.clone());
+            }
+        }
+    }
+
+    /// Without a cluster, reports the references that the input's grants do not allow, and lists what they leave open.
+    pub(super) fn decide(&self, subject: &mut Subject<'_>, object: &Object, needs: &Needs) {
+        if subject.role == Role::Patch {
+            return;
+        }
+        let (mut open, has_namespace) = (object.forbidden(&self.certain), is_known(subject.namespace()));
+        open.retain(|problem| problem.rule != Rule::B5);
+        let ungranted = needs.grants.difference(&self.namespaces).next();
+        let mut is_reported = false;
+        for problem in object.forbidden(&self.possible) {
+            if open.is_empty() || has_placeholder(&problem.message) {
+                continue;
+            }
+            let (level, condition) = match (problem.rule, problem.field) {
+                (Rule::B4, "bucketId" | "allBuckets") if has_namespace && open.contains(&problem) => {
+                    (Level::Blocker, "")
+                }
+                (Rule::B4, "bucketId" | "allBuckets") => (
+                    Level::Warning,
+                    "unless the object is in the namespace of its cluster, or another grant allows it, ",
+                ),
+                (Rule::B3 | Rule::B4, _) if has_namespace && ungranted.is_none() => {
+                    (Level::Warning, "unless an object outside the input allows it, ")
+                }
+                _ => continue,
+            };
+            let at = subject.at(&["spec", problem.field]);
+            subject.add(at, level, problem.rule.id(), format!("{condition}{}", problem.message));
+            is_reported = true;
+        }
+        if is_reported {
+            return;
+        }
+        if !open.is_empty() {
+            let why = match ungranted {
+                _ if !has_namespace => format!("its namespace is set later, so {}", kustomize::STEP),
+                _ if self.has_unplaced => {
+                    format!("the namespace of a grant is set later, so {}", kustomize::STEP)
+                }
+                Some(namespace) => format!("the input has no grant in namespace {}", Quoted(namespace)),
+                None => "that depends on a placeholder, a patch or the labels of its namespace".to_owned(),
+            };
+            let message = format!("whether a grant allows its references; {why}");
+            subject.unchecked(subject.at(&["spec", "clusterRef"]), "B3, B4, B5", message);
+        } else if needs.keys || needs.buckets && matches!(object, Object::Bucket(_)) {
+            let at = subject.at(&["spec", if needs.keys { "importKey" } else { "bucketId" }]);
+            subject.unchecked(
+                at,
+                Rule::B5.id(),
+                "whether an object outside the input manages the same bucket or key",
+            );
+        }
+    }
+
+    /// With a cluster, compares its catalog with the one after the input is applied. It extends the advice of each refusal that
+    /// the input resolves. It returns the references that admission accepts, but that no grant will allow.
+    pub(super) fn apply_to(&self, live: Catalog, object: &Object, refused: &mut [Problem]) -> Vec<Problem> {
+        let is_about_grants = |problem: &Problem| matches!(problem.rule, Rule::B3 | Rule::B4);
+        let forbidden_now = object.forbidden(&live);
+        let mut after = live.clone();
+        after.grants.extend(self.certain.grants.clone());
+        let remaining = object.forbidden(&after);
+
+        let mut after = live;
+        after.grants.extend(self.possible.grants.clone());
+        after.namespaces.entry(object.needs().unwrap_or_default().namespace).or_default();
+        let mut lost = object.forbidden(&after);
+        lost.retain(|problem| {
+            is_about_grants(problem) && !refused.iter().any(|it| it.field == problem.field)
+        });
+
+        for problem in refused {
+            if is_about_grants(problem) && forbidden_now.contains(problem) && !remaining.contains(problem) {
+                problem.message.push_str(". The input has such a grant; apply it before this object");
+            }
+        }
+        lost
+    }
+}
+
+fn any_namespace() -> BTreeMap<String, String> {
+    BTreeMap::from([(ANY_NAMESPACE.to_owned(), String::new())])
+}
+
+fn selecting(kind: FromKind, match_labels: Option<BTreeMap<String, String>>) -> GrantFrom {
+    let selector = LabelSelector { match_labels, match_expressions: None };
+    GrantFrom { kind, namespace: None, namespace_selector: Some(selector) }
+}
+
+/// A grant whose selectors match every namespace, and whose named namespaces also match one that is set later.
+fn widened(spec: &GarageReferenceGrantSpec) -> GarageReferenceGrantSpec {
+    let more = spec
+        .from
+        .iter()
+        .map(|entry| selecting(entry.kind, entry.namespace_selector.is_none().then(any_namespace)));
+    GarageReferenceGrantSpec { from: spec.from.iter().cloned().chain(more).collect(), to: spec.to.clone() }
+}
+
+/// The most that a grant can allow.
+fn everything() -> GarageReferenceGrantSpec {
+    let to = |kind| GrantTo {
+        kind,
+        name: None,
+        bucket_scope: Some(BucketScope::Cluster),
+        bucket_ids: Vec::new(),
+        hand_over: None,
+    };
+    GarageReferenceGrantSpec {
+        from: [FromKind::GarageBucket, FromKind::GarageKey].map(|kind| selecting(kind, None)).into(),
+        to: [ToKind::GarageCluster, ToKind::GarageBucket, ToKind::GarageKey].map(to).into(),
+    }
+}
