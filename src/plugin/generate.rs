@@ -96,7 +96,10 @@ mod tests {
             ["release", "replace", "replace-claims", "restore-snapshot", "remove", "restart", "report"]
         );
         assert!(names(&[""]).len() > 6 && names(&[]).len() > 6);
-        assert_eq!(names(&["wait", "--for", "re"]), ["redundancy", "release", "replacement", "removal"]);
+        assert_eq!(
+            names(&["wait", "--for", "re"]),
+            ["redundancy", "release", "replacement", "removal", "restart"]
+        );
         assert_eq!(names(&["status", "-o", ""]), ["json", "yaml"]);
         assert_eq!(names(&["wait", "site-a", "--keep"]), ["--keep-waiting"]);
         assert!(names(&["hold", ""]).is_empty(), "a site has no fixed name");
