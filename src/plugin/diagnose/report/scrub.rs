@@ -19,13 +19,11 @@ const SHORTEST: usize = 6;
 
 /// The forms of credentials. The first group of each is kept, and the second is the secret. A form is tried only on a line that
 /// contains one of its words, because a regular expression is slow on a large log.
-const FORMS: [(&[&str], &str); 7] = [
+const FORMS: [(&[&str], &str); 6] = [
     (&["@"], r"(://)([^/\s]+)@"),
     (&["authorization"], r#"(?i)(authorization[\\"']*\s*[=:]\s*[\\"']*)([^"\\\n]+)"#),
     (&["bearer"], r"(?i)(bearer\s+)([\w.~+/=-]{8,})"),
     (&["eyJ"], r"()(eyJ[\w-]+\.[\w-]+\.[\w-]+)"),
-    // Garage repeats what a client sent as its key ID, which is the secret key if the client has swapped the two.
-    (&["no such key", "(key "], r#"(?i)(no such key: |\(key )([^\s)"]+)"#),
     (
         &NAMES,
         concat!(
@@ -41,17 +39,21 @@ const FORMS: [(&[&str], &str); 7] = [
         ),
     ),
 ];
-const NAMES: [&str; 11] = [
+const NAMES: [&str; 15] = [
     "secret",
     "token",
-    "pass",
+    "passw",
+    "passphrase",
     "signature",
     "credential",
     "accesskey",
     "access_key",
     "access-key",
     "access key",
-    "api",
+    "apikey",
+    "api_key",
+    "api-key",
+    "api key",
     "private",
 ];
 
@@ -144,7 +146,7 @@ impl Scrubber {
     }
 
     fn line<'t>(&self, line: &'t str) -> Cow<'t, str> {
-        let mut line = without_admin_tokens(line);
+        let mut line = without_wrong_key_ids(without_admin_tokens(line));
         for (words, form) in &self.forms {
             if words.is_match(&*line) {
                 line = Cow::Owned(form.replace_all(&line, replacement).into_owned());
@@ -166,6 +168,24 @@ fn replacement(found: &Captures<'_>) -> String {
         return all.to_owned();
     }
     format!("{before}{REDACTED}{}", &all[before.len() + value.len()..])
+}
+
+/// Garage repeats what a client sent as its key ID, which is the secret key if the client has swapped the two. Nearly every line of
+/// its log has a key ID, so this uses no regular expression.
+fn without_wrong_key_ids(mut line: Cow<'_, str>) -> Cow<'_, str> {
+    for before in ["(key ", "No such key: "] {
+        let mut end = line.len();
+        while let Some(at) = line[..end].rfind(before) {
+            let start = at + before.len();
+            let id = line[start..].split([' ', ')', '"', '\n', '\r']).next().unwrap_or_default();
+            if !id.is_empty() && !is_key_id(id) {
+                let range = start..start + id.len();
+                line.to_mut().replace_range(range, REDACTED);
+            }
+            end = at;
+        }
+    }
+    line
 }
 
 /// An admin token that Garage generates is an ID of 24 hex digits, a dot, and a secret of 64.
