@@ -149,6 +149,27 @@ fn the_definitions_are_kept_on_uninstall_and_absent_when_another_owns_them() {
     assert!(of_kind(&documents, "CustomResourceDefinition").is_empty());
 }
 
+/// Argo CD renders without `lookup`, prunes what is no longer rendered, and applies on the client by default.
+#[test]
+fn argo_cd_can_apply_every_object_never_prunes_a_crd_and_leaves_the_ca_bundles_alone() {
+    const ANNOTATION_LIMIT: usize = 256 * 1024;
+    for set in [&[][..], EVERYTHING, &["certs.source=\"cert-manager\""]] {
+        let Some(rendered) = helm(set) else { return };
+        let documents = rendered.unwrap();
+        for crd in of_kind(&documents, "CustomResourceDefinition") {
+            let options = &crd["metadata"]["annotations"]["argocd.argoproj.io/sync-options"];
+            assert_eq!(options, "Prune=false,Delete=false", "{}", crd["metadata"]["name"]);
+        }
+        for document in &documents {
+            let (name, applied) = (&document["metadata"]["name"], document.to_string());
+            // kubectl stores the object in an annotation, with six bytes for each of these characters.
+            let size = applied.len() + 5 * applied.matches(['<', '>', '&']).count();
+            assert!(size < ANNOTATION_LIMIT, "{name} has {size} bytes, and needs server-side apply");
+            assert!(!applied.contains("\"caBundle\""), "{name}");
+        }
+    }
+}
+
 /// Flux reads only regular files and directories, and web archives and Windows turn symbolic links into text files. A chart with
 /// links would install no CRDs and still become ready.
 #[test]

@@ -25,6 +25,9 @@
 {{- $_ := set $crd.metadata "labels" (include "holdfast.labels" $root | fromYaml) }}
 {{- $annotations := default dict $crd.metadata.annotations }}
 {{- $_ := set $annotations "helm.sh/resource-policy" "keep" }}
+{{- /* Argo CD honours the policy above only when an Application is deleted. It renders without `lookup`, so a change of the values
+can drop a CRD from the output, and pruning that would delete all of its objects. */}}
+{{- $_ := set $annotations "argocd.argoproj.io/sync-options" "Prune=false,Delete=false" }}
 {{- if eq $crd.spec.names.kind "GarageCluster" }}
 {{- /* The leader or cert-manager injects the CA bundle later. */}}
 {{- if eq $root.Values.certs.source "cert-manager" }}
