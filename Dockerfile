@@ -1,5 +1,5 @@
-# The image that is released, for amd64 and arm64. `make image` makes the same one from this machine's build
-# without a container engine (image/archive.sh); a test compares the two.
+# The image that is released, for amd64 and arm64. Its programs are profile-guided (image/build.sh). `make image` makes
+# an image with the same configuration, without a container engine (image/archive.sh); a test compares the two.
 
 # One Debian for both stages: a binary runs on the glibc that it was linked with, or a newer one.
 FROM rust:1.95-bookworm AS build

@@ -66,9 +66,9 @@ check: ## Check formatting and lints, and run every test that needs no cluster
 	HOLDFAST_NO_BED=1 HOLDFAST_SKIP_MISSING_TOOLS=1 cargo test --workspace --locked
 
 .PHONY: image
-image: ## Build the container image as an OCI archive, without a container engine
-	@out=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/image; \
-	  image/build.sh "$$out/bin" && image/archive.sh "$$out/bin" "$$out/garage-holdfast.tar"
+image: ## Build the programs and the container image, without a container engine (GUIDED=1: the slow, profile-guided build of a release)
+	@image/$(if $(GUIDED),build.sh,quick.sh) "$(TARGET)/image/bin"
+	@image/archive.sh "$(TARGET)/image/bin" "$(TARGET)/image/garage-holdfast.tar"
 
 .PHONY: docs
 docs: assets ## Build the manual as a website in target/book
@@ -104,11 +104,11 @@ bench: ## Measure admission, conversion, proofs, reconciles, refills and buckets
 	@$(MAKE) --no-print-directory bench-buckets PROGRAM=$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/bench/garage-holdfast
 
 .PHONY: bench-buckets
-bench-buckets: ## Measure only buckets and keys, with a release build or PROGRAM (BUCKETS=50 limits the sizes)
-	@tests/assets.sh $(if $(PROGRAM),,&& cargo build --release --locked --bin garage-holdfast)
+bench-buckets: ## Measure only buckets and keys, with an optimized build or PROGRAM (BUCKETS=50 limits the sizes)
+	@tests/assets.sh $(if $(PROGRAM),,&& cargo build --profile optimized --locked --bin garage-holdfast)
 	@cargo build --locked --workspace --bins --test buckets
 	@HOLDFAST_BUCKETS=$(or $(BUCKETS),50$(COMMA)1000) \
-	  HOLDFAST_PROGRAM=$(or $(PROGRAM),$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/release/garage-holdfast) \
+	  HOLDFAST_PROGRAM=$(or $(PROGRAM),$$(realpath -m "$${CARGO_TARGET_DIR:-target}")/optimized/garage-holdfast) \
 	  cargo test --locked --workspace --test buckets -- --nocapture
 
 .PHONY: ordinary

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds what is released: guided by a profile of the webhooks under load, from which the compiler learns what an
-# admission and a long list run through. Takes two builds and a minute of load in place of one build.
+# admission and a long list run through. Takes two fully optimized builds and a minute of load; image/quick.sh is the
+# alternative for an installation.
 #
 #   image/build.sh FOLDER    leaves garage-holdfast, kubectl-holdfast and serving (the benchmark, built alike) there
 #   PLAIN=1                  without a profile; so too where the compiler's llvm-tools are not to be had
@@ -17,7 +18,7 @@ target=$(realpath -m "${CARGO_TARGET_DIR:-target}")/guided
 # what has the same features.
 build() { # build COMPILER-FLAG [CARGO-ARGUMENT...]: sets programs[NAME]
   local said name program
-  said=$(RUSTFLAGS="${RUSTFLAGS:-} --cfg holdfast_release $1" ${CARGO_BUILD:-cargo build} --release --locked --target "$host" --target-dir "$target" \
+  said=$(RUSTFLAGS="${RUSTFLAGS:-} --cfg holdfast_release $1" ${CARGO_BUILD:-cargo build} --profile optimized --locked --target "$host" --target-dir "$target" \
     --package garage-holdfast --package holdfast-webhook "${@:2}" --bench serving --message-format=json-render-diagnostics)
   # As cargo tells: what it finds built already is not the newest of its files.
   while read -r name program; do programs[$name]=$program; done < <(

@@ -51,18 +51,18 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --no-self-update
-      - run: cargo build --release --locked --package garage-holdfast --bins
+      - run: cargo build --profile optimized --locked --package garage-holdfast --bins
       - name: both programs run on this platform
         run: |
-          target/release/garage-holdfast lint examples/site.yaml
-          target/release/kubectl-holdfast --help
+          target/optimized/garage-holdfast lint examples/site.yaml
+          target/optimized/kubectl-holdfast --help
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.platform }}
           if-no-files-found: error
           path: |
-            target/release/garage-holdfast
-            target/release/kubectl-holdfast
+            target/optimized/garage-holdfast
+            target/optimized/kubectl-holdfast
 
   # The first job that writes to the registry.
   build:

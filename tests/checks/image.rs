@@ -13,6 +13,7 @@ use std::sync::LazyLock;
 
 use holdfast_tests::bed::{beside_the_program, tools::workspace};
 use nix::unistd::Uid;
+use rstest::rstest;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
@@ -289,4 +290,20 @@ fn the_dockerfile_describes_the_same_image() {
     }
     let sent = fs::read_to_string(workspace().join(".dockerignore")).unwrap();
     assert!(text.contains("image/build.sh") && sent.lines().any(|line| line == "!image"), "{sent}");
+}
+
+/// An installation must not wait for the profile-guided build, and a benchmark must not measure the quick one.
+#[rstest]
+#[case::by_default(&["image"], false)]
+#[case::plain(&["image", "PLAIN=1"], false)]
+#[case::on_request(&["image", "GUIDED=1"], true)]
+#[case::for_the_benchmarks(&["bench"], true)]
+fn make_uses_the_profile_guided_build_only(#[case] arguments: &[&str], #[case] is_guided: bool) {
+    let mut make = Command::new("make");
+    make.arg("--dry-run").args(arguments).env_remove("GUIDED").env_remove("MAKEFLAGS");
+    let output = make.current_dir(workspace()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let commands = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(commands.contains("image/build.sh"), is_guided, "{commands}");
+    assert_eq!(commands.contains("image/quick.sh"), !is_guided, "{commands}");
 }

@@ -1,6 +1,7 @@
-//! Installs the programs from the repository, and runs them outside of a checkout.
+//! Installs the programs and builds the image as the manual says, and runs the results.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
+use std::path::Path;
 use std::process::Command;
 
 use holdfast_tests::bed::tools::workspace;
@@ -38,5 +39,21 @@ fn cargo_installs_from_git_what_works_without_a_checkout() {
             .unwrap();
         let printed = String::from_utf8_lossy(&output.stdout);
         assert!(output.status.success() && printed.contains(expected), "{line}: {output:?}");
+    }
+}
+
+#[test]
+#[ignore = "it builds the programs with the release profile: make soak runs it"]
+fn make_image_leaves_the_archive_and_both_programs() {
+    let output = Command::new("make").arg("image").current_dir(workspace()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let printed = String::from_utf8(output.stdout).unwrap();
+    let archive = printed.lines().find(|line| line.ends_with("image/garage-holdfast.tar")).unwrap();
+    let archive = Path::new(archive);
+    assert!(archive.is_file(), "{printed}");
+    for program in ["garage-holdfast", "kubectl-holdfast"] {
+        let output =
+            Command::new(archive.with_file_name("bin").join(program)).arg("--help").output().unwrap();
+        assert!(output.status.success(), "{program}: {output:?}");
     }
 }
