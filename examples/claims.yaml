@@ -16,7 +16,7 @@ spec:
       key: admin-token
   storage:
     replicas: 3
-    # You can raise a size later, but you cannot lower it or change the class.
+    # You can raise a size later, but you cannot lower it. Another class needs new claims for every member.
     # The metadata volume needs space for the database and three snapshots of it.
     metadata:
       size: 1Gi

@@ -1,7 +1,25 @@
-//! The manual's health check for Argo CD, run by Lua 5.1, the version that Argo CD embeds.
+//! The manual's Application for Argo CD, and its health check, run by Lua 5.1, the version that Argo CD embeds.
 
 use std::io::ErrorKind;
 use std::process::Command;
+
+use holdfast_tests::chart::{of_kind, template_of};
+use serde_json::Value;
+
+#[test]
+fn the_application_names_the_chart_and_values_that_it_accepts() {
+    let page = std::fs::read_to_string(super::root().join("docs/src/argo-cd.md")).unwrap();
+    let manifest = page.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
+    let application: Value = serde_norway::from_str(manifest).unwrap();
+    let source = &application["spec"]["source"];
+    let values = source["helm"]["valuesObject"].as_object().unwrap();
+    let values: Vec<String> = values.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let values: Vec<&str> = values.iter().map(String::as_str).collect();
+    let chart = super::root().join(source["path"].as_str().unwrap());
+    let Some(documents) = template_of(&chart, &values).unwrap() else { return };
+    let pod = &of_kind(&documents, "Deployment")[0]["spec"]["template"]["spec"];
+    assert_eq!(pod["containers"][0]["image"], "registry.example/garage-holdfast:0.1.0");
+}
 
 #[test]
 fn the_health_check_accepts_only_the_proof_of_the_current_token_and_spec() {
