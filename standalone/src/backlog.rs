@@ -220,7 +220,10 @@ pub(crate) fn behind(
         };
         // The objects of a bucket are all in one partition, so a node with only some partitions may have none.
         if let Some((has, peer)) = tables.into_iter().take(if each_has_all { 2 } else { 1 }).find(lacks) {
-            return Some(Behind::LacksRows { has, peer });
+            // A node may also have given away every partition that has a block.
+            return Some(
+                surplus(observation, core, id).map_or(Behind::LacksRows { has, peer }, Behind::Surplus),
+            );
         }
         let waiting = own.queued.saturating_sub(own.errors);
         let pending = waiting.saturating_add(deferred(&workers));

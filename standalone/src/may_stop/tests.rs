@@ -376,6 +376,9 @@ fn a_node_that_gave_partitions_away_is_rebalancing_and_the_answer_is_still_no() 
         assert!(message.contains("is rebalancing: it has up to 2500 blocks to hand over"), "{message}");
         assert!(!message.contains("refilled"), "{message}");
     }
+    let mut without_references = observation.clone();
+    backlog(&mut without_references, 2).sizes.block_refs = 0;
+    assert!(asked(1, &[&without_references]).unwrap_err().contains("is rebalancing"));
     backlog(&mut observation, 2).queued = 4000;
     assert!(wrong(&observation).contains("refilled or rebalanced"));
     backlog(&mut observation, 2).refs_synced = 0;

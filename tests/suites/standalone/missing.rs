@@ -103,19 +103,19 @@ pub async fn a_block_that_no_node_has_is_listed_with_its_objects() -> Result<(),
     let page = include_str!("../../../docs/src/standalone-reference.md");
     let row = page.lines().find(|row| row.starts_with("| `status`, `may-stop` |")).ok_or("no scopes")?;
     let scopes: Vec<&str> = row.split('`').skip(5).step_by(2).collect();
-    let mut scoped = command(&fixture, "missing-blocks", &[]);
-    scoped.env("GARAGE_ADMIN_TOKEN", scoped_token(&fixture, &scopes).await?);
-    expect_output(scoped, 3, &["its objects could not be read", "lacks the scope GetBlockInfo"]).await?;
+    let mut restricted = command(&fixture, "missing-blocks", &[]);
+    restricted.env("GARAGE_ADMIN_TOKEN", scoped_token(&fixture, &scopes).await?);
+    expect_output(restricted, 3, &["its objects could not be read", "lacks the scope GetBlockInfo"]).await?;
 
     let lost = "2 blocks are missing on every node that should store them";
-    let list = "garage-holdfast missing-blocks";
-    expect_output(command(&fixture, "status", &[]), 3, &[lost, list]).await?;
-    let first = fixture.garages.nodes[0].id.short();
-    expect_output(command(&fixture, "may-stop", &[&first]), 3, &["and so is this node", list]).await?;
+    let next_step = "garage-holdfast missing-blocks";
+    expect_output(command(&fixture, "status", &[]), 3, &[lost, next_step]).await?;
+    let node = fixture.garages.nodes[0].id.short();
+    expect_output(command(&fixture, "may-stop", &[&node]), 3, &["and so is this node", next_step]).await?;
     // The proof cannot end, but it first repairs what it can.
     let repairable = fixture.garages.nodes[2].blocks()?.swap_remove(0);
     fs::remove_file(&repairable)?;
-    expect_output(fixture.verify("state.json"), 3, &[lost, "keep every old disk", list]).await?;
+    expect_output(fixture.verify("state.json"), 3, &[lost, "keep every old disk", next_step]).await?;
     assert!(repairable.exists());
 
     let down = fail(&mut fixture, 2).await?.short();
