@@ -156,15 +156,16 @@ pub async fn a_block_that_no_member_has_is_listed_with_its_object(_: Arc<Bed>) -
     eventually("every member answers", async || admin.run("missing-blocks", 0).await).await?;
     let store = scenario.load.store();
     eventually("the object is stored", async || Ok(store.put(KEY, content(KEY, 300 << 10)).await?)).await?;
-    for (node, set) in [("kn-1", FIRST), ("kn-2", SECOND), ("kn-3", FIRST)] {
-        let delete = format!(
-            "find {} -type f -size +200k ! -name '*.tmp*' -print -delete | grep .",
-            claims::path(set, "data")
-        );
-        eventually("its block is deleted", async || Ok(scenario.nodes.shell(node, &delete).await?)).await?;
-    }
-    admin.run("garage -- repair --all-nodes --yes blocks", 0).await?;
+    // Garage restores the block if it checks it between two of the deletions, so each attempt deletes it again.
     let text = eventually("every member reports the block", async || {
+        let mut deleted = String::new();
+        for (node, set) in [("kn-1", FIRST), ("kn-2", SECOND), ("kn-3", FIRST)] {
+            let delete = format!("find {} -type f -size +200k -print -delete", claims::path(set, "data"));
+            deleted += &scenario.nodes.shell(node, &delete).await?;
+        }
+        if !deleted.trim().is_empty() {
+            admin.run("garage -- repair --all-nodes --yes blocks", 0).await?;
+        }
         let text = admin.run("missing-blocks", 3).await?;
         if text.contains("1 block is missing on every node") { Ok(text) } else { Err(text.into()) }
     })
