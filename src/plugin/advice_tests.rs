@@ -108,12 +108,12 @@ fn every_command_in_a_next_step_is_complete_and_names_the_right_member() {
 /// What the plugin and admission make of a command that changes the annotations of the site.
 fn plan(site: &Site, command: &str) -> Option<Result<Plan, Failure>> {
     Some(match parse(command).unwrap().command {
-        Command::Hold { member, unverified: true, .. } => request::hold_unverified(site, &member),
-        Command::Hold { member, .. } => request::hold(site, &member),
+        Command::Hold { of, unverified: true, .. } => request::hold_unverified(site, of.member()),
+        Command::Hold { of, .. } => request::hold(site, of.member()),
         Command::Release { .. } => request::release(site),
-        Command::Replace { member, withdraw: true, .. } => withdraw::replacement(site, &member),
-        Command::Replace { member, .. } => request::replace(site, &member),
-        Command::Withdraw { request, .. } => withdraw::any(site, request),
+        Command::Replace { of, withdraw: true, .. } => withdraw::replacement(site, of.member()),
+        Command::Replace { of, .. } => request::replace(site, of.member()),
+        Command::Withdraw { of, .. } => withdraw::any(site, of.request().unwrap()),
         Command::Verify { again, .. } => request::verify(site, again, jiff::Timestamp::UNIX_EPOCH),
         _ => return None,
     })

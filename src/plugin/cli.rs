@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 
+use crate::operands::{OfMember, OfRequest, OfSite};
+
 /// Inspect and operate Garage sites: verify redundancy, take a member out of service, and replace its disk
 ///
 /// Exit codes: 0 success; 1 read or write error; 2 invalid command line; 3 an administrator must act, or the request was refused; 4
@@ -16,8 +18,7 @@ use clap_complete::Shell;
   kubectl holdfast status -A
 
   # Verify redundancy and wait for the result
-  kubectl holdfast verify -n objects site-a
-  kubectl holdfast wait -n objects site-a")]
+  kubectl holdfast verify -n objects site-a --wait")]
 pub struct Cli {
     /// Where.
     #[command(flatten)]
@@ -50,6 +51,20 @@ pub struct Operator {
     /// The operator's Lease [default: found through the operator's Deployment]
     #[arg(long = "operator-lease", env = "HOLDFAST_OPERATOR_LEASE", value_name = "NAMESPACE/NAME")]
     pub lease: Option<crate::operator::LeaseName>,
+}
+
+/// `--wait` of a command that makes a request.
+#[derive(Debug, Args)]
+pub struct WaitFlags {
+    /// Wait for the outcome, with the output and the exit codes of `wait`
+    #[arg(long, conflicts_with = "dry_run")]
+    pub wait: bool,
+    /// Maximum time to wait, such as 90s, 30m or 12h [default: no limit]
+    #[arg(long, value_parser = holdfast_terminal::duration, requires = "wait")]
+    pub timeout: Option<std::time::Duration>,
+    /// Where the operator is.
+    #[command(flatten)]
+    pub operator: Operator,
 }
 
 /// The subcommands.
@@ -101,16 +116,15 @@ pub enum Command {
     ///
     /// Do not touch the disk until `wait --for hold` succeeds. Sets the annotation node-local-out-of-service.
     #[command(after_help = "Examples:
-  kubectl holdfast hold -n objects site-a fast/kn-2
-  kubectl holdfast wait -n objects site-a --for hold
+  kubectl holdfast hold -n objects site-a site-a-storage-1 --wait
 
   # Hold a member whose disk has failed
-  kubectl holdfast hold -n objects site-a fast/kn-2 --unverified")]
+  kubectl holdfast hold -n objects site-a site-a-storage-1 --unverified --wait")]
+    #[command(override_usage = "kubectl holdfast hold [OPTIONS] [CLUSTER] <MEMBER>")]
     Hold {
-        /// Name of the GarageCluster
-        cluster: String,
-        /// Member: its GarageNode, POOL/NODE, or the name of its Node or (on claims) its Pod if that is unambiguous
-        member: String,
+        /// The site and the member.
+        #[command(flatten)]
+        of: OfMember,
         /// Hold a broken member without a proof. Asks for confirmation, then sets node-local-out-of-service-acknowledge-unverified
         /// to the member's identity
         #[arg(long)]
@@ -121,33 +135,41 @@ pub enum Command {
         /// Submit a server-side dry run without persisting the change
         #[arg(long)]
         dry_run: bool,
+        /// Whether to wait.
+        #[command(flatten)]
+        wait: WaitFlags,
     },
     /// End a hold, so that the member starts again
     ///
     /// Removes the annotation node-local-out-of-service.
     #[command(after_help = "Examples:
-  kubectl holdfast release -n objects site-a
-  kubectl holdfast wait -n objects site-a --for release")]
+  kubectl holdfast release -n objects site-a --wait")]
     Release {
-        /// Name of the GarageCluster
-        cluster: String,
+        /// The site.
+        #[command(flatten)]
+        of: OfSite,
         /// Submit a server-side dry run without persisting the change
         #[arg(long)]
         dry_run: bool,
+        /// Whether to wait.
+        #[command(flatten)]
+        wait: WaitFlags,
     },
     /// Replace the identity of a member whose metadata disk was wiped or replaced
     ///
     /// Finds the old identity, asks for confirmation, and sets the annotation node-local-replace-identity.
     #[command(after_help = "Examples:
-  kubectl holdfast replace -n objects site-a fast/kn-2
-  kubectl holdfast wait -n objects site-a --for replacement")]
+  kubectl holdfast replace -n objects site-a site-a-storage-1 --wait")]
+    #[command(
+        override_usage = "kubectl holdfast replace [OPTIONS] [CLUSTER] <MEMBER>",
+        visible_alias = "replace-identity"
+    )]
     Replace {
-        /// Name of the GarageCluster
-        cluster: String,
-        /// Member: its GarageNode, POOL/NODE, or the name of its Node or (on claims) its Pod if that is unambiguous
-        member: String,
+        /// The site and the member.
+        #[command(flatten)]
+        of: OfMember,
         /// Withdraw the request. This is refused while the layout or the records are being changed
-        #[arg(long)]
+        #[arg(long, conflicts_with = "wait")]
         withdraw: bool,
         /// Do not prompt for confirmation
         #[arg(short = 'y', long)]
@@ -155,6 +177,9 @@ pub enum Command {
         /// Submit a server-side dry run without persisting the change
         #[arg(long)]
         dry_run: bool,
+        /// Whether to wait.
+        #[command(flatten)]
+        wait: WaitFlags,
     },
     /// Give a held member new PersistentVolumeClaims, and keep its old volumes
     ///
@@ -166,11 +191,11 @@ pub enum Command {
 
   # Only a new data claim; the member keeps its identity
   kubectl holdfast replace-claims -n objects site-a site-a-storage-1 --new data")]
+    #[command(override_usage = "kubectl holdfast replace-claims [OPTIONS] --new <CLAIMS> [CLUSTER] <MEMBER>")]
     ReplaceClaims {
-        /// Name of the GarageCluster
-        cluster: String,
-        /// Member: its GarageNode, or the name of its Node or Pod if that is unambiguous
-        member: String,
+        /// The site and the member.
+        #[command(flatten)]
+        of: OfMember,
         /// Which claims: all, metadata, data, or data-K for one of several data paths
         #[arg(long, value_name = "CLAIMS")]
         new: crate::backend::claims::Selection,
@@ -193,11 +218,11 @@ pub enum Command {
 
   # Prepare new metadata and data disks on a Node without a shell
   kubectl holdfast disk -n objects site-a fast/kn-2 --new all --job | kubectl create -f -")]
+    #[command(override_usage = "kubectl holdfast disk [OPTIONS] --new <NEW> [CLUSTER] <MEMBER>")]
     Disk {
-        /// Name of the GarageCluster
-        cluster: String,
-        /// Member: its GarageNode, POOL/NODE, or the name of its Node or (on claims) its Pod if that is unambiguous
-        member: String,
+        /// The site and the member.
+        #[command(flatten)]
+        of: OfMember,
         /// What was replaced
         #[arg(long, value_enum)]
         new: crate::backend::disk::New,
@@ -221,44 +246,47 @@ pub enum Command {
 
   # Restore the newest one
   kubectl holdfast restore-snapshot -n objects site-a site-a-storage-1")]
+    #[command(override_usage = "kubectl holdfast restore-snapshot [OPTIONS] [CLUSTER] <MEMBER>")]
     RestoreSnapshot(crate::restore::Arguments),
     /// Remove a member from a site that has more nodes than it needs
     ///
     /// Keep the disk until `wait --for removal` succeeds. Asks for confirmation, and sets the annotation drain on the member's GarageNode.
     #[command(after_help = "Examples:
-  kubectl holdfast remove -n objects site-a fast/kn-4
-  kubectl holdfast wait -n objects site-a --for removal
+  kubectl holdfast remove -n objects site-a site-a-storage-3 --wait
 
   # Remove a member whose machine is dead
-  kubectl holdfast remove -n objects site-a fast/kn-4 --lost")]
+  kubectl holdfast remove -n objects site-a site-a-storage-3 --lost")]
+    #[command(override_usage = "kubectl holdfast remove [OPTIONS] [CLUSTER] <MEMBER>")]
     Remove(crate::remove::Arguments),
     /// Request a proof that every block is on every node that should store it
     ///
     /// Sets the annotation verify-redundancy to a new token.
     #[command(after_help = "Examples:
-  kubectl holdfast verify -n objects site-a
-  kubectl holdfast wait -n objects site-a")]
+  kubectl holdfast verify -n objects site-a --wait")]
     Verify {
-        /// Name of the GarageCluster
-        cluster: String,
+        /// The site.
+        #[command(flatten)]
+        of: OfSite,
         /// Restart a running proof and discard its progress
         #[arg(long)]
         again: bool,
         /// Submit a server-side dry run without persisting the change
         #[arg(long)]
         dry_run: bool,
+        /// Whether to wait.
+        #[command(flatten)]
+        wait: WaitFlags,
     },
     /// Withdraw a request, by removing its annotation from the GarageCluster
     ///
     /// What the operator has already done is not undone. To withdraw a removal, use `remove --withdraw`.
     #[command(after_help = "Examples:
   kubectl holdfast withdraw -n objects site-a upgrade-without-snapshot")]
+    #[command(override_usage = "kubectl holdfast withdraw [OPTIONS] [CLUSTER] <REQUEST>")]
     Withdraw {
-        /// Name of the GarageCluster
-        cluster: String,
-        /// The annotation, without its prefix
-        #[arg(value_parser = crate::withdraw::parser())]
-        request: holdfast_crds::requests::RequestKind,
+        /// The site and the request.
+        #[command(flatten)]
+        of: OfRequest,
         /// Submit a server-side dry run without persisting the change
         #[arg(long)]
         dry_run: bool,

@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::{StreamExt as _, TryStreamExt as _};
 use holdfast_crds::names::{HAND_FIELD_MANAGER, label};
 use holdfast_crds::node::GarageNode;
+use holdfast_crds::status::Verification;
 use holdfast_crds::v1beta2::GarageCluster;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -26,7 +27,7 @@ use crate::cli::Target;
 use crate::machines::{Machines, node_of};
 use crate::notice::Notice;
 use crate::operator::LeaseName;
-use crate::request::{self, Plan, patch};
+use crate::request::{self, Mode, Plan, patch};
 use crate::{Failure, code, print, proxy};
 
 /// Deadline of one call.
@@ -70,6 +71,11 @@ impl Site {
     /// How to name it on a command line.
     pub fn arguments(&self) -> String {
         format!(" -n {} {}", self.namespace(), self.cluster.metadata.name.as_deref().unwrap_or_default())
+    }
+
+    /// The record of its current or last proof.
+    pub fn verification(&self) -> Option<&Verification> {
+        self.cluster.status.as_ref()?.redundancy.as_ref()?.verification.as_ref()
     }
 
     /// Its own GarageNodes.
@@ -223,14 +229,22 @@ impl Cluster {
 
     /// The name of the only site of the namespace.
     pub async fn only(&self) -> Result<String, Failure> {
-        let mut sites = self.sites(None, false).await?;
-        match (sites.len(), sites.pop()) {
-            (1, Some(site)) => Ok(site.cluster.metadata.name.unwrap_or_default()),
-            _ => Err(Failure::error(format!(
-                "namespace {:?} has more than one GarageCluster; name one",
-                self.namespace
-            ))),
+        self.only_or(code::ERROR).await
+    }
+
+    /// The same, with the exit code for a namespace that has several.
+    pub async fn only_or(&self, code: u8) -> Result<String, Failure> {
+        let sites = self.sites(None, false).await?;
+        let names: Vec<&str> =
+            sites.iter().filter_map(|site| site.cluster.metadata.name.as_deref()).collect();
+        if let [name] = names[..] {
+            return Ok(name.to_owned());
         }
+        let (namespace, names) = (&self.namespace, names.join(", "));
+        Err(Failure::with(
+            code,
+            format!("namespace {namespace:?} has more than one GarageCluster; name one of {names}"),
+        ))
     }
 
     /// Writes the annotation that `plan` returns for a site, and prints the result. With `ask`, the user confirms first.
@@ -242,8 +256,9 @@ impl Cluster {
         name: &str,
         plan: impl Fn(&Site) -> Result<Plan, Failure>,
         ask: bool,
-        dry_run: bool,
+        mode: Mode,
     ) -> Result<(), Failure> {
+        let dry_run = mode == Mode::DryRun;
         let mut site = Box::pin(self.site(name)).await?;
         let planned = plan(&site)?;
         for warning in &planned.warnings {
@@ -262,7 +277,7 @@ impl Cluster {
                 return Err(Failure::error(what));
             }
         }
-        print_result(&site, &planned, dry_run)
+        print_result(&site, &planned, mode)
     }
 
     /// Returns false if the site changed since it was validated. On the `last` attempt, that is an error.
@@ -325,7 +340,7 @@ impl Cluster {
 }
 
 /// Prints what a plan changed.
-fn print_result(site: &Site, plan: &Plan, dry_run: bool) -> Result<(), Failure> {
+fn print_result(site: &Site, plan: &Plan, mode: Mode) -> Result<(), Failure> {
     let changes =
         [(plan.key, &plan.value)].into_iter().chain(plan.also.iter().map(|(key, value)| (*key, value)));
     let what: Vec<String> = changes
@@ -334,12 +349,12 @@ fn print_result(site: &Site, plan: &Plan, dry_run: bool) -> Result<(), Failure> 
         })
         .collect();
     let what = what.join("\n  ");
-    let (dry, then) = if dry_run {
-        (" (dry run)", "nothing was stored".to_owned())
-    } else {
-        ("", format!("next: {}", plan.then))
+    let (dry, then) = match mode {
+        Mode::DryRun => (" (dry run)", "  nothing was stored\n".to_owned()),
+        Mode::Write => ("", format!("  next: {}\n", plan.then)),
+        Mode::WriteAndWait => ("", String::new()),
     };
-    print(&format!("{}: {}{dry}\n  {what}\n  {then}\n", site.name(), plan.means))
+    print(&format!("{}: {}{dry}\n  {what}\n{then}", site.name(), plan.means))
 }
 
 fn explain(resource: &str, name: &str, namespace: &str, error: &kube::Error) -> Failure {
@@ -450,14 +465,14 @@ mod tests {
                 format!("2000-01-0{}T00:00:00Z", 1 + version.parse::<u8>().unwrap()).parse().unwrap(),
             )
         };
-        let failure = cluster.perform("site-a", changing, false, false).await.unwrap_err();
+        let failure = cluster.perform("site-a", changing, false, Mode::Write).await.unwrap_err();
         assert!(failure.what.contains("nothing was done"), "{}", failure.what);
         assert_eq!((failure.code, writes.load(Ordering::SeqCst)), (code::ERROR, 1));
     }
 
     async fn verify(cluster: &Cluster) -> Result<(), Failure> {
         let now = jiff::Timestamp::UNIX_EPOCH;
-        cluster.perform("site-a", |site| request::verify(site, false, now), false, false).await
+        cluster.perform("site-a", |site| request::verify(site, false, now), false, Mode::Write).await
     }
 
     #[tokio::test]

@@ -56,7 +56,10 @@ impl<'a> Checker<'a> {
             if failure.unavailable {
                 return failure;
             }
-            Failure::error(format!("{}. To wait without this check, add --trust-status", unchecked(&failure)))
+            Failure::error(format!(
+                "{}. To wait without this check, use `kubectl holdfast wait --trust-status`",
+                unchecked(&failure)
+            ))
         };
         let api = self.api;
         let operator = self.operator(api.namespace()).await;

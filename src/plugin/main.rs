@@ -15,6 +15,7 @@ mod machines;
 mod migrate;
 mod next;
 mod notice;
+mod operands;
 mod operator;
 mod pending;
 #[path = "../proxy.rs"]
@@ -45,6 +46,8 @@ pub struct Failure {
     code: u8,
     /// The API server is unavailable, so a retry may succeed.
     unavailable: bool,
+    /// It is a normal outcome, although its exit code is not 0.
+    is_expected: bool,
 }
 
 impl Failure {
@@ -60,7 +63,17 @@ impl Failure {
 
     /// With an exit code of its own.
     pub fn with(code: u8, what: impl Into<String>) -> Self {
-        Self { what: what.into(), code, unavailable: false }
+        Self { what: what.into(), code, unavailable: false, is_expected: false }
+    }
+
+    /// A normal outcome whose exit code is not 0.
+    pub fn expected(code: u8, what: impl Into<String>) -> Self {
+        Self { is_expected: true, ..Self::with(code, what) }
+    }
+
+    /// What is printed.
+    fn line(&self) -> String {
+        if self.is_expected { self.what.clone() } else { format!("error: {}", self.what) }
     }
 }
 
@@ -82,7 +95,7 @@ fn end(result: Result<(), Failure>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            eprintln!("error: {}", failure.what);
+            eprintln!("{}", failure.line());
             ExitCode::from(failure.code)
         }
     }
@@ -107,7 +120,8 @@ fn run(cli: cli::Cli) -> Result<(), Failure> {
 }
 
 async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(), Failure> {
-    use cli::Command;
+    use cli::{Command, Goal};
+    use request::Mode;
     if target.all_namespaces && !matches!(command, Command::Status { .. } | Command::Migrate { .. }) {
         return Err(Failure::with(
             code::USAGE,
@@ -138,34 +152,46 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             ))
             .await
         }
-        Command::Hold { cluster, member, unverified, yes, dry_run } => {
-            let plan = if unverified { request::hold_unverified } else { request::hold };
+        Command::Hold { of, unverified, yes, dry_run, wait } => {
+            let (cluster, plan) =
+                (of.site(&api).await?, if unverified { request::hold_unverified } else { request::hold });
             let ask = unverified && !dry_run && !yes;
-            api.perform(&cluster, |site| plan(site, &member), ask, dry_run).await
+            api.perform(&cluster, |site| plan(site, of.member()), ask, Mode::of(dry_run, wait.wait)).await?;
+            wait::after_request(&api, &cluster, Goal::Hold, &wait).await
         }
-        Command::Release { cluster, dry_run } => {
-            api.perform(&cluster, request::release, false, dry_run).await
+        Command::Release { of, dry_run, wait } => {
+            let cluster = of.site(&api).await?;
+            api.perform(&cluster, request::release, false, Mode::of(dry_run, wait.wait)).await?;
+            wait::after_request(&api, &cluster, Goal::Release, &wait).await
         }
-        Command::Replace { cluster, member, withdraw, yes, dry_run } => {
-            let plan = if withdraw { withdraw::replacement } else { request::replace };
+        Command::Replace { of, withdraw, yes, dry_run, wait } => {
+            let (cluster, plan) =
+                (of.site(&api).await?, if withdraw { withdraw::replacement } else { request::replace });
             let ask = !withdraw && !dry_run && !yes;
-            api.perform(&cluster, |site| plan(site, &member), ask, dry_run).await
+            api.perform(&cluster, |site| plan(site, of.member()), ask, Mode::of(dry_run, wait.wait)).await?;
+            wait::after_request(&api, &cluster, Goal::Replacement, &wait).await
         }
-        Command::Withdraw { cluster, request, dry_run } => {
-            api.perform(&cluster, |site| withdraw::any(site, request), false, dry_run).await
+        Command::Withdraw { of, dry_run } => {
+            let (request, cluster) = (of.request()?, of.site(&api).await?);
+            api.perform(&cluster, |site| withdraw::any(site, request), false, Mode::of(dry_run, false)).await
         }
         Command::Remove(arguments) => Box::pin(remove::run(&api, &arguments)).await,
-        Command::Verify { cluster, again, dry_run } => {
-            let now = jiff::Timestamp::now();
-            api.perform(&cluster, |site| request::verify(site, again, now), false, dry_run).await
+        Command::Verify { of, again, dry_run, wait } => {
+            let (cluster, now) = (of.site(&api).await?, jiff::Timestamp::now());
+            // With --wait, a proof that is running is waited for instead of being refused.
+            if !wait.wait || again || request::running_proof(&api.site(&cluster).await?).is_none() {
+                let plan = |site: &cluster::Site| request::verify(site, again, now);
+                api.perform(&cluster, plan, false, Mode::of(dry_run, wait.wait)).await?;
+            }
+            wait::after_request(&api, &cluster, Goal::Redundancy, &wait).await
         }
-        Command::Disk { cluster, member, new, allow_system_disk, job, image } => {
-            let (site, image) = (api.site(&cluster).await?, job.then_some(image.as_str()));
-            print(&backend::disk_steps(&api, &site, &member, new, &allow_system_disk, image).await?)
+        Command::Disk { of, new, allow_system_disk, job, image } => {
+            let (site, image) = (api.site(&of.site(&api).await?).await?, job.then_some(image.as_str()));
+            print(&backend::disk_steps(&api, &site, of.member(), new, &allow_system_disk, image).await?)
         }
-        Command::ReplaceClaims { cluster, member, new, image, yes, dry_run } => {
+        Command::ReplaceClaims { of, new, image, yes, dry_run } => {
             let options = backend::claims::Options { new, image, yes, dry_run };
-            Box::pin(backend::claims::replace(&api, &cluster, &member, &options)).await
+            Box::pin(backend::claims::replace(&api, &of.site(&api).await?, of.member(), &options)).await
         }
         Command::RestoreSnapshot(arguments) => Box::pin(restore::run(&api, &arguments)).await,
         Command::Migrate { back, verify, operator } => {

@@ -8,24 +8,24 @@ use holdfast_crds::requests::RemovalRequestKind;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
+use crate::cli::{Goal, WaitFlags};
 use crate::cluster::{Cluster, Site};
-use crate::request::{self, Plan};
+use crate::operands::OfMember;
+use crate::request::{self, Mode, Plan, find};
 use crate::verdict::{Verdict, condition, not_requested, not_yet, words};
-use crate::{Failure, code, print};
+use crate::{Failure, code, print, wait};
 
 /// The arguments of `remove`.
 #[derive(Debug, clap::Args)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Arguments {
-    /// Name of the GarageCluster
-    cluster: String,
-    /// Member as POOL/NODE, as NODE, or as the name of its GarageNode
-    member: String,
+    #[command(flatten)]
+    of: OfMember,
     /// The member is dead and its disk is lost. Sets acknowledge-lost-source to the member's identity
     #[arg(long, conflicts_with = "withdraw")]
     lost: bool,
     /// Withdraw the request, so that the member gets its role back
-    #[arg(long)]
+    #[arg(long, conflicts_with = "wait")]
     withdraw: bool,
     /// Do not prompt for confirmation
     #[arg(short = 'y', long)]
@@ -33,22 +33,26 @@ pub struct Arguments {
     /// Submit a server-side dry run without persisting the change
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    wait: WaitFlags,
 }
 
 pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
-    let site = Box::pin(api.site(&arguments.cluster)).await?;
-    let node = find(&site, &arguments.member)?;
+    let cluster = arguments.of.site(api).await?;
+    let site = Box::pin(api.site(&cluster)).await?;
+    let node = find(&site, arguments.of.member())?;
     let plan = if arguments.withdraw { withdraw(&site, node) } else { ask(&site, node, arguments.lost) }?;
     if !(arguments.withdraw || arguments.yes || arguments.dry_run) {
         request::confirm(&plan)?;
     }
     api.patch_garage_node(&node.name_any(), &patch(node, &plan), arguments.dry_run).await?;
-    let then = if arguments.dry_run {
-        "dry run: nothing was stored".to_owned()
-    } else {
-        format!("next: {}", plan.then)
+    let then = match Mode::of(arguments.dry_run, arguments.wait.wait) {
+        Mode::DryRun => "  dry run: nothing was stored\n".to_owned(),
+        Mode::Write => format!("  next: {}\n", plan.then),
+        Mode::WriteAndWait => String::new(),
     };
-    print(&format!("{}: {}\n  {then}\n", site.name(), plan.means))
+    print(&format!("{}: {}\n{then}", site.name(), plan.means))?;
+    wait::after_request(api, &cluster, Goal::Removal, &arguments.wait).await
 }
 
 /// The UID makes the patch fail if the GarageNode was recreated meanwhile.
@@ -62,25 +66,6 @@ fn patch(node: &GarageNode, plan: &Plan) -> Value {
 
 fn name(node: &GarageNode) -> String {
     node.member().map(|member| member.to_string()).unwrap_or_default()
-}
-
-fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Failure> {
-    let members: Vec<&GarageNode> = site.members().filter(|node| node.member().is_some()).collect();
-    let is_meant = |node: &&&GarageNode| {
-        name(node) == word
-            || node.name_any() == word
-            || node.member().is_some_and(|member| member.fixed_node() == Some(word))
-    };
-    if let [node] = members.iter().filter(is_meant).collect::<Vec<_>>()[..] {
-        return Ok(node);
-    }
-    let known: Vec<String> = members.iter().map(|node| name(node)).collect();
-    let word: String = word.chars().take(128).collect();
-    Err(Failure::error(format!(
-        "{word:?} does not name exactly one member of {}; its members are [{}]",
-        site.name(),
-        known.join(", ")
-    )))
 }
 
 fn ask(site: &Site, node: &GarageNode, lost: bool) -> Result<Plan, Failure> {

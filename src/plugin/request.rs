@@ -8,7 +8,7 @@ use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::requests::ReplaceRequest;
-use holdfast_crds::status::NodeLocalService;
+use holdfast_crds::status::{NodeLocalService, Verification};
 use holdfast_crds::validate::{self, Fact, Kind, Lookup, Operation, Rule, Version};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -34,6 +34,28 @@ pub struct Plan {
     pub warnings: Vec<String>,
     /// The consequences, if the user must confirm them first.
     pub cost: &'static str,
+}
+
+/// What a command does with its plan.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    /// It stores nothing.
+    DryRun,
+    /// It makes the request, and names the next step.
+    Write,
+    /// It makes the request, and waits for the outcome.
+    WriteAndWait,
+}
+
+impl Mode {
+    /// From `--dry-run` and `--wait`.
+    pub const fn of(dry_run: bool, wait: bool) -> Self {
+        match (dry_run, wait) {
+            (true, _) => Self::DryRun,
+            (false, false) => Self::Write,
+            (false, true) => Self::WriteAndWait,
+        }
+    }
 }
 
 /// An annotation that changes together with the request; `None` removes it.
@@ -213,9 +235,7 @@ fn shows_new_identity(site: &Site) -> bool {
 
 /// Requests a proof with a new token. Restarting a running proof may discard hours of work, so it must be requested explicitly.
 pub fn verify(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Failure> {
-    let verification =
-        site.cluster.status.as_ref().and_then(|s| s.redundancy.as_ref()?.verification.as_ref());
-    if let Some(running) = verification.filter(|v| v.phase.is_active() && !again) {
+    if let Some(running) = running_proof(site).filter(|_| !again) {
         let since = running.started_at.map(|at| format!(" (started at {at})")).unwrap_or_default();
         return Err(Failure::with(
             code::NOTHING,
@@ -233,6 +253,11 @@ pub fn verify(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Failure>
         "a full proof is requested".to_owned(),
         format!("run `kubectl holdfast wait{}`", site.arguments()),
     )
+}
+
+/// The proof that is running.
+pub fn running_proof(site: &Site) -> Option<&Verification> {
+    site.verification().filter(|proof| proof.phase.is_active())
 }
 
 /// Asks on a terminal; without one the answer is no.
@@ -255,7 +280,7 @@ pub fn ask(stake: &str) -> Result<(), Failure> {
     if read.is_ok() && is_yes(&answer) {
         Ok(())
     } else {
-        Err(Failure::with(code::ACT, "nothing was changed"))
+        Err(Failure::expected(code::ACT, "nothing was changed"))
     }
 }
 
@@ -290,7 +315,7 @@ impl Change {
 }
 
 /// The member that is meant: by its name or that of its GarageNode, or else by its Node or, on claims, its Pod.
-fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Failure> {
+pub fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Failure> {
     let members: Vec<&GarageNode> = site.members().filter(|m| m.member().is_some()).collect();
     if let Some(named) =
         members.iter().find(|m| name_of(m) == word || m.metadata.name.as_deref() == Some(word))
@@ -310,6 +335,9 @@ fn find<'s>(site: &'s Site, word: &str) -> Result<&'s GarageNode, Failure> {
             } else {
                 format!("its members are {}", known.join(", "))
             };
+            if site.cluster.metadata.name.as_deref() == Some(word) {
+                return Err(Failure::with(code::USAGE, format!("name a member of {}; {known}", site.name())));
+            }
             let word: String = word.chars().take(128).collect();
             Err(Failure::error(format!("{} has no member {word:?}; {known}", site.name())))
         }
@@ -438,6 +466,7 @@ mod tests {
         let failure = hold(&plain(), "kn-9").unwrap_err();
         assert!(failure.what.contains("fast/kn-1, fast/kn-2, fast/kn-3"), "{}", failure.what);
         assert_eq!(failure.code, code::ERROR);
+        assert_eq!(hold(&plain(), "site-a").unwrap_err().code, code::USAGE, "the member was left out");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Decides whether the outcome that `wait` waits for is reached. A pure function of a site's objects.
 
-use holdfast_crds::conditions::{ConditionType, DisruptionReason, PoolsReason};
+use holdfast_crds::conditions::{ConditionType, DisruptionReason, OutOfServiceReason, PoolsReason};
 use holdfast_crds::explain::{Urgency, explain};
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::requests::ReplaceRequest;
@@ -11,6 +11,10 @@ use crate::cli::Goal;
 use crate::cluster::Site;
 use crate::pending::proof_is_pending;
 
+/// The normal ends of a hold without a proof, and of a release with a new metadata disk.
+const EXPECTED: [OutOfServiceReason; 2] =
+    [OutOfServiceReason::Stopped, OutOfServiceReason::DifferentIdentity];
+
 /// The result of one poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
@@ -20,6 +24,8 @@ pub enum Verdict {
     Waiting(String),
     /// An administrator must act.
     Act(String),
+    /// An administrator must take the next step of a procedure. This is a normal outcome.
+    Expected(String),
     /// It was not requested.
     Nothing(String),
 }
@@ -28,7 +34,7 @@ impl Verdict {
     /// Its message.
     pub fn message(&self) -> &str {
         match self {
-            Self::Reached(m) | Self::Waiting(m) | Self::Act(m) | Self::Nothing(m) => m,
+            Self::Reached(m) | Self::Waiting(m) | Self::Act(m) | Self::Expected(m) | Self::Nothing(m) => m,
         }
     }
 }
@@ -70,7 +76,9 @@ pub fn not_yet(site: &Site, c: Option<&Condition>) -> Verdict {
     let text = words(&Condition { message: crate::next::message(c, &site.cluster), ..c.clone() });
     match explain(&c.type_, &c.reason) {
         Some(e) if e.urgency == Urgency::Act => {
-            Verdict::Act(format!("{text}; next: {}", crate::next::step(e, c, &site.cluster, &site.nodes)))
+            let text = format!("{text}; next: {}", crate::next::step(e, c, &site.cluster, &site.nodes));
+            let is_expected = EXPECTED.iter().any(|reason| c.reason == reason.as_str());
+            if is_expected { Verdict::Expected(text) } else { Verdict::Act(text) }
         }
         _ => Verdict::Waiting(text),
     }
@@ -275,6 +283,7 @@ mod tests {
         assert!(matches!(evaluated("kn-2", "True", "SafeToService"), Verdict::Waiting(_)));
         assert!(matches!(evaluated("kn-1", "False", "WaitingForProof"), Verdict::Waiting(_)));
         assert!(matches!(evaluated("kn-1", "False", "Refused"), Verdict::Act(_)));
+        assert!(matches!(evaluated("kn-1", "False", "Stopped"), Verdict::Expected(_)));
         assert!(matches!(evaluate(&cluster(&json!({}), &json!({})), Goal::Hold), Verdict::Nothing(_)));
     }
 
@@ -286,7 +295,7 @@ mod tests {
         };
         assert!(matches!(at("OutOfService", "True", "SafeToService"), Verdict::Waiting(_)));
         assert!(matches!(at("Restoring", "False", "Restoring"), Verdict::Waiting(_)));
-        assert!(matches!(at("Restoring", "False", "DifferentIdentity"), Verdict::Act(_)));
+        assert!(matches!(at("Restoring", "False", "DifferentIdentity"), Verdict::Expected(_)));
         assert!(matches!(at("InService", "False", "InService"), Verdict::Reached(_)));
         assert!(matches!(evaluate(&cluster(&json!({}), &json!({})), Goal::Release), Verdict::Reached(_)));
         let held = cluster(&json!({key::OUT_OF_SERVICE: "fast/kn-1"}), &json!({}));

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 
-use crate::cli::Goal;
+use crate::cli::{Goal, WaitFlags};
 use crate::cluster::{Cluster, Site};
 use crate::freshness::Checker;
 use crate::refill::Refill;
@@ -64,6 +64,15 @@ pub async fn run(
         }
         tokio::time::sleep(watch.pause(started.elapsed())).await;
     }
+}
+
+/// Waits for the outcome of a request, if `--wait` asks for that.
+pub async fn after_request(api: &Cluster, name: &str, goal: Goal, flags: &WaitFlags) -> Result<(), Failure> {
+    if !flags.wait {
+        return Ok(());
+    }
+    let options = WaitOptions { goal, timeout: flags.timeout, keep_waiting: false };
+    Box::pin(run(api, Some(name), options, Some(Checker::new(api, flags.operator.lease.clone())))).await
 }
 
 /// Polls once and shows the state. Returns the result if the wait is over.
@@ -137,7 +146,7 @@ impl Watch {
     const fn may_end(&self, verdict: &Verdict) -> bool {
         match verdict {
             Verdict::Reached(_) | Verdict::Nothing(_) => true,
-            Verdict::Act(_) => !self.options.keep_waiting,
+            Verdict::Act(_) | Verdict::Expected(_) => !self.options.keep_waiting,
             Verdict::Waiting(_) => false,
         }
     }
@@ -150,16 +159,16 @@ impl Watch {
             self.bad = None;
             return None;
         }
-        let code = match &verdict {
-            Verdict::Act(_) => code::ACT,
-            Verdict::Nothing(_) => code::NOTHING,
+        let failure = match &verdict {
+            Verdict::Act(message) => Failure::with(code::ACT, format!("{name}: {message}")),
+            Verdict::Expected(message) => Failure::expected(code::ACT, format!("{name}: {message}")),
+            Verdict::Nothing(message) => Failure::with(code::NOTHING, format!("{name}: {message}")),
             Verdict::Reached(message) | Verdict::Waiting(message) => {
                 return Some(Ok(format!("{name}: {message}\n")));
             }
         };
         let since = self.bad.as_ref().filter(|(v, _)| *v == verdict).map_or(now, |(_, at)| *at);
-        let end = (now.saturating_sub(since) >= FAILURE_GRACE)
-            .then(|| Err(Failure::with(code, format!("{name}: {}", verdict.message()))));
+        let end = (now.saturating_sub(since) >= FAILURE_GRACE).then_some(Err(failure));
         self.bad = Some((verdict, since));
         end
     }
@@ -301,6 +310,18 @@ mod tests {
         }
         let reached = waits.answered("site", Verdict::Reached("m".into()), after(1002));
         assert_eq!(reached.unwrap().unwrap(), "site: m\n");
+    }
+
+    #[test]
+    fn an_expected_outcome_keeps_its_exit_code_and_is_not_printed_as_an_error() {
+        for (verdict, line) in
+            [(Verdict::Expected("m".into()), "site: m"), (Verdict::Act("m".into()), "error: site: m")]
+        {
+            let mut watch = watch(None, false);
+            assert!(watch.answered("site", verdict.clone(), after(0)).is_none());
+            let end = watch.answered("site", verdict, FAILURE_GRACE).unwrap().unwrap_err();
+            assert_eq!((end.code, end.line().as_str()), (code::ACT, line));
+        }
     }
 
     /// The result is printed on standard output or after `error:`, so a combined log would show it twice.

@@ -15,7 +15,12 @@ pub fn short(key: &str) -> &str {
 /// Reads the name of any request in the table.
 pub fn parser() -> impl TypedValueParser<Value = RequestKind> {
     PossibleValuesParser::new(RequestKind::all().map(|kind| short(kind.key())))
-        .try_map(|name| RequestKind::all().find(|kind| short(kind.key()) == name).ok_or("not a request"))
+        .try_map(|name| named(&name).ok_or("not a request"))
+}
+
+/// The request with this name, without the prefix.
+pub fn named(name: &str) -> Option<RequestKind> {
+    RequestKind::all().find(|kind| short(kind.key()) == name)
 }
 
 /// Withdraws a request.

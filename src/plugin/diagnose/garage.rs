@@ -49,7 +49,7 @@ pub(super) async fn choose(
     site: Option<&str>,
     member: Option<&str>,
 ) -> Result<(Site, Chosen), Failure> {
-    let name = super::site_name(api, site).await?;
+    let name = crate::operands::site(api, site).await?;
     let (site, pods) = futures::try_join!(Box::pin(api.site(&name)), api.site_pods(&name))?;
     let chosen = members::choose(&site, &pods, member)?;
     match chosen.fault {

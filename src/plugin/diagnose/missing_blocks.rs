@@ -62,7 +62,7 @@ pub async fn run(api: &Cluster, target: &Target, arguments: &Arguments) -> Resul
     match report.missing {
         0 if report.is_from_every_node() => Ok(()),
         0 => Err(Failure::with(code::UNASKED, "a storage node did not answer, so blocks may be missing")),
-        missing => Err(Failure::with(
+        missing => Err(Failure::expected(
             code::ACT,
             format!("{} lacks {} on at least one node", site.name(), count(missing, "block")),
         )),

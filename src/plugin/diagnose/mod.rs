@@ -80,11 +80,3 @@ pub async fn run(api: &Cluster, target: &Target, command: Command) -> Result<(),
         Command::Report(arguments) => Box::pin(report::run(api, &arguments)).await,
     }
 }
-
-/// The name that was given, or else that of the only site of the namespace.
-async fn site_name(api: &Cluster, given: Option<&str>) -> Result<String, Failure> {
-    match given {
-        Some(name) => Ok(name.to_owned()),
-        None => api.only().await,
-    }
-}

@@ -1,7 +1,5 @@
 //! `restart`: requests a rollout that restarts every member (N140).
 
-use std::time::Duration;
-
 use clap::Args;
 use holdfast_crds::conditions::{ConditionType, RolloutReason};
 use holdfast_crds::names::annotation::cluster::RESTART_AT;
@@ -13,46 +11,37 @@ use holdfast_reconciler::disruption::no_spare;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 
-use crate::cli::{Goal, Operator};
+use crate::cli::{Goal, WaitFlags};
 use crate::cluster::{Cluster, Site};
-use crate::freshness::Checker;
+use crate::operands::OfSite;
 use crate::request::{self, Change, Plan};
 use crate::verdict::{Verdict, condition, not_yet, words};
-use crate::wait::{self, WaitOptions};
-use crate::{Failure, code, writers};
+use crate::{Failure, code, wait, writers};
 
 /// The arguments of `restart`.
 #[derive(Debug, Args)]
 pub struct Arguments {
-    /// Name of the GarageCluster [default: the only one in the namespace]
-    cluster: Option<String>,
+    /// The site.
+    #[command(flatten)]
+    of: OfSite,
     /// Start over while a restart is in progress. The members that it has restarted are restarted again
     #[arg(long)]
     again: bool,
-    /// Wait until every member has restarted and caught up
-    #[arg(long, conflicts_with = "dry_run")]
-    wait: bool,
-    /// Maximum time to wait, such as 90s, 30m or 12h. The restart continues afterwards [default: no limit]
-    #[arg(long, requires = "wait", value_parser = holdfast_terminal::duration)]
-    timeout: Option<Duration>,
     /// Submit a server-side dry run without persisting the change
     #[arg(long)]
     dry_run: bool,
-    /// Where the operator is.
+    /// Whether to wait.
     #[command(flatten)]
-    operator: Operator,
+    wait: WaitFlags,
 }
 
 /// Requests the restart, and waits for it if asked to.
 pub async fn run(api: &Cluster, arguments: Arguments) -> Result<(), Failure> {
-    let name = super::site_name(api, arguments.cluster.as_deref()).await?;
+    let name = arguments.of.site(api).await?;
     let at = time_after(&api.site_pods(&name).await?, Timestamp::now());
-    api.perform(&name, |site| plan(site, at, arguments.again), false, arguments.dry_run).await?;
-    if !arguments.wait {
-        return Ok(());
-    }
-    let options = WaitOptions { goal: Goal::Restart, timeout: arguments.timeout, keep_waiting: false };
-    Box::pin(wait::run(api, Some(&name), options, Some(Checker::new(api, arguments.operator.lease)))).await
+    let mode = request::Mode::of(arguments.dry_run, arguments.wait.wait);
+    api.perform(&name, |site| plan(site, at, arguments.again), false, mode).await?;
+    wait::after_request(api, &name, Goal::Restart, &arguments.wait).await
 }
 
 /// The current time. If this computer's clock is behind, it is a time that still includes the newest Pod.

@@ -10,15 +10,14 @@ use serde_json::Value;
 
 pub use self::plan::Disk;
 use crate::cluster::{Cluster, Site};
+use crate::operands::OfMember;
 use crate::{Failure, backend, code, helper_pod, print, request};
 
 /// The command line.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Name of the GarageCluster
-    cluster: String,
-    /// Member: its GarageNode, POOL/NODE, or the name of its Node or (on claims) its Pod if that is unambiguous
-    member: String,
+    #[command(flatten)]
+    of: OfMember,
     #[command(flatten)]
     choice: plan::Choice,
     /// Image of the Pod that copies the snapshot. It must provide the tools of busybox
@@ -61,8 +60,8 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
 
 /// Reads the member, refuses unless it is held and its process has ended, and plans the Pod.
 async fn read(api: &Cluster, arguments: &Arguments) -> Result<(Site, MemberName, Value), Failure> {
-    let site = api.site(&arguments.cluster).await?;
-    let member = request::member_named(&site, &arguments.member)?;
+    let site = api.site(&arguments.of.site(api).await?).await?;
+    let member = request::member_named(&site, arguments.of.member())?;
     let (spec, disks) = backend::access(api, &site, &member, &arguments.image).await?;
     let pod = plan::pod(&site, &member, spec, &disks, &arguments.choice, Timestamp::now())?;
     Ok((site, member, pod))

@@ -118,7 +118,7 @@ impl<'a> Selection<'a> {
         if arguments.operator {
             return Ok(Self { api, arguments, site: None, members: Vec::new() });
         }
-        let name = super::site_name(api, arguments.cluster.as_deref()).await?;
+        let name = crate::operands::site(api, arguments.cluster.as_deref()).await?;
         let site = api.site(&name).await?;
         let members = if arguments.member.is_empty() {
             site.members().filter_map(GarageNode::member).collect()

@@ -59,7 +59,7 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     let site = if arguments.operator {
         None
     } else {
-        Some(super::site_name(api, arguments.cluster.as_deref()).await?)
+        Some(crate::operands::site(api, arguments.cluster.as_deref()).await?)
     };
     let now = Timestamp::now();
     let collected = Box::pin(collect::read(api, site.as_deref(), arguments)).await?;
