@@ -210,7 +210,7 @@ table! {
             "Do not wipe any of its disks. If the correct disk was missing, put it back. Release the hold, and request a proof before the next hold. If a disk is lost, release the hold and replace the identity.";
         Stopped False Act
             "The member was stopped without a proof, as you acknowledged. Its process has ended and stays stopped, even after a reboot. Its disk may hold the only copy of some data."
-            "Mount the new disk and prepare it with `kubectl holdfast disk CLUSTER MEMBER --new all` (or --new data), then run `kubectl holdfast release CLUSTER`. Keep the old disk unchanged. See 'The disk is dead already' in the runbook.";
+            "Mount the new disk and prepare it with `kubectl holdfast disk CLUSTER MEMBER --new all` (or --new data), then run `kubectl holdfast release CLUSTER`. Keep the old disk unchanged. `kubectl holdfast replace-disk CLUSTER MEMBER` takes all remaining steps instead.";
         WaitingForCopies False Waiting
             "The member is out of service, and another member missed writes or cannot confirm that it has them all. This disk may hold one of the last copies."
             "Do not touch the disk. Fix the node that the message names. Garage then copies the missing data, and the message says when that is certain to be complete. If you cannot fix that node, release the hold to bring this member back.";
@@ -278,13 +278,13 @@ table! {
             "If it runs on a healthy disk, there is nothing to replace: run `kubectl holdfast replace CLUSTER MEMBER --withdraw`. If it still runs on a dead or removed disk, delete its Pod. Otherwise wait. Garage detects a stopped node within seconds, and a lost network link within 90 seconds.";
         WaitingForQuorum False Waiting
             "A running node reports a partition without quorum, or a gateway is down and would keep the new layout from settling."
-            "Bring the other nodes back and fix the network between them. If a gateway is permanently gone, see 'A gateway is down' in the disk replacement runbook.";
+            "Bring the other nodes back and fix the network between them. If a gateway is permanently gone, see 'A gateway is down' in the manual.";
         WaitingForLayout False Waiting
             "The layout is not settled."
-            "Wait for the layout to settle. If a member died just after a fourth one was added, see 'A member dies while the site grows' in the disk replacement runbook.";
+            "Wait for the layout to settle. If a member died just after a fourth one was added, see 'A member dies while the site grows' in the manual.";
         BothIdentitiesInLayout False Act
             "An external change put both the old and the new identity in the layout. The layout cannot settle while the old identity is down."
-            "Remove the old identity's role manually. See 'Both identities are in the layout' in the disk replacement runbook. The replacement then continues.";
+            "Remove the old identity's role manually. See 'Both identities are in the layout' in the manual. The replacement then continues.";
         ForeignStagedChanges False Act
             "Another client has staged layout changes. Applying the replacement would apply them too."
             "Revert them with `garage layout revert --yes`. If they are applied while a node is down, the layout may never settle. The operator never reverts them.";
@@ -314,10 +314,10 @@ table! {
             "Keep every other node up, and wait. Until the layout settles, one more failure stops the site.";
         Settling False Working
             "The new layout version is applied. The operator is skipping the dead identity, so that Garage can retire the old version."
-            "Keep every other node up, and wait. If a member died just after a fourth one was added, see 'A member dies while the site grows' in the disk replacement runbook.";
+            "Keep every other node up, and wait. If a member died just after a fourth one was added, see 'A member dies while the site grows' in the manual.";
         SettlingBlocked False Act
             "Another node is down, so skipping the dead identity would risk data. The old layout version stays active."
-            "Bring the named node back immediately. Until then, one more failure stops reads and writes. If it is the new node and its disk is lost too, see 'The new disk dies as well' in the disk replacement runbook.";
+            "Bring the named node back immediately. Until then, one more failure stops reads and writes. If it is the new node and its disk is lost too, see 'The new disk dies as well' in the manual.";
         RepairingPins False Working
             "The operator is updating the member's records to the new identity."
             "Wait.";
@@ -334,10 +334,10 @@ table! {
             "Nothing.";
         WaitingForMembers False Waiting
             "Some members are not yet scheduled, started, connected or assigned a role."
-            "Wait. If this persists, check the Pod and the Node that the message names.";
+            "Wait. If this persists, check the Pod and the Node that the message names. If the member's disk has failed, run `kubectl holdfast replace-disk CLUSTER MEMBER`.";
         WaitingForReplacement False Waiting
             "A member started with an identity other than the recorded one, or a replacement is not finished."
-            "If a hold or a replacement is in progress, follow its condition. If the member's disk is only unmounted, mount it. If it is dead, run `kubectl holdfast hold CLUSTER MEMBER --unverified` and follow 'The disk is dead already' in the runbook. If the new disk is in place, run `kubectl holdfast replace CLUSTER MEMBER` and watch NodeLocalIdentityReplaced.";
+            "If a hold or a replacement is in progress, follow its condition. If the member's disk is only unmounted, mount it. If it is dead, run `kubectl holdfast replace-disk CLUSTER MEMBER`, with --swapped if the new disk is already in place.";
         WaitingForLayoutSync False Waiting
             "The layout is still changing, or something else controls it: another client's staged changes, a drain or a Manual layout policy."
             "If the message names staged changes, apply them with `garage layout apply` while every node is up, or revert them with `garage layout revert --yes`. With a Manual policy, apply the layout manually. Other causes resolve automatically.";
@@ -358,10 +358,10 @@ table! {
             "Narrow the selectors, or use fewer pools.";
         MarkerMissing False Act
             "The marker file is missing, so the operator treats the disk as not mounted and the Pod does not start."
-            "Mount the disk. Create the marker file that the message names only if the disk is mounted and new.";
+            "Mount the disk. Create the marker file that the message names only if the disk is mounted and new. If the disk has failed, run `kubectl holdfast replace-disk CLUSTER MEMBER`.";
         VolumeUnavailable False Waiting
             "A member cannot start because one of its claims has no volume, has lost its volume, or is being deleted."
-            "If a provisioner is creating the volume, wait. Otherwise follow the message: add a volume, correct the StorageClass, or replace the claims of the member.";
+            "If a provisioner is creating the volume, wait. Otherwise follow the message: add a volume, or correct the StorageClass. If a volume is lost, run `kubectl holdfast replace-disk CLUSTER MEMBER`.";
         PodRefused False Act
             "Kubernetes does not create a member's Pod, because of a Node taint, a Pod Security level that forbids HostPath, a quota or another admission rule."
             "Follow the message. Kubernetes then creates the Pod within a few minutes.";
@@ -385,10 +385,10 @@ table! {
             "Revert the change, or follow the message to make it deliberately.";
         MemberFails False Act
             "A member is running but returns errors to its clients."
-            "Follow the message, which names the member. If its database is damaged, see 'The disk is dead already' in the disk replacement runbook.";
+            "Follow the message, which names the member. If its disk has failed, run `kubectl holdfast replace-disk CLUSTER MEMBER`. Otherwise see 'Only the database is damaged' in the manual.";
         NodeNotReady False Act
             "A member is down, and its Node is not Ready."
-            "Do not stop another member. Start the machine, unless it is rebooting. If it or its disk is lost, follow the runbook for replacing a disk.";
+            "Do not stop another member. Start the machine, unless it is rebooting. If it or its disk is lost, run `kubectl holdfast replace-disk CLUSTER MEMBER`.";
         Stopping False Working
             "A member is being taken out of service. Its process may still be running."
             "Do not touch the disk yet. NodeLocalOutOfService shows what the hold is waiting for.";
@@ -615,7 +615,7 @@ table! {
             "Bring the node back, or wait until it has its blocks. To replace its disk, withdraw the removal first.";
         WaitingForLayout False Waiting
             "The layout is still changing, or another client has staged changes."
-            "Wait, or apply or revert the staged changes. If a member died just after a fourth one was added, see 'A member dies while the site grows' in the disk replacement runbook.";
+            "Wait, or apply or revert the staged changes. If a member died just after a fourth one was added, see 'A member dies while the site grows' in the manual.";
         MemberDown False Waiting
             "The member is down and may still have data to hand over."
             "Start it again. Only if its disk is lost, acknowledge that with `kubectl holdfast remove CLUSTER MEMBER --lost`.";
@@ -624,7 +624,7 @@ table! {
             "Wait.";
         Settling False Working
             "The old layout version is still active."
-            "Wait, and do not stop another node. If a member died just after a fourth one was added, see 'A member dies while the site grows' in the disk replacement runbook.";
+            "Wait, and do not stop another node. If a member died just after a fourth one was added, see 'A member dies while the site grows' in the manual.";
         MovingData False Working
             "The member has no role, but still has metadata or blocks that the other nodes may need."
             "Keep it running. This takes at least ten minutes.";
@@ -658,10 +658,10 @@ table! {
             "A member is restarting or catching up on missed writes. The next member waits for it, with no time limit."
             "Wait. If the member does not come back, NodeLocalPoolsReady shows what is missing. Reverting the change restarts the member again.";
         Waiting False Waiting
-            "Some members run an older configuration, and the next one cannot restart yet. The message says why."
+            "Some members run an older configuration or have yet to restart, and the next one cannot restart yet. The message says why."
             "Finish or fix what the message names. The rollout then continues automatically.";
         OnDelete False Waiting
-            "Some members run an older configuration, and you must delete their Pods manually. Either spec.updateStrategy says so, or no member can restart without failing requests."
+            "Some members run an older configuration or have yet to restart, and you must delete their Pods manually. Either spec.updateStrategy says so, or no member can restart without failing requests."
             "Delete the Pods one at a time, as the message says.";
         Refused False Act
             "The spec contains a change that would harm running members, such as another disk, an older Garage or another database engine. The operator does not roll it out, and the running members are unchanged."

@@ -16,6 +16,11 @@ use crate::requests::{RemovalRequestKind, RequestKind};
 /// The annotations that are not in the table of requests: key, value, meaning.
 const ANNOTATIONS: &[(&str, &str, &str)] = &[
     (
+        cluster::REPLACE_DISK,
+        "JSON",
+        "GarageCluster. The plan and the current step of `kubectl holdfast replace-disk`. The operator does not read it. Do not edit it, or add it to Git.",
+    ),
+    (
         cluster::RUN_CLAIM_MEMBERS,
         "`true`",
         "GarageCluster. Lets a site that so far ran only node-local pools start its default storage group and its hand-written GarageNodes. Other sites do not need it.",

@@ -67,5 +67,6 @@ mod status_merge;
 #[cfg(any(test, feature = "simulation"))]
 pub mod testing;
 
+pub use backend::empty_claim;
 pub use compat::*;
 pub use spans::SPANS;

@@ -11,6 +11,7 @@ use holdfast_crds::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
+use crate::disruption::hold_state;
 use crate::observe::KubernetesView;
 use crate::proof::Busy;
 
@@ -58,7 +59,7 @@ fn under_maintenance(cluster: &GarageCluster) -> Option<Busy> {
     let service = cluster.service().filter(|service| !(service.is_hold() && is_out(service)))?;
     let member = service.member();
     let (what, moves_data) = if service.is_hold() {
-        (format!("{member} is held out of service"), false)
+        (format!("{member} {}", hold_state(service)), false)
     } else if service.phase == ServicePhase::Waiting {
         // The request declares this member's disk lost, so no proof may be True until it is completed or withdrawn.
         return Some(Busy {

@@ -181,6 +181,7 @@ mod tests {
             ("ReplaceIdentity", "Completed", None),
             ("OutOfService", "Waiting", None),
             ("OutOfService", "Terminating", Some("fast/kn-1 is held out of service")),
+            ("OutOfService", "Restoring", Some("fast/kn-1 is returning to service")),
             // The others can be proven meanwhile.
             ("OutOfService", "OutOfService", None),
         ] {

@@ -271,7 +271,9 @@ fn every_command_in_the_manual_and_in_a_message_is_known_to_the_parser() {
     }
     let (mut wrong, mut seen) = (Vec::new(), 0);
     for (path, text) in &all {
-        for command in commands(text).filter(|command| !command.starts_with('{')) {
+        for command in
+            commands(text).filter(|command| !command.starts_with('{') && !command.contains("[OPTIONS]"))
+        {
             seen += 1;
             // In a format string, the placeholder after the subcommand is the site.
             let filled = match command.split_once(['{', ' ']) {

@@ -17,6 +17,9 @@ use crate::operands::{OfMember, OfRequest, OfSite};
   # Show every site
   kubectl holdfast status -A
 
+  # Replace the disks of a member
+  kubectl holdfast replace-disk -n objects site-a site-a-storage-1
+
   # Verify redundancy and wait for the result
   kubectl holdfast verify -n objects site-a --wait")]
 pub struct Cli {
@@ -84,6 +87,24 @@ pub enum Command {
         #[command(flatten)]
         operator: Operator,
     },
+    /// Replace the disks of a member, from the first proof to the last
+    ///
+    /// Works out whether the disk works, is dead, or has lost its Node, shows the plan and asks for confirmation. Then it verifies
+    /// redundancy, stops the member, gives it new claims or waits for the physical swap, starts it, replaces its identity and verifies
+    /// again. It erases nothing, and ends by saying what may be deleted. After an interruption, the same command resumes.
+    ///
+    /// Exit codes: 0 replaced and verified; 3 an administrator must act; 4 timeout; 5 nothing to cancel; 130 interrupted.
+    #[command(after_help = "Examples:
+  # New metadata and data disks
+  kubectl holdfast replace-disk -n objects site-a site-a-storage-1
+
+  # Only the data disk, which has failed, without any question
+  kubectl holdfast replace-disk -n objects site-a site-a-storage-1 --new data --unverified --yes
+
+  # Move the member to another Node
+  kubectl holdfast replace-disk -n objects site-a site-a-storage-1 --to-node kn-4")]
+    #[command(override_usage = "kubectl holdfast replace-disk [OPTIONS] [CLUSTER] <MEMBER>")]
+    ReplaceDisk(crate::replace_disk::Arguments),
     /// Wait for an outcome and show progress
     ///
     /// Exit codes: 0 reached; 3 an administrator must act; 4 timeout; 5 the outcome was not requested.
@@ -200,7 +221,7 @@ pub enum Command {
         #[arg(long, value_name = "CLAIMS")]
         new: crate::backend::claims::Selection,
         /// Image of the Pod that edits the metadata if only data claims are replaced. It must provide the tools of busybox
-        #[arg(long, default_value = "busybox:1.37")]
+        #[arg(long, default_value = crate::helper_pod::IMAGE)]
         image: String,
         /// Do not prompt for confirmation
         #[arg(short = 'y', long)]
@@ -233,7 +254,7 @@ pub enum Command {
         #[arg(long)]
         job: bool,
         /// Image of the Job. It must provide the tools of busybox
-        #[arg(long, default_value = "busybox:1.37", requires = "job")]
+        #[arg(long, default_value = crate::helper_pod::IMAGE, requires = "job")]
         image: String,
     },
     /// Restore the metadata database of a held member from one of its snapshots

@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};
+use holdfast_crds::conditions::{ConditionType, OutOfServiceReason};
+use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::{HAND_FIELD_MANAGER, label};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::status::Verification;
@@ -48,14 +50,22 @@ pub struct Site {
     pub nodes: Vec<GarageNode>,
     /// Notices to show before its status, the most important first.
     pub notices: Vec<Notice>,
+    /// Its Pods and Nodes. They are read only together with the notices.
+    pub machines: Machines,
     /// The volumes, or why they cannot be listed. Only `status` reads them.
     pub volumes: Result<Inventory, String>,
 }
 
 impl Site {
     /// From its objects.
-    pub const fn new(cluster: GarageCluster, nodes: Vec<GarageNode>) -> Self {
-        Self { cluster, nodes, notices: Vec::new(), volumes: Ok(Inventory::EMPTY) }
+    pub fn new(cluster: GarageCluster, nodes: Vec<GarageNode>) -> Self {
+        Self {
+            cluster,
+            nodes,
+            notices: Vec::new(),
+            machines: Machines::default(),
+            volumes: Ok(Inventory::EMPTY),
+        }
     }
 
     /// Its namespace.
@@ -76,6 +86,21 @@ impl Site {
     /// The record of its current or last proof.
     pub fn verification(&self) -> Option<&Verification> {
         self.cluster.status.as_ref()?.redundancy.as_ref()?.verification.as_ref()
+    }
+
+    /// Whether the condition of its hold has this reason.
+    pub fn has_hold_reason(&self, reason: OutOfServiceReason) -> bool {
+        let condition = self
+            .cluster
+            .status
+            .as_ref()
+            .and_then(|it| it.condition(ConditionType::NodeLocalOutOfService.as_str()));
+        condition.is_some_and(|condition| condition.reason == reason.as_str())
+    }
+
+    /// The GarageNode of a member.
+    pub fn record_of(&self, member: &MemberName) -> Option<&GarageNode> {
+        self.members().find(|node| node.member().as_ref() == Some(member))
     }
 
     /// Its own GarageNodes.
@@ -281,7 +306,7 @@ impl Cluster {
     }
 
     /// Returns false if the site changed since it was validated. On the `last` attempt, that is an error.
-    async fn write(&self, site: &Site, plan: &Plan, dry_run: bool, last: bool) -> Result<bool, Failure> {
+    pub async fn write(&self, site: &Site, plan: &Plan, dry_run: bool, last: bool) -> Result<bool, Failure> {
         let name = site.cluster.metadata.name.as_deref().unwrap_or_default();
         let params = PatchParams {
             dry_run,

@@ -69,7 +69,8 @@ impl<'a> Checker<'a> {
         }
         let mut site = api.site(name).await?;
         let operator = operator.map_err(closed)?;
-        site.notices = api.machines(&site).await.map_err(closed)?.notices(&site);
+        site.machines = api.machines(&site).await.map_err(closed)?;
+        site.notices = site.machines.notices(&site);
         site.notices.extend(operator);
         site.notices.sort();
         Ok(site)

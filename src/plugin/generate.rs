@@ -93,7 +93,16 @@ mod tests {
         };
         assert_eq!(
             names(&["re"]),
-            ["release", "replace", "replace-claims", "restore-snapshot", "remove", "restart", "report"]
+            [
+                "replace-disk",
+                "release",
+                "replace",
+                "replace-claims",
+                "restore-snapshot",
+                "remove",
+                "restart",
+                "report"
+            ]
         );
         assert!(names(&[""]).len() > 6 && names(&[]).len() > 6);
         assert_eq!(

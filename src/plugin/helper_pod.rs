@@ -10,6 +10,8 @@ use tokio::time::Instant;
 use crate::cluster::{Cluster, Namespaced};
 use crate::{Failure, code};
 
+/// The default image. Any other must provide the same tools.
+pub const IMAGE: &str = "busybox:1.37";
 /// Covers scheduling, attaching the volume and the image pull.
 pub const DEADLINE_SECONDS: u32 = 300;
 const POLL: Duration = Duration::from_secs(1);
@@ -84,7 +86,7 @@ pub async fn await_deletion<K: Namespaced>(api: &Cluster, object: &K) -> Result<
 }
 
 /// What a Pod's status says about why it has not succeeded.
-fn trouble(pod: &Pod) -> String {
+pub fn trouble(pod: &Pod) -> String {
     let status = pod.status.clone().unwrap_or_default();
     let state = status
         .container_statuses

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_crds::conditions::{ConditionType, PoolsReason};
 use holdfast_crds::disruption::run_hash;
 use holdfast_crds::ids::MemberName;
+use holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::status::NodeLocalService;
 use holdfast_reconciler::observe::kubernetes::ready_condition;
@@ -27,7 +28,47 @@ pub struct Machines {
     pub nodes: BTreeMap<String, Node>,
 }
 
+/// The state of the Node on which a member runs or last ran.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Machine {
+    /// It is Ready.
+    Ready,
+    /// It is not Ready. Its processes may still run.
+    Down,
+    /// It has the taint that declares it off.
+    DeclaredOff,
+    /// Its Node object does not exist.
+    Deleted,
+    /// The member has never run.
+    Unknown,
+}
+
+impl Machine {
+    /// Of a Node as it was read.
+    pub fn of(node: Option<&Node>) -> Self {
+        let Some(node) = node else { return Self::Deleted };
+        let mut taints = node.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
+        if taints.any(|taint| taint.key == OUT_OF_SERVICE_TAINT) {
+            Self::DeclaredOff
+        } else if ready_condition(node).is_some_and(|ready| ready.status == "True") {
+            Self::Ready
+        } else {
+            Self::Down
+        }
+    }
+
+    /// The command that lets Pods run on a Node that was declared off.
+    pub fn untaint_command(node: &str) -> String {
+        format!("kubectl taint nodes {node} {OUT_OF_SERVICE_TAINT}-")
+    }
+}
+
 impl Machines {
+    /// Whether Garage runs in a Pod of the member.
+    pub fn runs(&self, member: &MemberName) -> bool {
+        self.pods_of(member).any(|pod| self.run(pod).is_some())
+    }
+
     /// The machines that are down, and whether the status is outdated.
     pub fn notices(&self, site: &Site) -> Vec<Notice> {
         let held = site.cluster.service().filter(|service| service.is_off()).and_then(NodeLocalService::pair);
@@ -35,8 +76,9 @@ impl Machines {
             let node = self.node(&member_name, member)?;
             let message = format!(
                 "Node {node} of member {member_name} is down: it {}. Do not stop another member. Start the machine; if it or its disk is lost, \
-                 follow the runbook for replacing a disk",
-                self.fault(node)?
+                 run `kubectl holdfast replace-disk{} {member_name}`",
+                self.fault(node)?,
+                site.arguments()
             );
             Some(Notice::new(Reason::NodeDown, message))
         });

@@ -1,5 +1,6 @@
 //! `kubectl holdfast`: inspects and operates sites. The rules and explanations come from `holdfast-crds`. The plugin changes
-//! annotations, which the webhook validates like any other change. Only `replace-claims` and `restore-snapshot` change other objects.
+//! annotations, which the webhook validates like any other change. Only `replace-disk`, `replace-claims` and `restore-snapshot` change
+//! other objects.
 
 #[cfg(test)]
 mod advice_tests;
@@ -22,6 +23,7 @@ mod pending;
 mod proxy;
 mod refill;
 mod remove;
+mod replace_disk;
 mod report;
 mod request;
 mod restore;
@@ -175,6 +177,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             let (request, cluster) = (of.request()?, of.site(&api).await?);
             api.perform(&cluster, |site| withdraw::any(site, request), false, Mode::of(dry_run, false)).await
         }
+        Command::ReplaceDisk(arguments) => Box::pin(replace_disk::run(&api, &arguments)).await,
         Command::Remove(arguments) => Box::pin(remove::run(&api, &arguments)).await,
         Command::Verify { of, again, dry_run, wait } => {
             let (cluster, now) = (of.site(&api).await?, jiff::Timestamp::now());

@@ -1,7 +1,7 @@
 //! H41: makes advice ready to run. It chooses the next step for the kind of member, and fills the site and the member into commands
 //! such as `kubectl holdfast replace CLUSTER MEMBER`.
 
-use holdfast_crds::conditions::{ConditionType, RemovalReason};
+use holdfast_crds::conditions::{ConditionType, PoolsReason, RemovalReason};
 use holdfast_crds::explain::Explanation;
 use holdfast_crds::ids::{MemberName, is_named_in};
 use holdfast_crds::node::GarageNode;
@@ -14,7 +14,7 @@ use kube::ResourceExt as _;
 const COMMAND: &str = "`kubectl holdfast ";
 const MEMBER: &str = "MEMBER";
 /// The subcommands that take a site and a member.
-const OF_A_MEMBER: [&str; 5] = ["hold", "replace", "replace-claims", "disk", "remove"];
+const OF_A_MEMBER: [&str; 6] = ["hold", "replace", "replace-disk", "replace-claims", "disk", "remove"];
 /// The subcommands that take only a site.
 const OF_A_SITE: [&str; 5] = ["status", "wait", "release", "verify", "withdraw"];
 
@@ -33,7 +33,7 @@ pub fn step(
     let name = cluster.name_any();
     let own = nodes.iter().filter(|node| node.namespace() == cluster.namespace() && node.belongs_to(&name));
     let members: Vec<MemberName> = own.filter_map(GarageNode::member).collect();
-    let subject = on_record(condition, cluster).or_else(|| named(&condition.message, &members));
+    let subject = on_record(condition, cluster).or_else(|| named(condition, &members));
     let meant = subject.as_ref().map_or(&members[..], std::slice::from_ref);
     addressed(&crate::backend::next_step(entry, meant), cluster, subject.as_ref())
 }
@@ -54,10 +54,15 @@ fn on_record(condition: &Condition, cluster: &GarageCluster) -> Option<MemberNam
     cluster.service().filter(|service| is(kind(service)))?.pair()
 }
 
-/// The member that a message begins with, if it names no other.
-fn named(message: &str, members: &[MemberName]) -> Option<MemberName> {
+/// The member that a message begins with, if it names no other. A report of a member that is down begins with its Pod or its Node.
+fn named(condition: &Condition, members: &[MemberName]) -> Option<MemberName> {
+    let message = &condition.message;
+    let is_down = condition.type_ == ConditionType::NodeLocalPoolsReady.as_str()
+        && [PoolsReason::NodeNotReady, PoolsReason::WaitingForMembers, PoolsReason::MarkerMissing]
+            .iter()
+            .any(|it| condition.reason == it.as_str());
     let mut named = members.iter().filter(|member| is_named_in(message, &member.to_string()));
-    let first = named.next().filter(|member| message.starts_with(&member.to_string()))?;
+    let first = named.next().filter(|member| is_down || message.starts_with(&member.to_string()))?;
     named.next().is_none().then(|| first.clone())
 }
 
@@ -94,6 +99,7 @@ fn completed(command: &str, site: &str, member: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
     use serde_json::json;
 
     use super::*;
@@ -121,8 +127,16 @@ mod tests {
     fn a_message_about_several_members_names_none() {
         let members: Vec<MemberName> =
             ["attic", "cellar"].into_iter().filter_map(MemberName::on_claims).collect();
-        assert_eq!(named("cellar is down", &members), MemberName::on_claims("cellar"));
-        assert_eq!(named("cellar and attic are down", &members), None);
-        assert_eq!(named("a node cannot reach attic", &members), None);
+        for (reason, message, expected) in [
+            ("IdentityCollision", "cellar is down", "cellar"),
+            ("NodeNotReady", "cellar and attic are down", ""),
+            ("IdentityCollision", "a node cannot reach attic", ""),
+            ("NodeNotReady", "Node kn-1 of member attic is down", "attic"),
+        ] {
+            let condition = json!({"type": "NodeLocalPoolsReady", "status": "False", "reason": reason, "message": message,
+                "lastTransitionTime": "2026-01-02T03:00:00Z"});
+            let condition = serde_json::from_value(condition).unwrap();
+            assert_eq!(named(&condition, &members), MemberName::on_claims(expected), "{message}");
+        }
     }
 }

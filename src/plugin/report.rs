@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, PoolsReason};
+use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, OutOfServiceReason, PoolsReason};
 use holdfast_crds::explain::{Urgency, explain};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::requests::RequestKind;
@@ -18,6 +18,7 @@ use crate::next;
 use crate::nodes::{Member, Node};
 use crate::notice::{Notice, Reason};
 use crate::pending::{Pending, is_hold_requested, pending, proof_is_pending};
+use crate::replace_disk::{self, InProgress};
 
 /// A GarageCluster with its GarageNodes.
 #[derive(Debug, Clone, Serialize)]
@@ -50,6 +51,12 @@ pub struct Report {
     /// The hold or refill from the status. `safeSince` is omitted once the hold is no longer requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub service: Option<NodeLocalService>,
+    /// The disk replacement that `replace-disk` has begun and not finished.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_replacement: Option<InProgress>,
+    /// Why its record cannot be read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_replacement_error: Option<String>,
     /// The current or last removal of a member, as in status.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub removal: Option<holdfast_crds::removal::Removal>,
@@ -145,8 +152,24 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         .map(RequestKind::key)
         .filter_map(|key| Some((key, cluster.annotation(key)?.to_owned())))
         .collect();
+    let (disk_replacement, disk_replacement_error) = match replace_disk::in_progress(cluster) {
+        Ok(replacement) => (replacement, None),
+        Err(why) => (None, Some(why)),
+    };
+    let mut conditions: Vec<Condition> =
+        status.conditions.iter().map(|c| condition(c, cluster, nodes)).collect();
+    if let Some(replacement) = &disk_replacement {
+        for c in conditions.iter_mut().filter(|c| STEPS_OF_REPLACE_DISK.contains(&c.reason.as_str())) {
+            c.next = Some(format!(
+                "replace-disk takes the next step. If it is not running, resume it with `{}`.",
+                replacement.resume
+            ));
+        }
+    }
     Report {
         notices: Vec::new(),
+        disk_replacement,
+        disk_replacement_error,
         phase: status.phase,
         layout_version: status.layout_version,
         garage_version: status.build_info.and_then(|b| b.version),
@@ -157,7 +180,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         pending,
         service,
         removal: cluster.removal().cloned(),
-        conditions: status.conditions.iter().map(|c| condition(c, cluster, nodes)).collect(),
+        conditions,
         kept_volumes: Vec::new(),
         kept_volumes_error: None,
         namespace,
@@ -171,6 +194,19 @@ impl Report {
         match &site.volumes {
             Ok(volumes) => self.kept_volumes = kept::of_site(site, volumes),
             Err(why) => self.kept_volumes_error = Some(why.clone()),
+        }
+        if self.disk_replacement.is_none() && kept::are_set_aside(site, &self.kept_volumes) {
+            let is_hold = |c: &&mut Condition| {
+                c.kind == ConditionType::NodeLocalOutOfService.as_str()
+                    && STEPS_OF_REPLACE_DISK.contains(&c.reason.as_str())
+            };
+            for c in self.conditions.iter_mut().filter(is_hold) {
+                c.next = Some(format!(
+                    "Its old volumes are set aside. If `replace-claims` was interrupted, run it again. Otherwise run `kubectl holdfast \
+                     release{} --wait`.",
+                    site.arguments()
+                ));
+            }
         }
         self
     }
@@ -208,6 +244,18 @@ impl Report {
         self
     }
 }
+
+/// The reasons whose advice is a single step that `replace-disk` takes itself.
+const STEPS_OF_REPLACE_DISK: [&str; 8] = [
+    FullyReplicatedReason::NotVerified.as_str(),
+    OutOfServiceReason::WaitingForProof.as_str(),
+    OutOfServiceReason::TerminationUnconfirmed.as_str(),
+    OutOfServiceReason::SafeToService.as_str(),
+    OutOfServiceReason::Stopped.as_str(),
+    OutOfServiceReason::DifferentIdentity.as_str(),
+    PoolsReason::OutOfService.as_str(),
+    PoolsReason::WaitingForReplacement.as_str(),
+];
 
 const STALE: &str = "Do not stop a machine or touch a disk based on this: the status may be outdated.";
 const DOWN: &str = "First bring back or replace the machine that is down.";

@@ -132,7 +132,8 @@ pub fn requested_replacement(site: &Site) -> Option<ReplaceRequest> {
     site.cluster.annotation(key::REPLACE_IDENTITY)?.parse().ok()
 }
 
-fn is_completed(site: &Site, request: &ReplaceRequest) -> bool {
+/// Whether the status shows that this replacement is complete.
+pub fn is_completed(site: &Site, request: &ReplaceRequest) -> bool {
     site.cluster.service().is_some_and(|service| validate::Service::from(service).has_replaced(request))
 }
 

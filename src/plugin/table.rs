@@ -134,6 +134,13 @@ pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
             let _ = writeln!(out, "         old identity {}  new identity {new}", x.old_node_id.short());
         }
     }
+    if let Some(it) = &r.disk_replacement {
+        let _ = writeln!(out, "replace  {}: {}", it.member, it.message);
+        let _ = writeln!(out, "         if the command is not running, resume it with `{}`", it.resume);
+    }
+    if let Some(why) = &r.disk_replacement_error {
+        let _ = writeln!(out, "replace  {why}");
+    }
     if let Some(removal) = &r.removal {
         let _ = writeln!(out, "removal  {}: {:?}  for {}", removal.member, removal.phase, ago(removal.since));
     }
@@ -202,7 +209,10 @@ fn condition_table(conditions: &[&Condition], style: Style, now: Timestamp) -> S
         if !c.message.is_empty() {
             let _ = writeln!(out, "  {}", c.message);
         }
-        if let (Some(next), true) = (&c.next, c.weight != Some(Urgency::Good)) {
+        // A hold lasts until an administrator ends it, so it has a next step even when all is well.
+        let is_open =
+            c.weight != Some(Urgency::Good) || c.kind == ConditionType::NodeLocalOutOfService.as_str();
+        if let (Some(next), true) = (&c.next, is_open) {
             let _ = writeln!(out, "  next: {next}");
         }
     }

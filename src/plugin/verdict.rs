@@ -41,11 +41,8 @@ impl Verdict {
 
 /// Evaluates the site against the goal.
 pub fn evaluate(site: &Site, goal: Goal) -> Verdict {
-    let cluster = &site.cluster;
-    for bad in [ConditionType::AnotherController, ConditionType::StatusPruned] {
-        if let Some(c) = condition(cluster, bad).filter(|c| c.status == "True") {
-            return Verdict::Act(words(c));
-        }
+    if let Some(why) = barred(site) {
+        return Verdict::Act(why);
     }
     match goal {
         Goal::Redundancy => redundancy(site),
@@ -56,6 +53,12 @@ pub fn evaluate(site: &Site, goal: Goal) -> Verdict {
         Goal::Restart => crate::diagnose::restart::verdict(site),
         Goal::Next => next(site),
     }
+}
+
+/// Why the operator does not act on this site at all (H13).
+pub fn barred(site: &Site) -> Option<String> {
+    let kinds = [ConditionType::AnotherController, ConditionType::StatusPruned].into_iter();
+    kinds.filter_map(|kind| condition(&site.cluster, kind)).find(|c| c.status == "True").map(words)
 }
 
 type Condition = k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

@@ -14,12 +14,12 @@ pub(super) const NEXT: &[(ConditionType, &str, &str)] = &[
     (
         NodeLocalOutOfService,
         "NotProven",
-        "Do not delete or wipe any of its volumes. To return to earlier ones, see 'Go back to an old volume' in the runbook for claims. Run `kubectl holdfast release CLUSTER`, and request a proof before the next hold.",
+        "Do not delete or wipe any of its volumes. To return to earlier ones, see 'Go back to an old volume' in the manual. Run `kubectl holdfast release CLUSTER`, and request a proof before the next hold.",
     ),
     (
         NodeLocalOutOfService,
         "Stopped",
-        "Run `kubectl holdfast replace-claims CLUSTER MEMBER --new all` (or --new data), which keeps the old volumes. If the claims are already the right ones, see 'Keep the claims' in the runbook for claims instead. Then run `kubectl holdfast release CLUSTER`.",
+        "Run `kubectl holdfast replace-claims CLUSTER MEMBER --new all` (or --new data), which keeps the old volumes. If the claims are already the right ones, see 'Keep the claims' in the manual instead. Then run `kubectl holdfast release CLUSTER`. `kubectl holdfast replace-disk CLUSTER MEMBER` takes all remaining steps instead.",
     ),
     (
         NodeLocalOutOfService,
@@ -39,12 +39,12 @@ pub(super) const NEXT: &[(ConditionType, &str, &str)] = &[
     (
         NodeLocalOutOfService,
         "DifferentIdentity",
-        "If you replaced its metadata claim, run `kubectl holdfast replace CLUSTER MEMBER`. Otherwise the claim is bound to the wrong volume: run `kubectl holdfast hold CLUSTER MEMBER`, and follow 'Go back to an old volume' in the runbook for claims.",
+        "If you replaced its metadata claim, run `kubectl holdfast replace CLUSTER MEMBER`. Otherwise the claim is bound to the wrong volume: run `kubectl holdfast hold CLUSTER MEMBER`, and follow 'Go back to an old volume' in the manual.",
     ),
     (
         NodeLocalIdentityReplaced,
         "WaitingForNewProcess",
-        "Check the member's Pod and claims. If only a data claim is new, the member keeps its identity: run `kubectl holdfast hold CLUSTER MEMBER --unverified`, which withdraws this request, and follow 'A data claim was replaced manually' in the runbook for claims.",
+        "Check the member's Pod and claims. If only a data claim is new, the member keeps its identity: run `kubectl holdfast hold CLUSTER MEMBER --unverified`, which withdraws this request, and follow 'A data claim was replaced manually' in the manual.",
     ),
     (
         NodeLocalIdentityReplaced,
@@ -57,29 +57,14 @@ pub(super) const NEXT: &[(ConditionType, &str, &str)] = &[
         "Enlarge the new volumes or free some space. To use other volumes, run `kubectl holdfast hold CLUSTER MEMBER --unverified`, then `kubectl holdfast replace-claims CLUSTER MEMBER --new all`.",
     ),
     (
-        NodeLocalIdentityReplaced,
-        "SettlingBlocked",
-        "Bring the named node back immediately. Until then, one more failure stops reads and writes. If it is the new node and its volumes are lost too, see 'The new volumes die as well' in the runbook for claims.",
-    ),
-    (
         NodeLocalPoolsReady,
         "WaitingForReplacement",
-        "If a hold or a replacement is in progress, follow its condition. If you replaced the member's metadata claim, run `kubectl holdfast replace CLUSTER MEMBER` and watch NodeLocalIdentityReplaced. Otherwise run `kubectl holdfast hold CLUSTER MEMBER --unverified`, and follow 'Go back to an old volume' in the runbook for claims.",
+        "If a hold or a replacement is in progress, follow its condition. If the member's disk is only unmounted, attach it again. If it is dead, run `kubectl holdfast replace-disk CLUSTER MEMBER`, with --swapped if you have already replaced the metadata claim. If the claim is bound to the wrong volume, run `kubectl holdfast hold CLUSTER MEMBER --unverified`, and follow 'Go back to an old volume' in the manual.",
     ),
     (NodeLocalPoolsReady, "MemberLimitExceeded", "Lower spec.storage.replicas to the limit in the message."),
     (
         NodeLocalPoolsReady,
         "RemovalNotManaged",
         "Follow the message: restore the member in the spec, request its removal, or clear the claims of a removed member. Before you delete a claim, check that no other volume uses the same storage.",
-    ),
-    (
-        NodeLocalPoolsReady,
-        "MemberFails",
-        "Follow the message, which names the member. If its database is damaged, see 'Keep the claims' in the runbook for claims.",
-    ),
-    (
-        NodeLocalPoolsReady,
-        "NodeNotReady",
-        "Do not stop another member. Start the machine, unless it is rebooting. If it or its disk is lost, see 'The Node is gone' in the runbook for claims.",
     ),
 ];

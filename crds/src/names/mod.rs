@@ -68,6 +68,8 @@ pub mod annotation {
             ACKNOWLEDGE_UNVERIFIED = "node-local-out-of-service-acknowledge-unverified";
             /// `pool/kubernetes-node/old-64-hex-id`: authorizes replacing exactly that identity, once.
             REPLACE_IDENTITY = "node-local-replace-identity";
+            /// JSON: the plan and the current step of `kubectl holdfast replace-disk`. The operator does not read it.
+            REPLACE_DISK = "replace-disk";
             /// The exact image that may start on members without a metadata snapshot.
             UPGRADE_WITHOUT_SNAPSHOT = "upgrade-without-snapshot";
             /// An RFC 3339 time: a rollout restarts each member whose Pod was created before it.

@@ -27,6 +27,7 @@ mod switch;
 
 use holdfast_crds::ids::{MemberName, MemberRef};
 
+pub use claims::render::empty_claim;
 pub use declared::keep;
 pub(crate) use declared::{Declared, has_members};
 pub(crate) use live::{LiveObjects, LiveState, Machine};

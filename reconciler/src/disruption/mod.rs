@@ -17,7 +17,7 @@ use holdfast_crds::conditions::{self, DisruptionReason as Reason};
 use holdfast_crds::disruption::{Disruption, DisruptionPhase as Phase};
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::spec::ReplicationSpec;
-use holdfast_crds::status::{NodeLocalService, Time};
+use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use kube::ResourceExt as _;
 
@@ -123,11 +123,15 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> DisruptionDecis
     DisruptionDecision { record: Some(record), condition, wake_after: waits.wake_after }
 }
 
+/// The state of a member whose hold is in progress, as the end of a sentence.
+pub(crate) fn hold_state(hold: &NodeLocalService) -> &'static str {
+    if hold.phase == ServicePhase::Restoring { "is returning to service" } else { "is held out of service" }
+}
+
 /// An operation in progress on a member or the layout, or a problem that must be fixed first.
 fn blocking_operation(input: &Input<'_>, facts: &Facts<'_>) -> Option<String> {
     if let Some(service) = input.service.filter(|service| service.is_under_way()) {
-        let what =
-            if service.is_hold() { "is held out of service" } else { "is having its identity replaced" };
+        let what = if service.is_hold() { hold_state(service) } else { "is having its identity replaced" };
         return Some(format!("{} {what}", service.member()));
     }
     if let Some(busy) = &facts.site.busy {

@@ -252,7 +252,7 @@ fn decide(facts: &Facts<'_>, step: &mut RolloutDecision) -> Result<String, (Reas
     let Some(members) = &facts.pools.members else {
         return Err((
             Reason::Initializing,
-            "the pools' workloads do not match the spec yet; see NodeLocalPoolsReady".to_owned(),
+            "the members' workloads do not match the spec yet; see NodeLocalPoolsReady".to_owned(),
         ));
     };
     let (outdated, old) = outdated(facts, members, &step.record);

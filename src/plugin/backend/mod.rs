@@ -2,6 +2,7 @@
 
 pub mod claims;
 pub mod disk;
+pub mod swap;
 
 use holdfast_crds::explain::Explanation;
 use holdfast_crds::ids::{MemberName, MemberRef};

@@ -4,6 +4,9 @@ use std::fmt::Debug;
 
 use holdfast_crds::names::{HAND_FIELD_MANAGER, label};
 use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::authorization::v1::{
+    ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
+};
 use k8s_openapi::api::core::v1::{Node, PersistentVolume};
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::{Api, Resource, ResourceExt as _};
@@ -15,6 +18,7 @@ use super::{Cluster, Site};
 use crate::Failure;
 use crate::backend;
 use crate::backend::claims::kept::{Inventory, Record};
+use crate::backend::swap::Permission;
 
 const VOLUMES: &str = "persistentvolumes";
 
@@ -60,9 +64,32 @@ impl Cluster {
         self.call(&K::plural(&()), &name, deleted).await
     }
 
-    /// Whether a Node exists.
-    pub async fn has_node(&self, name: &str) -> Result<bool, Failure> {
-        Ok(self.call("nodes", name, Api::<Node>::all(self.client.clone()).get_opt(name)).await?.is_some())
+    /// A Node, if it exists.
+    pub async fn node(&self, name: &str) -> Result<Option<Node>, Failure> {
+        self.call("nodes", name, Api::all(self.client.clone()).get_opt(name)).await
+    }
+
+    /// Applies a merge patch to a Node.
+    pub async fn patch_node(&self, name: &str, patch: Value) -> Result<(), Failure> {
+        let params =
+            PatchParams { field_manager: Some(HAND_FIELD_MANAGER.to_owned()), ..PatchParams::default() };
+        let api = Api::<Node>::all(self.client.clone());
+        self.call("nodes", name, api.patch(name, &params, &Patch::Merge(patch))).await.map(drop)
+    }
+
+    /// Whether the user has a permission on a core resource.
+    pub async fn may(&self, (verb, resource, is_namespaced): Permission) -> Result<bool, Failure> {
+        let resource_attributes = Some(ResourceAttributes {
+            verb: Some(verb.to_owned()),
+            resource: Some(resource.to_owned()),
+            namespace: is_namespaced.then(|| self.namespace.clone()),
+            ..ResourceAttributes::default()
+        });
+        let spec = SelfSubjectAccessReviewSpec { resource_attributes, non_resource_attributes: None };
+        let review = SelfSubjectAccessReview { spec, ..SelfSubjectAccessReview::default() };
+        let (api, params) = (Api::all(self.client.clone()), PostParams::default());
+        let answer = self.call("selfsubjectaccessreviews", "", api.create(&params, &review)).await?;
+        Ok(answer.status.is_some_and(|status| status.allowed))
     }
 
     /// A PersistentVolume, if it exists.

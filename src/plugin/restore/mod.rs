@@ -21,7 +21,7 @@ pub struct Arguments {
     #[command(flatten)]
     choice: plan::Choice,
     /// Image of the Pod that copies the snapshot. It must provide the tools of busybox
-    #[arg(long, default_value = "busybox:1.37")]
+    #[arg(long, default_value = helper_pod::IMAGE)]
     image: String,
     /// Do not prompt for confirmation
     #[arg(short = 'y', long)]

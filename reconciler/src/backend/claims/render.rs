@@ -2,6 +2,7 @@
 
 use holdfast_crds::claims::{ClaimSpec, Volume, Volumes};
 use holdfast_crds::names::{annotation, label};
+use k8s_openapi::api::apps::v1::StatefulSet;
 use serde_json::{Map, Value, json};
 
 use crate::act::{Kind, Object};
@@ -73,10 +74,9 @@ impl Workload<'_> {
     /// The StatefulSet. Volumes that are not `templated` name their claim in the Pod template.
     pub(super) fn stateful_set(&self, replicas: i32, templated: impl Fn(&Volume) -> bool) -> Object {
         let Self { site, member, volumes, .. } = self;
-        let of_claims = volumes
-            .all()
-            .filter(|volume| templated(volume))
-            .filter_map(|volume| Some(claim_body(site, member, &volume.name, volume.managed()?)));
+        let of_claims = volumes.all().filter(|volume| templated(volume)).filter_map(|volume| {
+            Some(claim_body(member_labels(site, member), &member.uid, &volume.name, volume.managed()?))
+        });
         let of_claims: Vec<Value> = of_claims.collect();
         let value = json!({
             "metadata": {
@@ -161,7 +161,7 @@ pub(super) fn claim(
     wanted: &ClaimSpec,
     source: Option<Value>,
 ) -> Object {
-    let mut value = claim_body(site, member, name, wanted);
+    let mut value = claim_body(member_labels(site, member), &member.uid, name, wanted);
     if let Some(source) = source {
         value["spec"]["dataSourceRef"] = source;
     }
@@ -169,9 +169,15 @@ pub(super) fn claim(
     Object::new(Kind::PersistentVolumeClaim, value)
 }
 
-fn claim_body(site: &Site, member: &OnClaims, name: &str, wanted: &ClaimSpec) -> Value {
+/// The empty claim that the operator would create for the member with this StatefulSet and this UID of its GarageNode.
+pub fn empty_claim(workload: &StatefulSet, uid: &str, name: &str, wanted: &ClaimSpec) -> Value {
+    let labels = workload.metadata.labels.iter().flatten().map(|(key, value)| (key.clone(), json!(value)));
+    claim_body(labels.collect(), uid, name, wanted)
+}
+
+fn claim_body(member_labels: Map<String, Value>, uid: &str, name: &str, wanted: &ClaimSpec) -> Value {
     let mut annotations = wanted.annotations.clone();
-    annotations.insert(annotation::workload::GARAGE_NODE_UID.into(), member.uid.clone());
+    annotations.insert(annotation::workload::GARAGE_NODE_UID.into(), uid.to_owned());
     let mut spec = json!({
         "accessModes": wanted.access_modes,
         "resources": { "requests": { "storage": wanted.size } },
@@ -182,6 +188,6 @@ fn claim_body(site: &Site, member: &OnClaims, name: &str, wanted: &ClaimSpec) ->
     if let Some(selector) = &wanted.selector {
         spec["selector"] = json!(selector);
     }
-    let labels = labels::with_user(&wanted.labels, member_labels(site, member));
+    let labels = labels::with_user(&wanted.labels, member_labels);
     json!({ "metadata": { "name": name, "labels": labels, "annotations": annotations }, "spec": spec })
 }

@@ -31,7 +31,7 @@ pub(super) const PROFILE: Profile = Profile {
     has_recovery_pin: false,
     capacity_owner: "its",
     lower_capacity: ", in the default group with spec.storage.capacityReservePercent",
-    new_data_disk: "'A data claim was replaced manually' in the runbook for claims",
+    new_data_disk: "'A data claim was replaced manually' in the manual",
     replaced_identity: |name, id| {
         format!(
             "{name} runs with an identity ({}) whose role went to another member while it was down. It gets no role, because \

@@ -72,7 +72,6 @@ pub fn blocked(
 pub(crate) fn no_node(node: &KubernetesNodeName) -> String {
     format!(
         "Node {node} does not exist; let its kubelet register it again, or register the new machine under the \
-         same name. For a different name, see 'The new machine has another name' in the disk replacement \
-         runbook"
+         same name. For a different name, see 'The new machine has another name' in the manual"
     )
 }

@@ -19,7 +19,7 @@ pub(super) const PROFILE: Profile = Profile {
     has_recovery_pin: true,
     capacity_owner: "the pool's",
     lower_capacity: "",
-    new_data_disk: "the disk replacement runbook",
+    new_data_disk: "'Replace a disk step by step' in the manual",
     replaced_identity: |name, id| {
         format!(
             "{name} runs with an identity ({}) whose role went to another member while it was down. It gets no \

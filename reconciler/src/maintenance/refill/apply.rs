@@ -18,7 +18,7 @@ use crate::site::runtime::layout::unsettled;
 /// A skip that has had no effect is repeated after this many seconds.
 const SKIP_AGAIN: i64 = 10;
 /// Where the manual describes a new disk that dies before its layout version has settled.
-const LOST_TOO: &str = "see 'The new disk dies as well' in the disk replacement runbook";
+const LOST_TOO: &str = "see 'The new disk dies as well' in the manual";
 
 pub(super) fn applying_condition(facts: &Facts<'_>, old: NodeId, new: NodeId) -> Condition {
     Condition::no(

@@ -15,12 +15,11 @@ use crate::site::runtime::layout::unsettled;
 
 /// How to settle a layout that has both identities while the old one is dead.
 pub(super) const BOTH: &str = "it cannot settle automatically while the old identity is down: see 'Both identities are in the \
-     layout' in the disk replacement runbook";
+     layout' in the manual";
 
 /// A node's tables count as synced when a write quorum of each live version has them. With factor 2, that quorum includes the
 /// dead node, and only an administrator may tell Garage to continue without it.
-const WITH_TWO: &str = ", and with replication.factor 2 this does not resolve automatically: see 'With two members' in the \
-     disk replacement runbook";
+const WITH_TWO: &str = ", and with replication.factor 2 this does not resolve automatically: see 'With two members' in the manual";
 
 /// Everything holds.
 pub(super) struct PlannedSwap {
@@ -276,7 +275,7 @@ fn gateways(core: &Core) -> Result<(), Waits> {
             Reason::WaitingForQuorum,
             format!(
                 "gateway {} is down, and the layout cannot settle without it: start it again. If it is \
-                 permanently gone, see 'A gateway is down' in the disk replacement runbook",
+                 permanently gone, see 'A gateway is down' in the manual",
                 id.short()
             ),
         ))

@@ -198,8 +198,7 @@ pub fn wrong_with_database(garage: &GarageView, core: &Core, id: NodeId) -> Opti
          space on it"
     } else {
         "is running but fails client requests, because its metadata database is damaged. Clients are sent \
-         to the other members. Take it out of service; see 'The disk is dead already' in the disk \
-         replacement runbook"
+         to the other members. Take it out of service; see 'Only the database is damaged' in the manual"
     })
 }
 

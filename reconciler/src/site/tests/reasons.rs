@@ -324,7 +324,7 @@ fn a_disk_that_is_gone_after_its_node_restarted_is_named_too() {
 }
 
 #[test]
-fn a_garage_on_claims_that_exits_is_sent_to_the_runbook_for_claims() {
+fn a_garage_on_claims_that_exits_is_sent_to_the_steps_for_claims() {
     let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3"]);
     world.settle();
     world.edit(Kind::Pod, "site-a-storage-2-0", |p| {

@@ -1,11 +1,13 @@
-//! H33: the Pod that changes files on the metadata claim of a held member. Garage's image has no shell for that.
+//! The Pods that work on the claims of a held member (H33, H46). Garage's image has no shell for that.
 
 use holdfast_crds::names::label;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
+use super::plan::{METADATA, Mounted};
 use crate::backend::disk::{self, New};
+use crate::backend::swap::Swap;
 use crate::helper_pod::{DEADLINE_SECONDS, name};
 
 const MOUNT_PATH: &str = "/metadata";
@@ -71,6 +73,64 @@ pub fn spec(workload: &StatefulSet, claim: &str, new: New, image: &str) -> Value
     copy(&json!(template.affinity), &mut spec["affinity"], &["nodeAffinity"]);
     spec["containers"] = json!([container]);
     spec
+}
+
+/// The spec of the Pod that checks that the new claims are empty. It is their first consumer, so its Node decides where their volumes
+/// are. It therefore has Garage's scheduling rules, and mounts the claims that stay as well.
+pub fn check(workload: &StatefulSet, mounted: &[Mounted], swap: &Swap<'_>, image: &str) -> Value {
+    let template = json!(workload.spec.as_ref().map(|spec| &spec.template.spec));
+    let mut spec = spec(workload, "", New::All, image);
+    let scheduling = [
+        "affinity",
+        "tolerations",
+        "topologySpreadConstraints",
+        "priorityClassName",
+        "schedulerName",
+        "runtimeClassName",
+    ];
+    for field in scheduling {
+        spec[field] = template[field].clone();
+    }
+    // A spread constraint does not count this Pod, which lacks a member's labels, and would let it join another member.
+    for constraint in template["topologySpreadConstraints"].as_array().into_iter().flatten() {
+        let term =
+            json!({"topologyKey": constraint["topologyKey"], "labelSelector": constraint["labelSelector"]});
+        let preferred =
+            &mut spec["affinity"]["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"];
+        push(preferred, json!({"weight": 100, "podAffinityTerm": term}));
+    }
+    if let Some(node) = swap.to_node {
+        let required =
+            &mut spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+        let mut terms = required["nodeSelectorTerms"].as_array().cloned().unwrap_or_else(|| vec![json!({})]);
+        for term in &mut terms {
+            push(
+                &mut term["matchFields"],
+                json!({"key": "metadata.name", "operator": "In", "values": [node]}),
+            );
+        }
+        required["nodeSelectorTerms"] = terms.into();
+    }
+    let path = |one: &Mounted| format!("/volumes/{}", one.volume);
+    let new: Vec<String> = mounted.iter().filter(|one| swap.new.includes(&one.volume)).map(path).collect();
+    spec["volumes"] = mounted
+        .iter()
+        .map(|one| json!({"name": one.volume, "persistentVolumeClaim": {"claimName": one.claim}}))
+        .collect();
+    let container = &mut spec["containers"][0];
+    container["volumeMounts"] =
+        mounted.iter().map(|one| json!({"name": one.volume, "mountPath": path(one)})).collect();
+    let metadata =
+        mounted.iter().find(|one| one.volume == METADATA && !swap.new.includes(METADATA)).map(path);
+    container["command"] = json!(["sh", "-c", disk::require_unused(&new, metadata.as_deref())]);
+    spec
+}
+
+fn push(list: &mut Value, item: Value) {
+    match list.as_array_mut() {
+        Some(items) => items.push(item),
+        None => *list = json!([item]),
+    }
 }
 
 fn copy(from: &Value, to: &mut Value, fields: &[&str]) {

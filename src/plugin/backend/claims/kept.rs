@@ -1,7 +1,8 @@
 //! H32: the volumes that `replace-claims` has kept, and when they may be deleted.
 
-use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason};
+use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, OutOfServiceReason};
 use holdfast_crds::names::{annotation, label};
+use holdfast_crds::spec::ConsistencyMode;
 use holdfast_crds::status::{NodeLocalService, Time};
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use kube::ResourceExt as _;
@@ -12,9 +13,12 @@ use serde_json::{Value, json};
 use super::plan::bound_claim;
 use super::storage::{self, Shared};
 use crate::cluster::Site;
-use crate::pending::{pending, proof_is_pending};
+use crate::pending::{is_hold_requested, pending, proof_is_pending};
 
-const RETAIN: &str = "Retain";
+pub(super) const RETAIN: &str = "Retain";
+/// For how long an old disk is needed if [`has_one_copy`] was true when its member stopped.
+pub const ONE_COPY: &str = "until you have checked that no object is missing: consistencyMode dangerous acknowledges a write after one copy, \
+                            and no proof can find an object that only this member had";
 
 /// What is written on a PersistentVolume before its claim is deleted.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -30,6 +34,9 @@ pub struct Record {
     pub claim_uid: String,
     /// When the claim was replaced.
     pub replaced_at: Time,
+    /// H15: the site acknowledged a write after one copy at that time.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub one_copy: bool,
     /// The claim that takes the place of an `existingClaim`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor: Option<PersistentVolumeClaim>,
@@ -38,9 +45,14 @@ pub struct Record {
 impl Record {
     /// The record on a volume of this site, unless the volume has been offered to another claim since.
     pub fn of(volume: &PersistentVolume, site: &Site) -> Option<Self> {
+        Self::read(volume, site).filter(|record| bound_claim(volume) == Some(&record.claim_uid))
+    }
+
+    /// The record on a volume of this site, whatever has become of the volume.
+    pub(super) fn read(volume: &PersistentVolume, site: &Site) -> Option<Self> {
         let record: Self =
             serde_json::from_str(volume.annotations().get(annotation::volume::KEPT_FOR)?).ok()?;
-        (record.site == site.name() && bound_claim(volume) == Some(&record.claim_uid)).then_some(record)
+        (record.site == site.name()).then_some(record)
     }
 
     /// The merge patch that keeps and marks a volume.
@@ -106,6 +118,8 @@ pub enum State {
     InUse,
     /// It may have the only copy of some data.
     Needed,
+    /// It may have objects that no other member ever had, and that no proof can find.
+    MayHaveOnlyCopy,
     /// Another volume or a pool uses its storage.
     SharesStorage,
     /// The site does not need it, but it cannot be ruled out that something else uses its storage.
@@ -123,6 +137,7 @@ impl KeptVolume {
             State::MayShareStorage => format!("keep it until you have checked that nothing else uses its storage: {shared}"),
             State::InUse => "do not delete it: its claim still exists; to replace that, run `replace-claims` during a hold".to_owned(),
             State::Needed => "keep it until a new proof verifies the site".to_owned(),
+            State::MayHaveOnlyCopy => format!("keep it {ONE_COPY}"),
             State::MayBeDeleted => format!("may be deleted: kubectl delete persistentvolume {}", self.name),
         }
     }
@@ -135,6 +150,7 @@ pub fn of_site(site: &Site, inventory: &Inventory) -> Vec<KeptVolume> {
         let record = Record::of(volume, site)?;
         let phase = volume.status.as_ref().and_then(|status| status.phase.as_deref());
         let state = match phase {
+            Some("Released" | "Failed") if record.one_copy => State::MayHaveOnlyCopy,
             Some("Released" | "Failed") if proof_began.is_some_and(|began| began > record.replaced_at) => {
                 State::MayBeDeleted
             }
@@ -150,7 +166,7 @@ pub fn of_site(site: &Site, inventory: &Inventory) -> Vec<KeptVolume> {
             inventory.volumes.iter().filter(|it| it.metadata.name != volume.metadata.name && !is_spare(it));
         let nodes = inventory.nodes.as_deref().map_err(String::as_str);
         let (state, shared) = match (state, storage::shared(volume, others, nodes)) {
-            (State::Needed | State::MayBeDeleted, Some(Shared::Yes(why))) => {
+            (State::Needed | State::MayHaveOnlyCopy | State::MayBeDeleted, Some(Shared::Yes(why))) => {
                 (State::SharesStorage, Some(why))
             }
             (State::MayBeDeleted, Some(Shared::Maybe(why))) => (State::MayShareStorage, Some(why)),
@@ -161,12 +177,23 @@ pub fn of_site(site: &Site, inventory: &Inventory) -> Vec<KeptVolume> {
     kept.collect()
 }
 
+/// Whether `replace-claims` has set volumes aside during the current hold.
+pub fn are_set_aside(site: &Site, kept: &[KeptVolume]) -> bool {
+    site.cluster.service().filter(|hold| hold.is_off() && is_hold_requested(&site.cluster)).is_some_and(
+        |hold| {
+            let mut of_hold = kept
+                .iter()
+                .filter(|it| it.member == hold.member() && Some(it.replaced_at) >= hold.phase_started_at)
+                .peekable();
+            of_hold.peek().is_some() && of_hold.all(|it| it.state != State::InUse)
+        },
+    )
+}
+
 /// A warning if a new claim could bind to a free volume that has the storage of the one that is kept.
 pub fn reuse_warning(kept: &str, volumes: &[PersistentVolume]) -> Option<String> {
     let volume = volumes.iter().find(|volume| volume.name_any() == kept)?;
-    let is_free =
-        |it: &&PersistentVolume| it.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Available");
-    let Shared::Yes(why) = storage::shared(volume, volumes.iter().filter(is_free), Ok(&[]))? else {
+    let Shared::Yes(why) = storage::shared(volume, volumes.iter().filter(|it| is_free(it)), Ok(&[]))? else {
         return None;
     };
     Some(format!(
@@ -175,8 +202,20 @@ pub fn reuse_warning(kept: &str, volumes: &[PersistentVolume]) -> Option<String>
     ))
 }
 
+/// Whether a claim could bind this volume.
+pub(super) fn is_free(volume: &PersistentVolume) -> bool {
+    volume.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Available")
+}
+
+/// H15: whether the newest objects may exist on a single member. The operator also knows the mode with which each process started.
+pub fn has_one_copy(site: &Site) -> bool {
+    site.cluster.spec.consistency_mode() == ConsistencyMode::Dangerous
+        || site.has_hold_reason(OutOfServiceReason::NotProven)
+            && site.cluster.service().is_some_and(|hold| hold.proven.is_some())
+}
+
 /// When the proof began that verifies the whole site now. Any notice, also a check that could not be made, is a doubt.
-fn valid_proof(site: &Site) -> Option<Time> {
+pub fn valid_proof(site: &Site) -> Option<Time> {
     let cluster = &site.cluster;
     let status = cluster.status.as_ref()?;
     let replicated = status.condition(ConditionType::FullyReplicated.as_str())?;

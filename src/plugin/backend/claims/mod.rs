@@ -2,8 +2,11 @@
 //!
 //! Every step is derived from the objects as they are now, so an interrupted command continues when it is run again.
 
+pub mod back;
+pub mod fresh;
 mod helper;
 pub mod kept;
+mod member;
 mod plan;
 mod run;
 #[cfg(test)]
@@ -12,5 +15,5 @@ mod storage;
 #[cfg(test)]
 mod tests;
 
-pub use plan::Selection;
-pub use run::{Options, access, disk_job, replace};
+pub use plan::{METADATA, Selection};
+pub use run::{Options, access, disk_job, replace, set_aside};

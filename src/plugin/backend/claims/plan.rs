@@ -1,9 +1,10 @@
 //! H30 and H31: whether a member's claims may be replaced, and the steps for each claim. Pure functions.
 
+use std::fmt;
 use std::str::FromStr;
 
 use holdfast_crds::claims::Volumes;
-use holdfast_crds::conditions::{ConditionType, OutOfServiceReason};
+use holdfast_crds::conditions::OutOfServiceReason;
 use holdfast_crds::ids::{MemberName, Quoted};
 use holdfast_crds::status::{ServicePhase, Time};
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -42,7 +43,30 @@ impl FromStr for Selection {
     }
 }
 
+impl fmt::Display for Selection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::All => "all",
+            Self::Data => "data",
+            Self::One(volume) => volume,
+        })
+    }
+}
+
 impl Selection {
+    /// Refuses a selection that includes none of a member's volumes.
+    pub fn check<'v>(
+        &self,
+        member: &MemberName,
+        volumes: impl Iterator<Item = &'v str>,
+    ) -> Result<(), Failure> {
+        let volumes: Vec<&str> = volumes.collect();
+        if volumes.iter().any(|volume| self.includes(volume)) {
+            return Ok(());
+        }
+        Err(Failure::with(code::USAGE, format!("{member} has no such volume; it has {}", volumes.join(", "))))
+    }
+
     /// Whether it includes a volume of the Pod.
     pub fn includes(&self, volume: &str) -> bool {
         match self {
@@ -103,6 +127,20 @@ pub struct Stopped<'a> {
 impl Stopped<'_> {
     /// H30. Returns the time since which the member is in this phase of its hold. `keeps_some`: an old volume is used again.
     pub fn permits(&self, member: &MemberName, keeps_some: bool) -> Result<Option<Time>, Failure> {
+        let since = self.has_ended(member, keeps_some)?;
+        if self.site.has_hold_reason(OutOfServiceReason::QuorumLost) {
+            let what = format!(
+                "another member is down, so the site may need the volumes of {member}. Bring that member back, or run `kubectl \
+                 holdfast release{}`",
+                self.site.arguments()
+            );
+            return Err(Failure::with(code::ACT, what));
+        }
+        Ok(since)
+    }
+
+    /// The same, whatever the state of the other members.
+    pub fn has_ended(&self, member: &MemberName, keeps_some: bool) -> Result<Option<Time>, Failure> {
         let (cluster, arguments) = (&self.site.cluster, self.site.arguments());
         let refuse = |what: String| Err(Failure::with(code::ACT, what));
         let service = cluster
@@ -114,18 +152,9 @@ impl Stopped<'_> {
                  --unverified if the member is broken), then `kubectl holdfast wait{arguments} --for hold`"
             ));
         };
-        let condition =
-            cluster.status.as_ref().and_then(|s| s.condition(ConditionType::NodeLocalOutOfService.as_str()));
-        let has_reason = |reason: OutOfServiceReason| condition.is_some_and(|c| c.reason == reason.as_str());
-        if has_reason(OutOfServiceReason::QuorumLost) {
-            return refuse(format!(
-                "another member is down, so the site may need the volumes of {member}. Bring that member back, or run `kubectl \
-                 holdfast release{arguments}`"
-            ));
-        }
         // No kubelet will report the end of the process: its Node is gone, or its Pod was gone before the hold.
         let stays_unconfirmed = service.is_off()
-            && has_reason(OutOfServiceReason::TerminationUnconfirmed)
+            && self.site.has_hold_reason(OutOfServiceReason::TerminationUnconfirmed)
             && (!self.node_exists || service.unverified == Some(true));
         let scaled_down = self.workload.spec.as_ref().and_then(|spec| spec.replicas) == Some(0);
         if !(service.phase == ServicePhase::OutOfService || stays_unconfirmed) || !scaled_down || self.has_pod
@@ -181,14 +210,7 @@ pub fn step(mounted: &Mounted, found: Found, stopped_since: Option<Time>) -> Res
         return match (mounted.existing, found.recorded) {
             (false, _) => Ok(ClaimAction::Absent),
             (true, Some(recorded)) => Ok(ClaimAction::Create(Box::new(recorded))),
-            (true, None) => Err(Failure::with(
-                code::ACT,
-                format!(
-                    "the existingClaim {} does not exist, and the operator does not create it; create it, then run this command \
-                     again",
-                    Quoted(&mounted.claim)
-                ),
-            )),
+            (true, None) => Err(not_created(mounted)),
         };
     };
     let created = claim.creation_timestamp().map(|time| Time::new(time.0));
@@ -213,6 +235,20 @@ pub fn step(mounted: &Mounted, found: Found, stopped_since: Option<Time>) -> Res
         successor: mounted.existing.then(|| Box::new(successor(&claim))),
         claim: Box::new(claim),
     })
+}
+
+/// The refusal for an `existingClaim` that is gone without a record.
+pub fn not_created(mounted: &Mounted) -> Failure {
+    let what = format!(
+        "the existingClaim {} does not exist, and the operator does not create it; create it, then run this command again",
+        Quoted(&mounted.claim)
+    );
+    Failure::with(code::ACT, what)
+}
+
+/// The PersistentVolume that a claim names.
+pub fn volume_name(claim: &PersistentVolumeClaim) -> Option<&str> {
+    claim.spec.as_ref()?.volume_name.as_deref().filter(|name| !name.is_empty())
 }
 
 /// The UID of the claim that a volume is, or was, bound to.

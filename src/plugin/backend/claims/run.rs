@@ -3,19 +3,20 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use holdfast_crds::claims::Volumes;
 use holdfast_crds::ids::{MemberName, Quoted};
 use holdfast_crds::manifest::to_yaml;
 use holdfast_crds::status::Time;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use super::helper;
 use super::kept::{self, Record};
-use super::plan::{self, ClaimAction, Found, METADATA, Mounted, Selection, Stopped};
+use super::member::Member;
+use super::plan::{self, ClaimAction, METADATA, Mounted, Selection};
 use crate::backend::disk::New;
+use crate::backend::swap::Swap;
 use crate::cluster::{Cluster, Site};
 use crate::helper_pod::{self, await_deletion};
 use crate::restore::Disk;
@@ -36,9 +37,7 @@ pub struct Options {
 /// A member that is held and stopped.
 struct Held {
     site: Site,
-    pair: MemberName,
-    workload: StatefulSet,
-    mounted: Vec<Mounted>,
+    member: Member,
     since: Option<Time>,
 }
 
@@ -51,56 +50,89 @@ impl Held {
         replaced: Option<&Selection>,
     ) -> Result<Self, Failure> {
         let site = api.site(cluster).await?;
-        let member = request::member_named(&site, word)?;
-        let Some(name) = member.garage_node() else {
-            let what = format!(
-                "{member} is a member of a pool and has no claims; prepare its disks with `kubectl holdfast disk{} {member} --new all` \
-                 (or --new data)",
-                site.arguments()
-            );
-            return Err(Failure::with(code::USAGE, what));
-        };
-        let workload: StatefulSet = api.get(name).await?.ok_or_else(|| {
-            Failure::error(format!(
-                "{member} has no StatefulSet; `kubectl holdfast status{}` says why",
-                site.arguments()
-            ))
-        })?;
-        let has_pod = api.get::<Pod>(&format!("{name}-0")).await?.is_some();
-        let last_node = site.cluster.service().map(|service| service.kubernetes_node.as_str());
-        let node_exists = match last_node.filter(|node| !node.is_empty()) {
-            Some(node) => api.has_node(node).await?,
-            None => false,
-        };
-        let record = site.members().find(|node| node.name_any() == name);
-        let declared = record.and_then(|node| Volumes::of_node(node.spec.storage.as_ref()).ok());
-        let mounted = plan::mounted(&workload, declared.as_ref());
-        let keeps_some = mounted.iter().any(|one| !replaced.is_some_and(|new| new.includes(&one.volume)));
-        let since = Stopped { site: &site, workload: &workload, has_pod, node_exists }
-            .permits(&member, keeps_some)?;
-        Ok(Self { site, pair: member, workload, mounted, since })
-    }
-
-    fn metadata(&self) -> Option<&Mounted> {
-        self.mounted.iter().find(|one| one.volume == METADATA)
+        let member = Member::read(api, &site, &request::member_named(&site, word)?).await?;
+        let since = member.stopped(&site).permits(&member.name, member.keeps_some(replaced))?;
+        Ok(Self { site, member, since })
     }
 
     async fn step(&self, api: &Cluster, mounted: &Mounted) -> Result<ClaimAction, Failure> {
-        let mut found = Found { claim: api.get(&mounted.claim).await?, ..Found::default() };
-        let volume = found.claim.as_ref().and_then(|claim| claim.spec.as_ref()?.volume_name.clone());
-        if let Some(name) = volume.filter(|name| !name.is_empty()) {
-            found.volume = api.volume(&name).await?;
-        }
-        if found.claim.is_none() && mounted.existing {
-            let volumes = api.kept_volumes().await?;
-            let records = volumes.iter().filter_map(|volume| Record::of(volume, &self.site));
-            let last = records
-                .filter(|record| record.claim == mounted.claim)
-                .max_by_key(|record| record.replaced_at);
-            found.recorded = last.and_then(|record| record.successor);
-        }
-        plan::step(mounted, found, self.since)
+        plan::step(mounted, Member::find(api, &self.site, mounted).await?, self.since)
     }
+}
+
+/// The steps that replace the selected claims of a held member.
+struct Replacement<'a> {
+    held: Held,
+    new: &'a Selection,
+    steps: Vec<(Mounted, ClaimAction)>,
+    /// The metadata claim, if it stays and must forget the old data volume.
+    edited: Option<String>,
+}
+
+impl<'a> Replacement<'a> {
+    async fn plan(api: &Cluster, cluster: &str, word: &str, new: &'a Selection) -> Result<Self, Failure> {
+        let held = Box::pin(Held::read(api, cluster, word, Some(new))).await?;
+        new.check(&held.member.name, held.member.mounted.iter().map(|one| one.volume.as_str()))?;
+        let mut steps = Vec::new();
+        for mounted in held.member.selected(new) {
+            steps.push((mounted.clone(), Box::pin(held.step(api, mounted)).await?));
+        }
+        // Garage does not start on an empty data volume while its metadata records the old one.
+        let mut edited = None;
+        if let Some(metadata) = held.member.metadata().filter(|_| !new.includes(METADATA))
+            && matches!(Box::pin(held.step(api, metadata)).await?, ClaimAction::Replace { keep: Some(_), .. })
+        {
+            edited = Some(metadata.claim.clone());
+        }
+        Ok(Self { held, new, steps, edited })
+    }
+
+    /// `editor` is the image of the Pod that edits the metadata. Without one, the metadata stays as it is.
+    async fn run(&self, api: &Cluster, editor: Option<&str>) -> Result<(), Failure> {
+        let (cluster, member) = (self.held.site.cluster.name_any(), self.held.member.name.to_string());
+        // The question and each step take time, in which the hold can end.
+        let again = || Box::pin(Held::read(api, &cluster, &member, Some(self.new)));
+        again().await?;
+        helper_pod::remove(api, &helper_pod::name(&member)).await?;
+        if let Some((claim, image)) = self.edited.as_ref().zip(editor) {
+            Box::pin(remove_data_layout(api, &self.held.member.workload, claim, image)).await?;
+        }
+        for (mounted, shown) in &self.steps {
+            let held = again().await?;
+            let step = Box::pin(held.step(api, mounted)).await?;
+            if describe(&step) != describe(shown) {
+                return Err(Failure::error(format!(
+                    "claim {} changed in the meantime: run the command again",
+                    mounted.claim
+                )));
+            }
+            let successor = match step {
+                ClaimAction::Absent | ClaimAction::AlreadyNew => None,
+                ClaimAction::Create(claim) => Some(claim),
+                ClaimAction::Replace { claim, keep, successor } => {
+                    let (site, name) = (&held.site, &held.member.name);
+                    Box::pin(delete_claim(api, site, name, held.since, &claim, keep, successor.as_deref()))
+                        .await?;
+                    successor
+                }
+            };
+            // A GitOps tool may have created it again already.
+            if let Some(new) = successor
+                && api.get::<PersistentVolumeClaim>(&new.name_any()).await?.is_none()
+            {
+                api.create(&*new).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What `replace-claims --yes` does to the claims. The metadata is edited only when the new volumes have passed their check (H46).
+pub async fn set_aside(api: &Cluster, site: &Site, swap: &Swap<'_>) -> Result<(), Failure> {
+    let replacement =
+        Box::pin(Replacement::plan(api, &site.cluster.name_any(), &swap.member.to_string(), swap.new))
+            .await?;
+    Box::pin(replacement.run(api, None)).await
 }
 
 /// `disk` for a member on claims: the manifest of a Job that works on its metadata claim.
@@ -136,8 +168,8 @@ pub async fn disk_job(
     };
     let held = Box::pin(Held::read(api, &site.cluster.name_any(), &member.to_string(), None)).await?;
     let metadata =
-        held.metadata().ok_or_else(|| Failure::error(format!("{member} has no metadata claim")))?;
-    Ok(to_yaml(&helper::job(&held.workload, &metadata.claim, new, image)))
+        held.member.metadata().ok_or_else(|| Failure::error(format!("{member} has no metadata claim")))?;
+    Ok(to_yaml(&helper::job(&held.member.workload, &metadata.claim, new, image)))
 }
 
 /// The spec of a Pod that runs beside no Garage of a held member, and the member's claims.
@@ -149,44 +181,25 @@ pub async fn access(
 ) -> Result<(Value, Vec<Disk>), Failure> {
     let held = Box::pin(Held::read(api, &site.cluster.name_any(), &member.to_string(), None)).await?;
     let metadata =
-        held.metadata().ok_or_else(|| Failure::error(format!("{member} has no metadata claim")))?;
-    let template = held.workload.spec.iter().filter_map(|spec| spec.template.spec.as_ref());
+        held.member.metadata().ok_or_else(|| Failure::error(format!("{member} has no metadata claim")))?;
+    let template = held.member.workload.spec.iter().filter_map(|spec| spec.template.spec.as_ref());
     let garage = template.flat_map(|pod| &pod.containers).filter(|container| container.name == "garage");
     let disks = garage.flat_map(|container| container.volume_mounts.iter().flatten()).filter_map(|mount| {
-        let claim = &held.mounted.iter().find(|one| one.volume == mount.name)?.claim;
+        let claim = &held.member.mounted.iter().find(|one| one.volume == mount.name)?.claim;
         Some(Disk {
             mount: mount.mount_path.clone(),
             source: json!({"persistentVolumeClaim": {"claimName": claim}}),
         })
     });
-    Ok((helper::spec(&held.workload, &metadata.claim, New::Database, image), disks.collect()))
+    Ok((helper::spec(&held.member.workload, &metadata.claim, New::Database, image), disks.collect()))
 }
 
 /// Replaces the selected claims of a held member.
 pub async fn replace(api: &Cluster, cluster: &str, word: &str, options: &Options) -> Result<(), Failure> {
     let new = &options.new;
-    let held = Box::pin(Held::read(api, cluster, word, Some(new))).await?;
-    let (member, site) = (held.pair.to_string(), &held.site);
-    let all = &held.mounted;
-    let mut steps = Vec::new();
-    for mounted in all.iter().filter(|one| new.includes(&one.volume)) {
-        steps.push((mounted, Box::pin(held.step(api, mounted)).await?));
-    }
-    if steps.is_empty() {
-        let volumes: Vec<&str> = all.iter().map(|one| one.volume.as_str()).collect();
-        return Err(Failure::with(
-            code::USAGE,
-            format!("{member} has no such volume; it has {}", volumes.join(", ")),
-        ));
-    }
-    // Garage does not start on an empty data volume while its metadata records the old one.
-    let mut edited = None;
-    if let Some(metadata) = held.metadata().filter(|_| !new.includes(METADATA))
-        && matches!(Box::pin(held.step(api, metadata)).await?, ClaimAction::Replace { keep: Some(_), .. })
-    {
-        edited = Some(&metadata.claim);
-    }
-
+    let replacement = Box::pin(Replacement::plan(api, cluster, word, new)).await?;
+    let Replacement { held, steps, edited, .. } = &replacement;
+    let (member, site) = (&held.member.name, &held.site);
     let mut text = format!(
         "{}: {member} gets new claims{}\n",
         site.name(),
@@ -195,13 +208,13 @@ pub async fn replace(api: &Cluster, cluster: &str, word: &str, options: &Options
     if let Some(claim) = edited {
         let _ = writeln!(text, "  {claim}: stays; a Pod removes its record of the old data volume");
     }
-    for (mounted, step) in &steps {
+    for (mounted, step) in steps {
         let _ = writeln!(text, "  {}: {}", mounted.claim, describe(step));
     }
     print(&text)?;
     // The warning is no reason to require the permission to list volumes.
     let volumes = api.volumes().await.unwrap_or_default();
-    for (_, step) in &steps {
+    for (_, step) in steps {
         if let ClaimAction::Replace { keep: Some(volume), .. } = step
             && let Some(warning) = kept::reuse_warning(volume, &volumes)
         {
@@ -214,25 +227,7 @@ pub async fn replace(api: &Cluster, cluster: &str, word: &str, options: &Options
     if !options.yes {
         request::ask("The member starts on empty volumes and is refilled from the other nodes.")?;
     }
-
-    // The question and each step take time, in which the hold can end.
-    let again = || Box::pin(Held::read(api, cluster, &member, Some(new)));
-    again().await?;
-    helper_pod::remove(api, &helper_pod::name(&member)).await?;
-    if let Some(claim) = edited {
-        Box::pin(remove_data_layout(api, &held.workload, claim, &options.image)).await?;
-    }
-    for (mounted, shown) in &steps {
-        let held = again().await?;
-        let step = Box::pin(held.step(api, mounted)).await?;
-        if describe(&step) != describe(shown) {
-            return Err(Failure::error(format!(
-                "claim {} changed in the meantime: run the command again",
-                mounted.claim
-            )));
-        }
-        Box::pin(perform(api, &held, step)).await?;
-    }
+    Box::pin(replacement.run(api, Some(&options.image))).await?;
     let arguments = site.arguments();
     let then = if new.includes(METADATA) {
         format!("when it reports DifferentIdentity, run `kubectl holdfast replace{arguments} {member}`")
@@ -258,24 +253,29 @@ fn describe(step: &ClaimAction) -> String {
     }
 }
 
-async fn perform(api: &Cluster, held: &Held, step: ClaimAction) -> Result<(), Failure> {
-    let (claim, keep, successor) = match step {
-        ClaimAction::Absent | ClaimAction::AlreadyNew => return Ok(()),
-        ClaimAction::Create(claim) => return api.create(&*claim).await.map(drop),
-        ClaimAction::Replace { claim, keep, successor } => (claim, keep, successor),
-    };
+/// H31: retains the volume `keep`, and then deletes its claim. `since` is when the member was stopped.
+pub(super) async fn delete_claim(
+    api: &Cluster,
+    site: &Site,
+    member: &MemberName,
+    since: Option<Time>,
+    claim: &PersistentVolumeClaim,
+    keep: Option<String>,
+    successor: Option<&PersistentVolumeClaim>,
+) -> Result<(), Failure> {
     if let Some(volume) = keep {
         let now = Time::new(jiff::Timestamp::now());
         let record = Record {
-            site: held.site.name(),
-            member: held.pair.to_string(),
+            site: site.name(),
+            member: member.to_string(),
             claim: claim.name_any(),
             claim_uid: claim.uid().unwrap_or_default(),
             // If this machine's clock is behind, a proof from before the hold must still not count.
-            replaced_at: held.since.map_or(now, |since| since.max(now)),
-            successor: successor.as_deref().cloned(),
+            replaced_at: since.map_or(now, |since| since.max(now)),
+            one_copy: kept::has_one_copy(site),
+            successor: successor.cloned(),
         };
-        if !record.is_kept(&api.patch_volume(&volume, record.patch()).await?, &held.site) {
+        if !record.is_kept(&api.patch_volume(&volume, record.patch()).await?, site) {
             return Err(Failure::error(format!(
                 "volume {volume} does not have the reclaim policy Retain for claim {}, so the claim was not deleted; check \
                  whether an admission policy changes PersistentVolumes",
@@ -283,15 +283,8 @@ async fn perform(api: &Cluster, held: &Held, step: ClaimAction) -> Result<(), Fa
             )));
         }
     }
-    api.delete(&*claim, claim.resource_version()).await?;
-    await_deletion(api, &*claim).await?;
-    match successor {
-        // A GitOps tool may have created it again already.
-        Some(new) if api.get::<PersistentVolumeClaim>(&new.name_any()).await?.is_none() => {
-            api.create(&*new).await.map(drop)
-        }
-        _ => Ok(()),
-    }
+    api.delete(claim, claim.resource_version()).await?;
+    await_deletion(api, claim).await
 }
 
 async fn remove_data_layout(

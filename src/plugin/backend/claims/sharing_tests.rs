@@ -29,6 +29,7 @@ fn kept(name: &str, source: Value, replaced: u8) -> Value {
         claim: "data".to_owned(),
         claim_uid: "c-1".to_owned(),
         replaced_at: at(replaced),
+        one_copy: false,
         successor: None,
     };
     let mut volume = json!({"metadata": record.patch()["metadata"], "status": {"phase": "Released"}});

@@ -9,9 +9,10 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
 use serde_json::{Value, from_value, json};
 
-use super::helper;
 use super::kept::{self, Inventory, Record, State};
 use super::plan::{self, ClaimAction, Found, Mounted, Selection, Stopped};
+use super::{back, fresh, helper};
+use crate::backend::swap::Swap;
 use crate::cluster::Site;
 use crate::machines::Machines;
 use crate::machines::tests::{node, pod, status};
@@ -230,6 +231,7 @@ fn a_kept_volume_may_be_deleted_only_after_a_later_proof() {
         claim: "mine".to_owned(),
         claim_uid: "c-1".to_owned(),
         replaced_at: at(20),
+        one_copy: false,
         successor: None,
     };
     let marked = |claim_uid: &str, phase: &str| {
@@ -253,6 +255,10 @@ fn a_kept_volume_may_be_deleted_only_after_a_later_proof() {
     assert_eq!(state(&proven(21, "True"), released()), Some(State::MayBeDeleted));
     assert_eq!(state(&proven(19, "True"), released()), Some(State::Needed));
     assert_eq!(state(&proven(21, "False"), released()), Some(State::Needed));
+    let mut sole = released();
+    let patch = Record { one_copy: true, ..record.clone() }.patch();
+    sole.metadata.annotations = from_value(patch["metadata"]["annotations"].clone()).unwrap();
+    assert_eq!(state(&proven(21, "True"), sole), Some(State::MayHaveOnlyCopy));
     let mut unchecked = proven(21, "True");
     unchecked.notices.push(Notice::new(Reason::NotChecked, "m"));
     assert_eq!(state(&unchecked, released()), Some(State::Needed));
@@ -274,4 +280,116 @@ fn the_pod_that_edits_the_metadata_runs_as_garage_and_is_no_member() {
     assert_eq!(pod["spec"]["securityContext"]["runAsUser"], 1000);
     assert_eq!(pod["spec"]["containers"][0]["securityContext"]["allowPrivilegeEscalation"], false);
     assert!(pod["metadata"].get("labels").is_none());
+}
+
+#[test]
+fn the_check_is_scheduled_as_garage_would_be() {
+    let mut workload = json!(workload(0));
+    let apart =
+        json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"a": "b"}}});
+    let zone =
+        |name: &str| json!({"matchExpressions": [{"key": "zone", "operator": "In", "values": [name]}]});
+    let pod = &mut workload["spec"]["template"]["spec"];
+    pod["affinity"] = json!({
+        "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]},
+        "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [zone("x"), zone("y")]}},
+    });
+    pod["topologySpreadConstraints"] = json!([{"maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "topologyKey": "zone", "labelSelector": apart["labelSelector"]}]);
+    let workload: StatefulSet = from_value(workload).unwrap();
+    let member = MemberName::on_claims(MEMBER).unwrap();
+    let swap = Swap { member: &member, new: &Selection::Data, to_node: Some("kn-4"), on_system_disk: &[] };
+    let spec = helper::check(&workload, &plan::mounted(&workload, None), &swap, "busybox");
+
+    let anti = &spec["affinity"]["podAntiAffinity"];
+    assert_eq!(anti["requiredDuringSchedulingIgnoredDuringExecution"], json!([apart]));
+    assert_eq!(
+        anti["preferredDuringSchedulingIgnoredDuringExecution"][0]["podAffinityTerm"]["topologyKey"],
+        "zone"
+    );
+    let terms = &spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"];
+    for (term, name) in terms.as_array().unwrap().iter().zip(["x", "y"]) {
+        assert_eq!(
+            (&term["matchFields"][0]["values"], &term["matchExpressions"]),
+            (&json!(["kn-4"]), &zone(name)["matchExpressions"])
+        );
+    }
+    assert_eq!(spec["tolerations"], Value::Null, "Garage could not start on a cordoned Node");
+    assert_eq!(spec["volumes"].as_array().unwrap().len(), 3, "the claim that stays decides the Node too");
+    let script = spec["containers"][0]["command"][2].as_str().unwrap();
+    assert!(
+        script.ends_with(
+            "}\nrequire_unused /volumes/data-0\nrequire_unused /volumes/data-1\nrequire_identity /volumes/metadata\n\
+             rm -f /volumes/metadata/data_layout"
+        ),
+        "{script}"
+    );
+}
+
+fn plain_volume(name: &str, phase: &str, annotations: &Value) -> PersistentVolume {
+    from_value(json!({"metadata": {"name": name, "annotations": annotations}, "status": {"phase": phase},
+        "spec": {"storageClassName": "local", "capacity": {"storage": "5Gi"}, "claimRef": {"namespace": "objects", "name": "mine"}}}))
+    .unwrap()
+}
+
+#[test]
+fn too_few_free_volumes_get_a_warning_only_without_a_provisioner() {
+    let old = ["a", "b"].map(|name| plain_volume(name, "Bound", &json!({})));
+    let free = ["c", "d"].map(|name| plain_volume(name, "Available", &json!({})));
+    assert!(fresh::too_few_free(&old, &[old[0].clone(), free[0].clone()]).unwrap().contains("1 of the 2"));
+    assert_eq!(fresh::too_few_free(&old, &free), None);
+    let provisioned = plain_volume("a", "Bound", &json!({"pv.kubernetes.io/provisioned-by": "csi.example"}));
+    assert_eq!(fresh::too_few_free(&[provisioned], &[]), None);
+}
+
+#[test]
+fn a_provisioned_volume_of_one_node_is_told_from_other_volumes() {
+    let volume = |name: &str, mut spec: Value| -> Box<PersistentVolume> {
+        spec["claimRef"] = json!({"uid": "c-1"});
+        from_value(json!({"metadata": {"name": name}, "spec": spec})).unwrap()
+    };
+    let csi = |key: &str, value: &str| {
+        let term = json!({"matchExpressions": [{"key": key, "operator": "In", "values": [value]}]});
+        json!({"csi": {"driver": "d", "volumeHandle": "h"}, "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}})
+    };
+    let directory = json!({"hostPath": {"path": "/opt/volumes/pvc-c-1"}});
+    for (volume, expected) in [
+        (volume("pvc-c-1", directory.clone()), true),
+        (volume("pvc-c-1", csi("lvm.example/node", "kn-2")), true),
+        (volume("pvc-c-1", csi("topology.kubernetes.io/zone", "a")), false),
+        (volume("pvc-c-1", json!({"csi": {"driver": "d", "volumeHandle": "h"}})), false),
+        (volume("made-by-hand", directory), false),
+    ] {
+        assert_eq!(fresh::is_provisioned_on(&volume, "kn-2"), expected, "{volume:?}");
+    }
+}
+
+#[test]
+fn only_a_volume_that_was_kept_for_the_claim_is_returned() {
+    let site = site(&json!({}), &json!({}));
+    let kept = |site: &str, claim: &str| {
+        let record =
+            json!({"site": site, "member": MEMBER, "claim": claim, "claimUid": "c-1", "replacedAt": at(1)});
+        plain_volume("old", "Released", &json!({"garage.rajsingh.info/kept-for": record.to_string()}))
+    };
+    assert!(back::is_kept_for(&kept("objects/site-a", "mine"), &site, "mine"));
+    for other in [
+        kept("objects/site-b", "mine"),
+        kept("objects/site-a", "other"),
+        plain_volume("old", "Released", &json!({})),
+    ] {
+        assert!(!back::is_kept_for(&other, &site, "mine"), "{other:?}");
+    }
+    assert!(
+        !back::is_kept_for(&kept("objects/site-a", "other"), &site, "other"),
+        "it is reserved for another claim"
+    );
+
+    // The size in the spec was raised, but this volume never got it.
+    let larger =
+        from_value(json!({"metadata": {}, "spec": {"resources": {"requests": {"storage": "8Gi"}}}})).unwrap();
+    let spec = json!(back::bound_to(larger, &kept("objects/site-a", "mine")).spec);
+    assert_eq!(
+        spec,
+        json!({"resources": {"requests": {"storage": "5Gi"}}, "storageClassName": "local", "volumeName": "old"})
+    );
 }

@@ -2,6 +2,7 @@
 
 mod job;
 mod script;
+pub mod swap;
 #[cfg(test)]
 mod tests;
 
@@ -14,7 +15,7 @@ use holdfast_crds::v1beta2::NodeLocalPool;
 use serde_json::{Value, json};
 
 use self::script::Work;
-pub use self::script::on_metadata;
+pub use self::script::{on_metadata, require_unused};
 use crate::cluster::Site;
 use crate::pending::is_hold_requested;
 use crate::restore::Disk;
@@ -43,6 +44,12 @@ pub fn text(
     let member_name = request::member_named(site, member)?;
     let (pool, layout) = held_disks(site, &member_name)?;
     let work = Work::new(pool, &layout, new, on_system_disk);
+    check_directories(&work, &member_name, on_system_disk)?;
+    let Some(image) = job else { return Ok(work.command()) };
+    Ok(to_yaml(&job::manifest(&id(site)?, &member_name, &work, image)))
+}
+
+fn check_directories(work: &Work, member: &MemberName, on_system_disk: &[String]) -> Result<(), Failure> {
     let paths: Vec<&str> = work.directories().map(|(directory, _)| directory.path.as_str()).collect();
     if let Some(path) = paths.iter().find(|path| path.contains('\0')) {
         return Err(Failure::error(format!(
@@ -55,13 +62,12 @@ pub fn text(
             format!(
                 "--allow-system-disk {} is not a directory of pool {}; its directories are {}",
                 Quoted(unknown),
-                member_name.pool,
+                member.pool,
                 paths.join(", ")
             ),
         ));
     }
-    let Some(image) = job else { return Ok(work.command()) };
-    Ok(to_yaml(&job::manifest(&id(site)?, &member_name, &work, image)))
+    Ok(())
 }
 
 /// The spec of a Pod that runs beside no Garage of a held pool member, and the member's directories.
@@ -83,6 +89,13 @@ fn id(site: &Site) -> Result<ClusterId, Failure> {
 
 fn held_disks<'a>(site: &'a Site, member: &MemberName) -> Result<(&'a NodeLocalPool, DiskLayout), Failure> {
     is_out(site, member)?;
+    declared_disks(site, member)
+}
+
+fn declared_disks<'a>(
+    site: &'a Site,
+    member: &MemberName,
+) -> Result<(&'a NodeLocalPool, DiskLayout), Failure> {
     let pool = site.cluster.spec.node_local_pools().iter().find(|pool| pool.name == member.pool);
     pool.and_then(|pool| Some((pool, pool.disk_layout()?)))
         .ok_or_else(|| Failure::error(format!("{} declares no disks for pool {}", site.name(), member.pool)))

@@ -17,6 +17,8 @@ pub struct Work {
     pub data: Vec<Directory>,
     /// The argument of `chown`; `None` where the pool names no user.
     pub owner: Option<String>,
+    /// The directories that Garage must never have used.
+    pub unused: Vec<String>,
 }
 
 /// One directory of a member.
@@ -48,6 +50,7 @@ impl Work {
             metadata: directory(&layout.metadata_host_path, &layout.metadata_host_path_type, false),
             data: data.map(|data| directory(&data.host_path, &data.host_path_type, data.read_only)).collect(),
             owner: owner(pool),
+            unused: Vec::new(),
         }
     }
 
@@ -84,6 +87,7 @@ impl Work {
         let identity = if self.new == New::All { "require_no_identity" } else { "require_identity" };
         lines.push(call(identity, &self.metadata));
         lines.extend(new().filter(|new| !new.on_system_disk).map(|new| call("require_disk", new)));
+        lines.extend(self.unused.iter().map(|path| format!("require_unused {}", word(path))));
 
         lines.extend(new().map(|new| call("mkdir -p", new)));
         if let Some(owner) = &self.owner {
@@ -105,6 +109,18 @@ pub fn on_metadata(new: New, directory: &str) -> String {
     lines.push(format!("require_identity {directory}"));
     lines.extend(change_of_metadata(new, &directory));
     lines.push(DONE.to_owned());
+    lines.join("\n")
+}
+
+/// The script for a container that checks that Garage has never used these directories. Only then does a `metadata` directory that
+/// stays forget the old ones.
+pub fn require_unused(directories: &[String], metadata: Option<&str>) -> String {
+    let mut lines: Vec<String> = steps().collect();
+    lines.extend(directories.iter().map(|directory| format!("require_unused {}", quote(directory))));
+    if let Some(directory) = metadata.map(quote) {
+        lines.push(format!("require_identity {directory}"));
+        lines.extend(change_of_metadata(New::Data, &directory));
+    }
     lines.join("\n")
 }
 

@@ -44,6 +44,10 @@ require_identity() {
 require_no_identity() {
   [ ! -e "$1/node_key" ] || refuse "The old metadata disk is still mounted at $1. Mount the new one first."
 }
+# Garage puts one of these files into each directory that it uses.
+require_unused() {
+  [ ! -e "$1/node_key" ] && [ ! -e "$1/garage-marker" ] || refuse "$1 contains files of Garage, so it is not a new disk."
+}
 mark() { [ -e "$1/.garage-volume-id" ] || touch "$1/.garage-volume-id"; }
 move_database() {
   old=$1/damaged-$(date +%s)

@@ -301,3 +301,19 @@ fn the_job_has_a_deadline_and_goes_through_the_scheduler() {
     let activation = site.cluster.id().unwrap().activation_label(&"fast".parse().unwrap());
     assert_eq!(term["matchExpressions"][0], json!({"key": activation, "operator": "DoesNotExist"}));
 }
+
+#[test]
+fn a_data_disk_that_garage_has_used_is_not_taken_for_a_new_one() {
+    let (site, member) =
+        (site_in("OutOfService", &pool(META, DATA)), MemberName::in_pool("fast", "kn-2").unwrap());
+    let new = crate::backend::claims::Selection::Data;
+    let data = crate::backend::swap::Swap { member: &member, new: &new, to_node: None, on_system_disk: &[] };
+    let job =
+        json!({"spec": {"template": {"spec": swap::check(&site, &data, "busybox").unwrap()}}}).to_string();
+    let metadata = "disk /srv/meta; disk /srv/data; touch node/srv/meta/node_key node/srv/meta/data_layout";
+    in_a_job(&format!("{metadata} node/srv/data/garage-marker"), &job).refused(
+        "/srv/data contains files of Garage",
+        &["/srv/data/garage-marker", "/srv/meta/data_layout", "/srv/meta/node_key"],
+    );
+    in_a_job(metadata, &job).left(&[MARKERS[0], "/srv/meta/node_key"]);
+}

@@ -252,7 +252,7 @@ fn a_new_disk_that_dies_while_it_settles_is_named_with_its_successor_which_an_ad
     let stuck = step(&facts, world.stored.as_ref());
     assert_eq!((reason(&stuck), stuck.actions.len()), (Reason::SettlingBlocked, 0));
     assert!(
-        reported(&stuck).contains(&third.short()) && reported(&stuck).contains("runbook"),
+        reported(&stuck).contains(&third.short()) && reported(&stuck).contains("The new disk dies as well"),
         "{}",
         reported(&stuck)
     );

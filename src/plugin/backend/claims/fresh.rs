@@ -1,0 +1,131 @@
+//! The new claims of `replace-disk`. They are created and checked while the member is still held (H46).
+
+use holdfast_crds::ids::Quoted;
+use holdfast_crds::node::GarageNode;
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
+use kube::ResourceExt as _;
+use serde_json::{Value, json};
+
+use super::member::Member;
+use super::{helper, kept, plan, storage};
+use crate::Failure;
+use crate::backend::swap::{Disks, Preview, Swap};
+use crate::cluster::{Cluster, Site};
+
+pub async fn preview(api: &Cluster, site: &Site, swap: &Swap<'_>) -> Result<Preview, Failure> {
+    let member = Member::read(api, site, swap.member).await?;
+    swap.new.check(swap.member, member.mounted.iter().map(|one| one.volume.as_str()))?;
+    let volumes = api.volumes().await?;
+    let mut preview = Preview::default();
+    let mut old = Vec::new();
+    for mounted in member.selected(swap.new) {
+        old.extend(Member::find(api, site, mounted).await?.volume);
+    }
+    for volume in &old {
+        preview.old.push(volume.name_any());
+        preview.warnings.extend(kept::reuse_warning(&volume.name_any(), &volumes));
+    }
+    preview.warnings.extend(too_few_free(&old, &volumes));
+    let node = site.record_of(swap.member).and_then(GarageNode::last_node);
+    preview.may_get_same_disk = node.is_some_and(|node| {
+        swap.to_node.is_none_or(|target| target == node)
+            && old.iter().any(|volume| is_provisioned_on(volume, node))
+    });
+    Ok(preview)
+}
+
+/// Whether a provisioner created this volume for its claim, on a disk of this Node.
+pub(super) fn is_provisioned_on(volume: &PersistentVolume, node: &str) -> bool {
+    let affinity = volume.spec.as_ref().and_then(|spec| spec.node_affinity.as_ref()?.required.as_ref());
+    let terms = affinity.into_iter().flat_map(|required| &required.node_selector_terms);
+    let requirements =
+        terms.flat_map(|term| term.match_expressions.iter().chain(&term.match_fields).flatten());
+    let names_node = requirements.flat_map(|it| it.values.iter().flatten()).any(|value| value == node);
+    plan::bound_claim(volume).is_some_and(|uid| volume.name_any().ends_with(uid))
+        && (names_node || storage::is_on_a_host(volume))
+}
+
+/// A warning if the old volumes were created manually, and fewer are free in their class.
+pub(super) fn too_few_free(old: &[PersistentVolume], all: &[PersistentVolume]) -> Option<String> {
+    let class =
+        |volume: &PersistentVolume| volume.spec.as_ref().and_then(|spec| spec.storage_class_name.clone());
+    let manual =
+        || old.iter().filter(|volume| !volume.annotations().contains_key("pv.kubernetes.io/provisioned-by"));
+    manual().map(class).find_map(|name| {
+        let needed = manual().filter(|volume| class(volume) == name).count();
+        let free = all.iter().filter(|volume| kept::is_free(volume) && class(volume) == name).count();
+        (free < needed).then(|| {
+            format!(
+                "StorageClass {} has {free} of the {needed} free PersistentVolumes that the new claims need. Unless it has a \
+                 provisioner, create them on the new disks; the member stays stopped until they exist",
+                Quoted(name.as_deref().unwrap_or_default())
+            )
+        })
+    })
+}
+
+/// Whether a volume that a claim names is still reserved for another one, as after a GitOps tool has created the claim again.
+pub(super) fn is_taken(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool {
+    plan::bound_claim(volume).is_some_and(|uid| Some(uid) != claim.metadata.uid.as_deref())
+}
+
+pub async fn read(api: &Cluster, site: &Site, swap: &Swap<'_>) -> Result<Disks, Failure> {
+    let member = Member::read(api, site, swap.member).await?;
+    let stopped = member.stopped(site);
+    let mut disks = Disks {
+        stopped: stopped
+            .permits(swap.member, member.keeps_some(Some(swap.new)))
+            .map(drop)
+            .map_err(|it| it.what),
+        ..Disks::default()
+    };
+    for mounted in member.selected(swap.new) {
+        let found = Member::find(api, site, mounted).await?;
+        match &found.claim {
+            Some(claim) if claim.metadata.deletion_timestamp.is_some() => disks.is_deleting = true,
+            Some(claim) if found.volume.as_ref().is_some_and(|volume| is_taken(volume, claim)) => {
+                disks.before_check = Some(format!(
+                    "Claim {claim} cannot bind, because its spec.volumeName names a volume that belongs to an earlier claim. If a manifest \
+                     defines the claim, name a new volume there. Then run `kubectl delete pvc -n {} {claim}`",
+                    site.namespace(),
+                    claim = mounted.claim
+                ));
+            }
+            Some(_) => {
+                disks.volumes.extend(found.volume.map(|volume| (mounted.claim.clone(), volume.name_any())));
+            }
+            None => match member.empty_claim(mounted, found) {
+                Ok(claim) => disks.missing.push(claim),
+                Err(failure) => disks.before_check = Some(failure.what),
+            },
+        }
+    }
+    Ok(disks)
+}
+
+pub async fn check(api: &Cluster, site: &Site, swap: &Swap<'_>, image: &str) -> Result<Value, Failure> {
+    let member = Member::read(api, site, swap.member).await?;
+    Ok(helper::check(&member.workload, &member.mounted, swap, image))
+}
+
+/// A volume that is not empty may be the storage of a kept volume or of another member. Deleting its claim must not erase that.
+pub async fn reject(api: &Cluster, site: &Site, swap: &Swap<'_>) -> Result<String, Failure> {
+    let member = Member::read(api, site, swap.member).await?;
+    let (mut claims, mut volumes) = (Vec::new(), Vec::new());
+    for mounted in member.selected(swap.new) {
+        let found = Member::find(api, site, mounted).await?;
+        if let Some(volume) = found.claim.as_ref().and_then(plan::volume_name) {
+            api.patch_volume(volume, json!({"spec": {"persistentVolumeReclaimPolicy": kept::RETAIN}}))
+                .await?;
+            claims.push(mounted.claim.as_str());
+            volumes.push(volume.to_owned());
+        }
+    }
+    Ok(format!(
+        "The new claims are bound to {}, whose reclaim policy is now Retain. Do not wipe a volume that may be the storage of this or \
+         another member. Mount empty disks there, or run `kubectl delete pvc -n {} {}` so that other volumes are bound",
+        volumes.join(" and "),
+        site.namespace(),
+        claims.join(" ")
+    ))
+}

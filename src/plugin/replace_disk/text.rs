@@ -1,0 +1,183 @@
+//! The plan, the progress view and the result of a replacement, as text.
+
+use std::fmt::Write as _;
+
+use holdfast_crds::explain::Urgency;
+use holdfast_crds::status::Time;
+
+use super::case::Fault;
+use super::estimate;
+use super::record::{Record, Step};
+use crate::backend::claims::{Selection, kept};
+use crate::cluster::Site;
+use crate::machines::Machine;
+use crate::style::{Style, span};
+
+/// `the data volume of MEMBER`.
+pub fn subject(record: &Record) -> String {
+    let (noun, member) = (record.swap().noun(), &record.member);
+    match &record.new {
+        Selection::All => format!("the {noun}s of {member}"),
+        new => format!("the {new} {noun} of {member}"),
+    }
+}
+
+/// What a step does.
+pub fn title(record: &Record, step: Step) -> String {
+    let swap = record.swap();
+    let place = swap.to_node.map(|node| format!(" on Node {node}")).unwrap_or_default();
+    match step {
+        Step::Verify => "Verify that every block is on every node".to_owned(),
+        Step::Hold if record.unverified => "Take the member out of service, without a proof".to_owned(),
+        Step::Hold => "Take the member out of service".to_owned(),
+        Step::SetAside => "Delete its claims, and keep their volumes".to_owned(),
+        Step::NewDisks if swap.is_tied_to_node() => {
+            format!("Wait for you to mount the new disks{place}, and prepare them")
+        }
+        Step::NewDisks if record.pause => {
+            format!("Wait for you to swap the disks, then create empty volumes{place}")
+        }
+        Step::NewDisks => format!("Create new claims{place}, and check that their volumes are empty"),
+        Step::Release => format!("Start the member on the new {}s", swap.noun()),
+        Step::Replace => "Give its role to its new identity".to_owned(),
+        Step::Refill => "Refill the member, and verify redundancy".to_owned(),
+        Step::Done => "Done".to_owned(),
+        Step::Cancel => "Cancel the replacement".to_owned(),
+    }
+}
+
+/// `step 2 of 7: TITLE`.
+pub fn position(record: &Record) -> String {
+    let (steps, title) = (record.steps(), title(record, record.step));
+    match steps.iter().position(|step| *step == record.step) {
+        Some(index) => format!("step {} of {}: {title}", index + 1, steps.len()),
+        None => title,
+    }
+}
+
+/// The case, in a sentence or two.
+pub fn case(record: &Record, fault: Option<Fault>) -> String {
+    let (member, node) = (&record.member, record.node.as_ref().map_or("", |node| node.as_str()));
+    match fault {
+        _ if record.first == Step::Replace => {
+            format!("{member} already runs on new disks, as you confirm with --swapped.")
+        }
+        Some(Fault::NodeDeleted) => {
+            format!("The Node is gone: {node} no longer exists. Make sure that the machine is off.")
+        }
+        Some(Fault::NodeDown) => format!(
+            "The Node is down: {node} is not Ready or out of service. If it is only rebooting, wait for it instead."
+        ),
+        Some(Fault::OtherIdentity) => format!(
+            "The disk is dead or not mounted: {member} runs with another identity. If you have already installed the new disks, add \
+             --swapped instead."
+        ),
+        Some(fault) => format!(
+            "The disk may be dead: {member} {}. If it is only restarting, wait for it instead.",
+            fault.words()
+        ),
+        None if record.was_held => format!("A hold of {member} is already requested."),
+        None if record.unverified => format!("{member} appears to work, but --unverified skips the proof."),
+        None => format!("The disk works: {member} is up, so redundancy is verified before it is stopped."),
+    }
+}
+
+/// The plan that is shown before the question. `old` are the disks that are replaced.
+pub fn plan(site: &Site, record: &Record, case: &str, old: &[String], now: Time) -> String {
+    let node = record.node.as_ref().map(|node| format!(" (Node {node})")).unwrap_or_default();
+    let mut text = format!("{}: replace {}{node}\n{case}\n\n", site.name(), subject(record));
+    for (index, step) in record.steps().into_iter().enumerate() {
+        let done = if step < record.step { " (done)" } else { "" };
+        let _ = writeln!(text, "  {}. {}{done}", index + 1, title(record, step));
+    }
+    text.push('\n');
+    let subject = if record.step == record.first { "This" } else { "The rest" };
+    if !old.is_empty() && record.first != Step::Replace {
+        let _ =
+            writeln!(text, "Old {}s: {}. This command erases nothing.", record.swap().noun(), old.join(", "));
+    }
+    let _ = writeln!(
+        text,
+        "{subject} takes {}. Keep the other members running until it ends.",
+        estimate::text(site, record, now)
+    );
+    if record.changes_identity() && site.cluster.spec.replication_factor() == 2 {
+        text += "With replication.factor 2, you must give the new identity its role manually: see 'With two members' in the manual.\n";
+    }
+    text
+}
+
+/// The steps as a list, for a terminal.
+pub fn steps(site: &Site, record: &Record, style: Style, now: Time) -> String {
+    let mut text = style.heading(&format!("{}: replacing {}", site.name(), subject(record))) + "\n";
+    for step in record.steps() {
+        let title = title(record, step);
+        let line = match step.cmp(&record.step) {
+            std::cmp::Ordering::Less => format!("{} {title}", style.paint(Some(Urgency::Good), "✔")),
+            std::cmp::Ordering::Equal => style.paint(
+                Some(Urgency::Working),
+                &format!("▶ {title} ({})", span(now.seconds_since(record.step_since))),
+            ),
+            std::cmp::Ordering::Greater => format!("  {title}"),
+        };
+        let _ = writeln!(text, "  {line}");
+    }
+    text + &format!("Time left: {}\n", estimate::text(site, record, now))
+}
+
+/// The result, with what may be deleted. `machine` is the Node that had the old disks.
+pub fn result(site: &Site, record: &Record, machine: Machine) -> String {
+    let is_proven = kept::valid_proof(site).is_some();
+    let mut text = format!("{}: replaced {}", site.name(), subject(record));
+    text +=
+        if is_proven { ", and verified full redundancy.\n" } else { ", but the proof is no longer valid.\n" };
+    let member = record.member.to_string();
+    match &site.volumes {
+        _ if record.swap().is_tied_to_node() && record.one_copy => {
+            let _ = writeln!(text, "Keep the old disks {}.", kept::ONE_COPY);
+        }
+        _ if record.swap().is_tied_to_node() && is_proven => {
+            text +=
+                "The disks that you took out are no longer needed. Wipe them before you use them again.\n";
+        }
+        _ if record.swap().is_tied_to_node() => {
+            text += "Keep the old disks until a new proof verifies the site.\n";
+        }
+        Err(why) => {
+            let _ = writeln!(text, "Keep the old volumes for now, because they cannot be listed: {why}");
+        }
+        Ok(inventory) => {
+            let volumes: Vec<_> =
+                kept::of_site(site, inventory).into_iter().filter(|volume| volume.member == member).collect();
+            for volume in &volumes {
+                let _ = writeln!(text, "  {}: {}", volume.name, volume.advice());
+            }
+            if volumes.iter().any(|volume| volume.state == kept::State::MayBeDeleted) {
+                text += "Deleting a PersistentVolume does not erase its storage. Wipe that before you offer it as a volume again.\n";
+            }
+        }
+    }
+    text + &how_to_untaint(record, machine)
+}
+
+fn how_to_untaint(record: &Record, machine: Machine) -> String {
+    let node = record.node.as_ref().filter(|_| machine == Machine::DeclaredOff);
+    node.map(|node| format!("If Node {node} returns, run `{}`.\n", Machine::untaint_command(node.as_str())))
+        .unwrap_or_default()
+}
+
+/// The result of a cancellation.
+pub fn cancelled(site: &Site, record: &Record, machine: Machine) -> String {
+    let volumes = if record.old_volumes.is_empty() {
+        ""
+    } else {
+        " Its old volumes keep the reclaim policy Retain if they were set aside."
+    };
+    format!(
+        "{}: the replacement of {} is cancelled.{volumes}\n{}  next: run `kubectl holdfast status{}`\n",
+        site.name(),
+        subject(record),
+        how_to_untaint(record, machine),
+        site.arguments()
+    )
+}
