@@ -17,6 +17,7 @@ pub mod mock_cluster;
 pub mod network;
 pub mod operator;
 pub mod ordinary;
+pub mod plugin;
 pub mod prometheus;
 pub mod proxy;
 pub mod queries;

@@ -375,8 +375,7 @@ impl Scenario {
 
     /// Runs the runbook's lines that create the Job and wait for it.
     async fn run_disk_job(&self) -> holdfast_tests::Result<String> {
-        let runbook =
-            std::fs::read_to_string(tools::workspace().join("docs/src/runbook-replace-a-disk.md")).unwrap();
+        let runbook = std::fs::read_to_string(tools::workspace().join("docs/src/replace-steps.md")).unwrap();
         let mut blocks = runbook.split("```sh\n").filter_map(|rest| rest.split("```").next());
         self.bed
             .shell(blocks.find(|block| block.contains("--new all --job")).expect("the runbook has the Job"))

@@ -1,8 +1,8 @@
 //! `examples/claims.yaml` and the runbook for members on claims, on real kubelets with local volumes and under client load.
 //!
 //! Each test continues where the one before it ended. The operator and the clients' route to Services are on `kn-1`. The member
-//! on `kn-2` moves to `kn-4`. Then `kn-3` dies, and its member moves to new disks in `kn-2`; `make test` skips this step. At the
-//! end, two Nodes are drained one after the other.
+//! on `kn-2` moves to `kn-4` with the single commands, and back with `replace-disk`. Then `kn-3` dies, and its member moves to
+//! `kn-4`. Two Nodes are drained one after the other. At the end `kn-2` dies; `make test` skips that.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 #[path = "claims/steps.rs"]
@@ -18,6 +18,7 @@ use holdfast_tests::bed::{self, Bed, assets, tools};
 use holdfast_tests::claims::{self, FIRST};
 use holdfast_tests::load::{Load, Pace};
 use holdfast_tests::operator::NAMESPACE;
+use holdfast_tests::plugin::Running;
 use holdfast_tests::site::Site;
 use holdfast_tests::suite::TestResult;
 use holdfast_tests::test;
@@ -26,7 +27,7 @@ use steps::{Admin, Result, WITHIN, eventually};
 use tokio::sync::Mutex;
 
 const PACE: Pace = Pace { object_size: 16 << 10, pause: Duration::from_millis(500), writers: 1 };
-/// The set of volumes that `kn-2` gets when its first ones are kept.
+/// The set of volumes that a Node gets when its first ones are kept.
 const SECOND: &str = "second";
 /// The objects that are written first. They are larger than those of the load, and each is one block file.
 const FIRST_OBJECTS: usize = 40;
@@ -39,7 +40,7 @@ struct Scenario {
     admin: Admin,
     nodes: Kubelets,
     load: Load,
-    /// The GarageNode of the member that moves from `kn-2` to `kn-4`.
+    /// The GarageNode of the member that last moved to `kn-4`, or is about to.
     moved: String,
 }
 
@@ -51,9 +52,11 @@ fn main() -> ExitCode {
             test!(a_hold_after_a_proof_stops_the_member_and_blocks_evictions),
             test!(the_held_member_gets_new_claims_and_a_new_identity_on_another_node),
             test!(the_new_volumes_are_refilled_and_no_request_has_failed),
-            test!(the_member_of_a_dead_node_gets_new_claims_and_nothing_is_lost),
+            test!(one_command_replaces_a_working_disk_under_load_and_refuses_a_volume_that_is_not_empty),
+            test!(a_dead_node_is_replaced_with_only_status_as_a_guide),
             test!(a_second_drain_waits_until_the_member_that_was_drained_first_has_caught_up),
             test!(a_member_whose_node_was_drained_is_held_without_a_reboot),
+            test!(the_member_of_a_dead_node_is_replaced_with_the_single_commands),
         ],
     )
 }
@@ -148,6 +151,7 @@ async fn a_hold_after_a_proof_stops_the_member_and_blocks_evictions(_: Arc<Bed>)
     assert!(admin.run("restore-snapshot kn-2 --yes", 3).await?.contains("is not out of service"));
     admin.run("hold kn-2", 0).await?;
     admin.wait_for("hold").await?;
+    assert!(admin.run("hold kn-2 --wait", 0).await?.contains("SafeToService"));
     assert!(admin.run("restore-snapshot kn-2 --yes", 0).await?.contains("Z is restored"));
     let processes = scenario.nodes.shell("kn-2", "cat /proc/[0-9]*/comm 2>/dev/null; true").await?;
     assert!(!processes.lines().any(|name| name == "garage"), "{processes}");
@@ -172,8 +176,10 @@ async fn the_held_member_gets_new_claims_and_a_new_identity_on_another_node(bed:
     admin.run(&format!("replace-claims {member} --new all --yes"), 0).await?;
     let policy = "get persistentvolume kn-2-first-data -o jsonpath={.spec.persistentVolumeReclaimPolicy}";
     assert_eq!(admin.kubectl(policy).await?, "Retain");
+    assert!(admin.run("status", 0).await?.contains("Its old volumes are set aside"));
     admin.run("release", 0).await?;
     admin.hold_reason("DifferentIdentity").await?;
+    assert!(!admin.run("wait --for release", 3).await?.contains("error:"));
     assert!(admin.eviction_is_refused(&other).await?, "the member has no role yet");
     admin.replace(member).await?;
     assert_eq!(admin.site.claim_member(&bed, member).await?.node, "kn-4");
@@ -201,27 +207,73 @@ async fn the_new_volumes_are_refilled_and_no_request_has_failed(_: Arc<Bed>) -> 
     Ok(())
 }
 
-async fn the_member_of_a_dead_node_gets_new_claims_and_nothing_is_lost(bed: Arc<Bed>) -> TestResult {
+/// The commands between backticks, or after `may be deleted:`, that begin with these words.
+fn printed<'t>(text: &'t str, start: &'t str) -> impl Iterator<Item = &'t str> {
+    text.match_indices(start).filter_map(|(at, _)| text[at..].split(['`', '\n']).next())
+}
+
+impl Scenario {
+    /// Deletes the volumes that the end of a replacement has released, and returns how many there were.
+    async fn delete_old_volumes(&self, output: &str) -> Result<usize> {
+        let commands: Vec<&str> = printed(output, "kubectl delete persistentvolume").collect();
+        for command in &commands {
+            self.admin.bed.shell(command).await?;
+        }
+        Ok(commands.len())
+    }
+}
+
+async fn one_command_replaces_a_working_disk_under_load_and_refuses_a_volume_that_is_not_empty(
+    bed: Arc<Bed>,
+) -> TestResult {
     let mut scenario = scenario().await?;
     scenario.load.run(PACE);
-    let admin = &scenario.admin;
-    let member = admin.member_on("kn-3").await?;
+    let (admin, member) = (&scenario.admin, &scenario.moved);
+    // A GitOps tool offers the deleted volumes again. They still have an earlier identity, and what was deleted since.
+    bed.apply(&claims::manifest("kn-2", FIRST)?).await?;
+    let command = format!("replace-disk {member} --to-node kn-2 --yes --keep-waiting");
+    assert!(admin.run(&command, 3).await?.contains("contains files of Garage"));
+    admin.hold_reason("SafeToService").await?;
+
+    let paths = ["metadata", "data"].map(|volume| claims::path(FIRST, volume)).join(" ");
+    scenario.nodes.shell("kn-2", &format!("find {paths} -mindepth 1 -delete")).await?;
+    let output = admin.run(&command, 0).await?;
+    assert!(!output.contains("error:"), "{output}");
+    assert_eq!(admin.site.claim_member(&bed, member).await?.node, "kn-2");
+    assert_eq!(scenario.blocks_of_first_objects("kn-2", FIRST).await?, FIRST_OBJECTS);
+    assert_eq!(scenario.delete_old_volumes(&output).await?, 2);
+
+    let report = scenario.load.stop().await;
+    assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
+    scenario.admin.read_back(&scenario.load).await?;
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+/// Every command and every answer is taken from what was printed before it.
+async fn a_dead_node_is_replaced_with_only_status_as_a_guide(bed: Arc<Bed>) -> TestResult {
+    let mut scenario = scenario().await?;
+    scenario.load.run(PACE);
+    scenario.moved = scenario.admin.member_on("kn-3").await?;
     scenario.nodes.power_off("kn-3").await?;
     scenario.nodes.wait_ready("kn-3", false, WITHIN).await?;
 
-    admin.run(&format!("hold {member} --unverified --yes"), 0).await?;
-    admin.hold_reason("TerminationUnconfirmed").await?;
-    let replace_claims = format!("replace-claims {member} --new all --yes");
-    assert!(admin.run(&replace_claims, 3).await?.contains("may still be running"));
-    admin.kubectl("taint nodes kn-3 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute").await?;
-    admin.hold_reason("Stopped").await?;
-
-    bed.apply(&claims::manifest("kn-2", SECOND)?).await?;
-    admin.run(&replace_claims, 0).await?;
-    admin.release_and_replace(&member).await?;
-    admin.prove().await?;
-    admin.kept(&["kn-3-first-data", "kn-3-first-metadata"], "MayBeDeleted").await?;
-    assert_eq!(scenario.blocks_of_first_objects("kn-2", SECOND).await?, FIRST_OBJECTS);
+    let status = bed.plugin(&["status", "-A"]).await?.out;
+    println!("{status}");
+    let command =
+        printed(&status, "kubectl holdfast replace-disk").next().ok_or("status names no command")?;
+    let words: Vec<&str> = command.split(' ').skip(2).chain(["--keep-waiting"]).collect();
+    let mut run = Running::on_a_terminal(&bed, &words)?;
+    for (prompt, answer) in [("type \"unverified\"", "unverified"), ("type \"off\"", "off"), ("[y/N]", "y")] {
+        run.prints(prompt).await?;
+        run.enter(answer).await?;
+    }
+    run.prints("create PersistentVolumes on the new disks").await?;
+    bed.apply(&claims::manifest("kn-4", SECOND)?).await?;
+    let output = run.ends(0).await?.replace('\r', "");
+    assert!(!output.contains("error:") && output.contains("kubectl taint nodes kn-3"), "{output}");
+    assert_eq!(scenario.blocks_of_first_objects("kn-4", SECOND).await?, FIRST_OBJECTS);
+    assert_eq!(scenario.delete_old_volumes(&output).await?, 2);
 
     let report = scenario.load.stop().await;
     assert!(report.written > 0 && report.wrong == 0, "{report:?}");
@@ -251,9 +303,7 @@ async fn a_second_drain_waits_until_the_member_that_was_drained_first_has_caught
     let mut scenario = scenario().await?;
     scenario.load.run(PACE);
     let admin = &scenario.admin;
-    // Its Node depends on whether the test before this one ran.
-    let members = admin.site.members(&bed).await?;
-    let first = members.iter().find(|member| !["kn-1", "kn-4"].contains(&member.node.as_str())).unwrap();
+    let first = admin.site.member(&bed, "kn-2").await?;
     admin.kubectl(&format!("{DRAIN} {}", first.node)).await?;
 
     let (mark, drain) = (bed.audit_mark()?, format!("{DRAIN} kn-4"));
@@ -296,5 +346,37 @@ async fn a_member_whose_node_was_drained_is_held_without_a_reboot(bed: Arc<Bed>)
     admin.wait_for("release").await?;
     admin.site.wait_up_within(&bed, WITHIN).await?;
     assert_eq!(admin.site.identity(&bed, member).await?, identity);
-    admin.read_back(&scenario.load).await
+    admin.read_back(&scenario.load).await?;
+    *SCENARIO.lock().await = Some(scenario);
+    Ok(())
+}
+
+async fn the_member_of_a_dead_node_is_replaced_with_the_single_commands(bed: Arc<Bed>) -> TestResult {
+    let mut scenario = scenario().await?;
+    scenario.load.run(PACE);
+    let admin = &scenario.admin;
+    let member = admin.member_on("kn-2").await?;
+    scenario.nodes.power_on("kn-3").await?;
+    admin.kubectl("taint nodes kn-3 node.kubernetes.io/out-of-service-").await?;
+    admin.prove().await?;
+    scenario.nodes.power_off("kn-2").await?;
+    scenario.nodes.wait_ready("kn-2", false, WITHIN).await?;
+
+    admin.run(&format!("hold {member} --unverified --yes"), 0).await?;
+    admin.hold_reason("TerminationUnconfirmed").await?;
+    let replace_claims = format!("replace-claims {member} --new all --yes");
+    assert!(admin.run(&replace_claims, 3).await?.contains("may still be running"));
+    admin.kubectl("taint nodes kn-2 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute").await?;
+    admin.hold_reason("Stopped").await?;
+
+    bed.apply(&claims::manifest("kn-3", SECOND)?).await?;
+    admin.run(&replace_claims, 0).await?;
+    admin.release_and_replace(&member).await?;
+    admin.prove().await?;
+    admin.kept(&["kn-2-first-data", "kn-2-first-metadata"], "MayBeDeleted").await?;
+    assert_eq!(scenario.blocks_of_first_objects("kn-3", SECOND).await?, FIRST_OBJECTS);
+
+    let report = scenario.load.stop().await;
+    assert!(report.written > 0 && report.wrong == 0, "{report:?}");
+    scenario.admin.read_back(&scenario.load).await
 }

@@ -98,6 +98,9 @@ pub fn validate(spec: &PodSpec) -> Validation {
         match key.as_str() {
             known if POD.contains(&known) => {}
             "dnsPolicy" | "dnsConfig" => note_once(&mut validation, "a bed has no DNS"),
+            "activeDeadlineSeconds" => {
+                note_once(&mut validation, "activeDeadlineSeconds is not enforced here");
+            }
             // Disabling the feature matches the behaviour of every Pod here.
             "hostNetwork" | "hostPID" | "hostIPC" | "shareProcessNamespace" | "setHostnameAsFQDN"
                 if value == &Value::Bool(false) => {}

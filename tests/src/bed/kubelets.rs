@@ -28,7 +28,7 @@ const SUPERVISED: &str = "HOLDFAST_CGROUPS";
 /// `required`: a machine that cannot run the suite fails it.
 const REQUIRED: &str = "HOLDFAST_KUBELET";
 /// The default image of the Job that `kubectl holdfast disk --job` prints.
-const SHELL_IMAGE: &str = "docker.io/library/busybox:1.37";
+pub(super) const SHELL_IMAGE: &str = "docker.io/library/busybox:1.37";
 /// A boot includes the import of all images, on a machine that may be compiling at the same time.
 const BOOT: Duration = Duration::from_secs(600);
 /// Disk images are sparse: only what is written takes memory.

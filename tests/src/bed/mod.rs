@@ -242,7 +242,10 @@ fn images(options: &Options) -> Result<ImageTable> {
     // What the chart's own test runs in: a shell, which every container of a test environment has, and kubectl.
     let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
     let kubectl = Image::program(resolved(&kubectl)?, "/usr/local/bin/kubectl");
-    Ok(images.with(OPERATOR_IMAGE, image).with(KUBECTL_IMAGE, kubectl))
+    Ok(images
+        .with(OPERATOR_IMAGE, image)
+        .with(KUBECTL_IMAGE, kubectl)
+        .with(kubelets::SHELL_IMAGE, Image::default()))
 }
 
 /// An asset may be a link to a binary that was there already.

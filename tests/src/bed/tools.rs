@@ -109,20 +109,9 @@ impl Bed {
 
     /// The same on a terminal of 120 columns: all that it drew, escape sequences included, and its exit code.
     pub async fn plugin_on_a_terminal(&self, args: &str, answer: &str) -> Result<CommandOutput> {
-        let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
         let seen = self.root.join("terminal.txt");
-        let mut command = Command::new("script");
-        let plugin = self.plugin_command()?;
-        for (name, value) in plugin.as_std().get_envs() {
-            if let Some(value) = value {
-                command.env(name, value);
-            }
-        }
-        let line = format!("stty cols 120; exec '{}' holdfast {args}", kubectl.display());
-        let mut child = command
-            .args(["--quiet", "--flush", "--return", "--command", &line])
-            .arg(&seen)
-            .env("TERM", "xterm-256color")
+        let mut child = self
+            .terminal_command(args, &seen)?
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
@@ -144,7 +133,25 @@ impl Bed {
         Err(Error::other("script has no standard input"))
     }
 
-    fn plugin_command(&self) -> Result<Command> {
+    /// Runs the plugin on a terminal, and copies what it draws to a file and to standard output.
+    pub(crate) fn terminal_command(&self, args: &str, copy: &Path) -> Result<Command> {
+        let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
+        let mut command = Command::new("script");
+        let plugin = self.plugin_command()?;
+        for (name, value) in plugin.as_std().get_envs() {
+            if let Some(value) = value {
+                command.env(name, value);
+            }
+        }
+        let line = format!("stty cols 120; exec '{}' holdfast {args}", kubectl.display());
+        command
+            .args(["--quiet", "--flush", "--return", "--command", &line])
+            .arg(copy)
+            .env("TERM", "xterm-256color");
+        Ok(command)
+    }
+
+    pub(crate) fn plugin_command(&self) -> Result<Command> {
         let kubectl = assets::control_plane("kubectl", assets::KUBERNETES)?;
         let plugin = tested_program("kubectl-holdfast");
         let folder = plugin.parent().unwrap_or(&plugin).display().to_string();

@@ -6,6 +6,7 @@ use std::time::Duration;
 use holdfast_tests::bed::Bed;
 use holdfast_tests::claims;
 use holdfast_tests::load::Load;
+use holdfast_tests::plugin::Running;
 use holdfast_tests::site::{POLL_INTERVAL, Site};
 use holdfast_tests::times::sleep;
 use serde_json::{Value, json};
@@ -49,6 +50,15 @@ impl Admin {
         } else {
             Err(format!("kubectl holdfast {words}: {output:?}").into())
         }
+    }
+
+    /// Starts the same, and does not wait for it.
+    #[allow(dead_code, reason = "not every suite uses it")]
+    pub fn start(&self, words: &str) -> Result<Running> {
+        let mut args: Vec<&str> = words.split(' ').collect();
+        args.splice(1..1, ["-n", &self.site.namespace, &self.site.name]);
+        println!("$ kubectl holdfast {} &", args.join(" "));
+        Ok(Running::start(&self.bed, &args)?)
     }
 
     /// Runs kubectl in the site's namespace. No argument may contain a space.

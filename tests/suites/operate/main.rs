@@ -233,7 +233,7 @@ async fn a_disk_is_swapped_with_nothing_but_the_plugin(bed: Arc<Bed>) -> TestRes
     create().await?;
     pod_is(&bed, "job-name", SCHEDULING, "Unschedulable").await?;
     // At its deadline the runbook's wait ends.
-    let runbook = std::fs::read_to_string(workspace().join("docs/src/runbook-replace-a-disk.md"))?;
+    let runbook = std::fs::read_to_string(workspace().join("docs/src/replace-steps.md"))?;
     let wait = runbook.lines().find(|line| line.contains(r#"wait "$job" --for=jsonpath"#)).unwrap();
     let ended = format!(
         r#"set -eu

@@ -1,0 +1,150 @@
+//! Members on claims. Each test works on another member, so each can run without the others.
+
+use std::sync::Arc;
+
+use holdfast_tests::bed::{Bed, assets};
+use holdfast_tests::claims::{self, FIRST};
+use holdfast_tests::load::Pace;
+use holdfast_tests::plugin::killed_after_each_write;
+use holdfast_tests::site::{Member, Site};
+use holdfast_tests::suite::TestResult;
+use serde_json::json;
+
+use crate::steps::{Admin, Result, WITHIN};
+use crate::{OBJECTS, read_back, write};
+
+async fn admin(bed: &Arc<Bed>) -> Result<Admin> {
+    let mut site = Site::on_claims(assets::GARAGE);
+    site.spec = json!({"network": {"rpcTimeout": "10s"}});
+    site.ensure_up(bed).await?;
+    Ok(Admin { bed: bed.clone(), site })
+}
+
+async fn annotations(admin: &Admin) -> Result<String> {
+    admin.kubectl("get garagecluster site-a -o jsonpath={.metadata.annotations}").await
+}
+
+pub async fn a_mistake_is_refused_before_anything_is_changed(bed: Arc<Bed>) -> TestResult {
+    let admin = admin(&bed).await?;
+    let (member, before) = (admin.member_on("kn-2").await?, annotations(&admin).await?);
+    for (flags, code, words) in [
+        ("kn-9 --yes", 1, "its members are"),
+        ("kn-2", 3, "add --yes"),
+        ("kn-2 --yes --new data-3", 2, "it has metadata, data"),
+        ("kn-2 --yes --to-node kn-9", 1, "no such Node"),
+        ("kn-2 --yes --to-node kn-3", 3, "would fail together"),
+        ("kn-2 --yes --node-is-off", 3, "is Ready"),
+        ("kn-2 --yes --pause --swapped", 2, "not out of service yet"),
+        ("kn-2 --cancel --yes", 5, "no disk replacement to cancel"),
+        ("kn-2 --dry-run", 0, "0 of the 2 free PersistentVolumes"),
+    ] {
+        let output = admin.run(&format!("replace-disk {flags}"), code).await?;
+        assert!(output.contains(words), "{flags}: {output}");
+    }
+    // The namespace has one site, so it need not be named.
+    let plan = bed.plugin(&["replace-disk", "-n", "objects", &member, "--dry-run"]).await?;
+    assert!(plan.out.contains("The disk works") && plan.out.contains("kn-2-first-data"), "{plan:?}");
+    assert_eq!(annotations(&admin).await?, before);
+    Ok(())
+}
+
+pub async fn a_replacement_that_is_killed_after_each_write_resumes_and_no_request_fails(
+    bed: Arc<Bed>,
+) -> TestResult {
+    let admin = admin(&bed).await?;
+    let (site, member) = (&admin.site, admin.member_on("kn-2").await?);
+    let (identity, mut load) = (site.identity(&bed, &member).await?, write(&admin, "killed", 40_000).await?);
+    let others: Vec<Member> = site.members(&bed).await?.into_iter().filter(|it| it.node != "kn-2").collect();
+    load.store().set_endpoints(&others.iter().map(Member::s3).collect::<Vec<_>>());
+    load.run(Pace { object_size: 2_000, pause: std::time::Duration::from_millis(500), writers: 1 });
+    // The scheduler could take either set. The old volumes would be erased with their claims.
+    claims::add_volumes(&bed, "kn-4", FIRST).await?;
+    claims::add_volumes(&bed, "kn-5", FIRST).await?;
+    let erase = r#"{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}"#;
+    admin.kubectl(&format!("patch persistentvolume kn-2-first-data --patch {erase}")).await?;
+
+    // The member is named by its old Node, also after it has left it.
+    let command =
+        ["replace-disk", "-n", "objects", "site-a", "kn-2", "--to-node", "kn-5", "--yes", "--keep-waiting"];
+    let mut runs = killed_after_each_write(&bed, &command).await?;
+    println!("{}", runs.output);
+    runs.steps.dedup();
+    assert_eq!(
+        runs.steps,
+        ["Verify", "Hold", "SetAside", "NewDisks", "Release", "Replace", "Refill", "Done"]
+    );
+    // Two volumes, two deleted claims, the new claims, and the creation and deletion of the Pod.
+    assert_eq!((runs.calls.len(), runs.code), (7, Some(0)), "{:?}", runs.calls);
+    assert!(!runs.output.contains("error:"));
+    for volume in ["kn-2-first-data", "kn-2-first-metadata"] {
+        assert!(runs.output.contains(&format!("may be deleted: kubectl delete persistentvolume {volume}")));
+    }
+
+    assert_eq!(site.claim_member(&bed, &member).await?.node, "kn-5");
+    assert_ne!(site.identity(&bed, &member).await?, identity);
+    assert_eq!(site.admin_get(&others[0], "GetClusterLayout").await?["version"], 2);
+    for node in ["kn-2", "kn-5"] {
+        assert_eq!(bed.disks.blocks(node, &claims::path(FIRST, "data"))?.len(), OBJECTS, "on {node}");
+    }
+    let report = load.stop().await;
+    assert!(report.written > 0 && report.failures.is_empty(), "{report:?}");
+    admin.kubectl("delete persistentvolume kn-4-first-data kn-4-first-metadata").await?;
+    read_back(&admin, &load).await
+}
+
+pub async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(bed: Arc<Bed>) -> TestResult {
+    let admin = admin(&bed).await?;
+    let (site, member) = (&admin.site, admin.member_on("kn-3").await?);
+    let (identity, load) = (site.identity(&bed, &member).await?, write(&admin, "cancelled", 41_000).await?);
+    let (claim, command) = (
+        format!("data-{member}-0"),
+        format!("replace-disk {member} --new data --unverified --yes --keep-waiting"),
+    );
+
+    let mut run = admin.start(&command)?;
+    run.prints("The new claims have no volumes yet").await?;
+    run.interrupt()?;
+    let output = run.ends(130).await?;
+    assert!(output.contains("To resume, run") && !output.contains("error:"), "{output}");
+    assert!(admin.run("status", 0).await?.contains(&format!("replace-disk -n objects site-a {member}")));
+    assert!(admin.run("replace-disk kn-1 --yes", 3).await?.contains("is not finished"));
+    assert!(admin.run(&format!("replace-disk {member} --new all --yes"), 3).await?.contains("--new differs"));
+    assert!(admin.run(&format!("replace-disk {member} --timeout 10s"), 4).await?.contains("To resume"));
+    let layout = bed.disks.path("kn-3", &claims::path(FIRST, "metadata")).join("data_layout");
+    assert!(layout.exists(), "Garage must still notice if its old data disk is not mounted");
+
+    // A manifest creates the claim again, with the name of its old volume.
+    admin
+        .kubectl(&format!(r#"patch pvc {claim} --patch {{"spec":{{"volumeName":"kn-3-first-data"}}}}"#))
+        .await?;
+    admin.start(&command)?.prints("names a volume that belongs to an earlier claim").await?;
+    admin.run(&format!("replace-disk {member} --cancel --yes"), 0).await?;
+    site.wait_up_within(&bed, WITHIN).await?;
+
+    admin.start(&command)?.prints("The new claims have no volumes yet").await?;
+    let cancel =
+        killed_after_each_write(&bed, &["replace-disk", "-n", "objects", &member, "--cancel", "--yes"])
+            .await?;
+    println!("{}", cancel.output);
+    assert_eq!(cancel.steps.last().unwrap(), "none");
+    admin.wait_for("release").await?;
+    assert_eq!(admin.volume_of(&claim).await?, "kn-3-first-data");
+    assert_eq!(site.identity(&bed, &member).await?, identity);
+    site.wait_up_within(&bed, WITHIN).await?;
+
+    // This time there is a new volume, and a second administrator runs the command too.
+    claims::add_volumes(&bed, "kn-3", "second").await?;
+    let mut first = admin.start(&command)?;
+    first.prints("step 1 of 5").await?;
+    let second = admin.start(&command)?;
+    for output in [first.ends(0).await?, second.ends(0).await?] {
+        assert!(
+            output.contains("may be deleted: kubectl delete persistentvolume kn-3-first-data"),
+            "{output}"
+        );
+    }
+    assert_eq!(admin.volume_of(&claim).await?, "kn-3-second-data");
+    assert_eq!(site.identity(&bed, &member).await?, identity);
+    assert!(bed.disks.blocks("kn-3", &claims::path("second", "data"))?.len() >= OBJECTS);
+    read_back(&admin, &load).await
+}
