@@ -8,11 +8,11 @@ use rstest::rstest;
     &["\"suspended\":true", "patch statefulset", "\"replicas\":0", "\"newestVersion\"", "\"suspended\":false"]
 )]
 #[case::the_taint_of_a_dead_node_is_removed_again(
-    "runbook-replace-claims.md",
+    "replace-steps.md",
     &["## The Node is gone", "out-of-service=nodeshutdown", "node.kubernetes.io/out-of-service-"]
 )]
 #[case::the_way_back_to_an_old_volume_announces_how_its_hold_ends(
-    "runbook-replace-claims.md",
+    "replace-special-cases.md",
     &["## Go back to an old volume", "`NotProven`", "patch persistentvolume"]
 )]
 fn a_procedure_has_its_steps_in_order(#[case] page: &str, #[case] steps: &[&str]) {

@@ -32,7 +32,7 @@ const OBJECT_SIZE: usize = 64 << 10;
 
 /// Runs the scenario in the folder `root`. An error includes the state of the test environment.
 pub async fn run(root: &Path, options: &Options) -> Result<()> {
-    let mut show = Display::new(13);
+    let mut show = Display::new(10);
     if !options.real_times {
         println!("The operator's waits are shortened here. REAL_TIMES=1 uses the production waits.");
     }
@@ -59,25 +59,16 @@ pub async fn run(root: &Path, options: &Options) -> Result<()> {
 }
 
 async fn scenario(bed: &Bed, options: &Options, show: &mut Display) -> Result<()> {
-    let mut site = Site::new(&options.garage);
+    let mut site = Site::on_claims(&options.garage);
     if !options.real_times {
         // Garage checks a new block reference twice this time after it arrived; its default is 300 s.
         site.spec = serde_json::json!({"network": {"rpcPingTimeout": "2s", "rpcTimeout": "10s"}});
     }
 
-    show.step("Prepare three Nodes, each with a metadata disk and a data disk");
-    for pool in &site.pools {
-        for path in [pool.metadata(), pool.data()] {
-            show.command(&format!(
-                "touch {path}/{}   # once, on each of {}",
-                bed::disks::MARKER,
-                pool.nodes.join(", ")
-            ));
-        }
-        show.command(&format!("kubectl label node {} {}=", pool.nodes.join(" "), pool.label()));
-    }
+    show.step("Prepare three Nodes, each with a metadata volume and a data volume");
     site.prepare(bed).await?;
-    show.text(&bed.kubectl(&["get", "nodes"]).await?);
+    show.command("kubectl get nodes,persistentvolumes");
+    show.text(&bed.kubectl(&["get", "nodes,persistentvolumes"]).await?);
     show.done("the Nodes are ready");
 
     show.step("Install the operator");
@@ -125,15 +116,13 @@ async fn scenario(bed: &Bed, options: &Options, show: &mut Display) -> Result<()
     show.done("the site serves clients, but its redundancy is not verified yet");
 
     service::refusals(bed, &site, show).await?;
-    service::verify(bed, &site, show, "after-the-first-objects", proof_limit(options)).await?;
-    service::service(bed, &site, show, &mut load).await?;
-    service::verify(bed, &site, show, "after-the-service", proof_limit(options)).await?;
+    service::replace_disk(bed, &site, show, &mut load, time_limit(options)).await?;
     service::read_back(show, &load).await
 }
 
-/// The timeout of a proof: minutes with short waits, and hours with the production waits.
-fn proof_limit(options: &Options) -> Duration {
-    Duration::from_secs(if options.real_times { 4 * 3600 } else { 900 })
+/// The timeout of the replacement: minutes with short waits, and hours with the production waits.
+const fn time_limit(options: &Options) -> &'static str {
+    if options.real_times { "8h" } else { "30m" }
 }
 
 /// The state of a site that comes up, on one line.

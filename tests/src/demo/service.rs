@@ -1,28 +1,27 @@
-//! The second half of the demo: refused requests, a proof, and the replacement of one machine's disks.
+//! The second half of the demo: refused requests, and the replacement of one member's disks.
 
-use std::time::{Duration, Instant};
-
-use serde_json::Value;
+use std::process::Stdio;
+use std::time::Instant;
 
 use super::display::Display;
-use super::sentence;
-use crate::bed::{self, Bed};
-use crate::error::{Error, Result};
+use crate::bed::Bed;
+use crate::claims;
+use crate::error::{Doing as _, Error, Result};
 use crate::load::{Load, Pace};
-use crate::service::{HOLD, REPLACE, VERIFY, answered};
-use crate::site::{Member, Site, condition};
+use crate::service::{HOLD, REPLACE};
+use crate::site::{Member, Site};
 
-/// The machine whose disks are serviced.
-const SERVICED: &str = "kn-3";
+/// The machine whose disks are replaced.
+const NODE: &str = "kn-3";
 
 /// Manifests whose requests would be unsafe, stale or nonsense, as a GitOps tool applies them: all refused.
 pub async fn refusals(bed: &Bed, site: &Site, show: &mut Display) -> Result<()> {
     show.step("Apply three invalid requests, which admission refuses");
     let nobody = "ff".repeat(32);
     for (annotation, value) in [
-        (HOLD, "fast/kn-9".to_owned()),
-        (HOLD, "fast".to_owned()),
-        (REPLACE, format!("fast/{SERVICED}/{nobody}")),
+        (HOLD, site.garage_node(9)),
+        (HOLD, "fast/kn-3".to_owned()),
+        (REPLACE, format!("{}/{nobody}", site.garage_node(2))),
     ] {
         let manifest = format!(
             "apiVersion: garage.rajsingh.info/v1beta2\nkind: GarageCluster\nmetadata:\n  name: {}\n  namespace: {}\n  \
@@ -42,67 +41,35 @@ pub async fn refusals(bed: &Bed, site: &Site, show: &mut Display) -> Result<()> 
     Ok(())
 }
 
-/// One full proof, with its progress.
-pub async fn verify(bed: &Bed, site: &Site, show: &mut Display, token: &str, within: Duration) -> Result<()> {
-    show.step("Verify that every block is on every node that should store it");
-    show.command(&annotate(site, VERIFY, Some(token)));
-    site.annotate(bed, VERIFY, Some(token)).await?;
-    site.wait(bed, "FullyReplicated=True", within, |object| {
-        show.progress(&proof(object));
-        answered(object, token)
-    })
-    .await?;
-    let words = format!(
-        "kubectl -n {} wait garagecluster {} --for=condition=FullyReplicated",
-        site.namespace, site.name
-    );
-    show.command(&words);
-    show.command(&format!("kubectl holdfast status -n {} {}", site.namespace, site.name));
-    let status = bed.plugin(&["status", "-n", &site.namespace, &site.name]).await?;
-    show.text(&format!("{}{}", status.out, status.err));
-    show.done("redundancy is verified");
-    Ok(())
-}
+/// Gives a machine new disks, and moves its member onto them under load.
+pub async fn replace_disk(
+    bed: &Bed,
+    site: &Site,
+    show: &mut Display,
+    load: &mut Load,
+    limit: &str,
+) -> Result<()> {
+    show.step(&format!("Install new disks in {NODE}, and offer them as PersistentVolumes"));
+    show.command("kubectl apply -f new-volumes.yaml");
+    claims::add_volumes(bed, NODE, "second").await?;
+    show.done(&format!("{NODE}-second-metadata and {NODE}-second-data are free"));
 
-/// How long a step of a hold or of a refill may take.
-const STEP_TIMEOUT: Duration = Duration::from_secs(300);
-
-/// Takes a machine out of service, swaps its disks and refills it under its new identity, under load.
-pub async fn service(bed: &Bed, site: &Site, show: &mut Display, load: &mut Load) -> Result<()> {
-    let pool = site.pools.first().ok_or_else(|| Error::other("the site has no pool"))?;
-    let pair = format!("{}/{SERVICED}", pool.name);
-    let old = site.identity(bed, SERVICED).await?;
-
-    show.step(&format!("Take {SERVICED} out of service while clients write and read"));
-    let members = site.members(bed).await?;
-    let others: Vec<_> = members.iter().filter(|one| one.node != SERVICED).map(Member::s3).collect();
-    load.store().set_endpoints(&others);
+    show.step("Replace the member's disks while clients write and read");
+    let (replaced, others): (Vec<Member>, Vec<Member>) =
+        site.members(bed).await?.into_iter().partition(|one| one.node == NODE);
+    let member = replaced
+        .first()
+        .and_then(Member::garage_node)
+        .ok_or_else(|| Error::other(format!("no member runs on {NODE}")))?;
+    load.store().set_endpoints(&others.iter().map(Member::s3).collect::<Vec<_>>());
     load.run(Pace::default());
-    show.command(&annotate(site, HOLD, Some(&pair)));
-    site.annotate(bed, HOLD, Some(&pair)).await?;
-    wait_for(bed, site, show, "NodeLocalOutOfService", "SafeToService").await?;
-    show.done("the disks may now be replaced");
-
-    show.step(&format!("Swap the disks of {SERVICED} and release the hold"));
-    site.swap_disks(bed, SERVICED)?;
-    for path in [pool.metadata(), pool.data()] {
-        show.command(&format!(
-            "mount /dev/new-disk {path} && touch {path}/{}   # on {SERVICED}",
-            bed::disks::MARKER
-        ));
+    let words = ["replace-disk", "-n", &site.namespace, &site.name, member, "--yes", "--timeout", limit];
+    show.command(&format!("kubectl holdfast {}", words.join(" ")));
+    let status = bed.plugin_command()?.args(words).stdin(Stdio::null()).kill_on_drop(true).status().await;
+    let status = status.doing(|| "running kubectl holdfast")?;
+    if !status.success() {
+        return Err(Error::other(format!("kubectl holdfast replace-disk ended with {status}")));
     }
-    show.command(&annotate(site, HOLD, None));
-    site.annotate(bed, HOLD, None).await?;
-    wait_for(bed, site, show, "NodeLocalOutOfService", "DifferentIdentity").await?;
-    show.done("the member is back with empty disks and a new identity, and has no role yet");
-
-    show.step("Give the old identity's role to the new one");
-    let request = format!("{pair}/{old}");
-    show.command(&annotate(site, REPLACE, Some(&request)));
-    site.annotate(bed, REPLACE, Some(&request)).await?;
-    wait_for(bed, site, show, "NodeLocalIdentityReplaced", "Replaced").await?;
-    show.command(&annotate(site, REPLACE, None));
-    site.annotate(bed, REPLACE, None).await?;
     let report = load.stop().await;
     if report.wrong + report.failed_puts + report.failed_gets > 0 {
         return Err(Error::other(format!("the load saw failures: {report:?}")));
@@ -111,16 +78,6 @@ pub async fn service(bed: &Bed, site: &Site, show: &mut Display, load: &mut Load
     let members = site.members(bed).await?;
     load.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
     Ok(())
-}
-
-/// Waits for the reason of a condition, and shows what it says until then.
-async fn wait_for(bed: &Bed, site: &Site, show: &mut Display, kind: &str, reason: &str) -> Result<()> {
-    site.wait(bed, &format!("{kind}/{reason}"), STEP_TIMEOUT, |object| {
-        let condition = condition(object, kind);
-        show.progress(&sentence(condition));
-        if condition["reason"] == reason { Ok(()) } else { Err(condition.to_string()) }
-    })
-    .await
 }
 
 /// Every object, read back whole.
@@ -133,18 +90,4 @@ pub async fn read_back(show: &mut Display, load: &Load) -> Result<()> {
         begun.elapsed().as_secs_f32()
     ));
     Ok(())
-}
-
-/// A proof's state on one line.
-fn proof(object: &Value) -> String {
-    let verification = &object["status"]["redundancy"]["verification"];
-    let phase = verification["phase"].as_str().unwrap_or("no proof yet");
-    let done = verification["completedNodeIds"].as_array().map_or(0, Vec::len);
-    let nodes = if done == 1 { "node" } else { "nodes" };
-    format!("{phase}, {done} {nodes} finished; {}", sentence(condition(object, "FullyReplicated")))
-}
-
-fn annotate(site: &Site, annotation: &str, value: Option<&str>) -> String {
-    let change = value.map_or_else(|| format!("{annotation}-"), |value| format!("{annotation}={value}"));
-    format!("kubectl -n {} annotate --overwrite garagecluster {} {change}", site.namespace, site.name)
 }
