@@ -74,7 +74,7 @@ pub async fn replace_disk(
     if report.wrong + report.failed_puts + report.failed_gets > 0 {
         return Err(Error::other(format!("the load saw failures: {report:?}")));
     }
-    show.done(&format!("clients wrote and read {} objects meanwhile, and no request failed", report.written));
+    show.done(&format!("clients made {} writes meanwhile, and no request failed", report.written));
     let members = site.members(bed).await?;
     load.store().set_endpoints(&members.iter().map(Member::s3).collect::<Vec<_>>());
     Ok(())
