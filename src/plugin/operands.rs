@@ -44,9 +44,19 @@ impl OfSite {
 }
 
 impl OfMember {
-    /// The name of the site.
+    /// The name of the site. A single operand that names the site is a usage error.
     pub async fn site(&self, api: &Cluster) -> Result<String, Failure> {
-        site(api, self.member.as_ref().and(self.cluster.as_deref())).await
+        let site = site(api, self.member.as_ref().and(self.cluster.as_deref())).await?;
+        if self.member.is_none() && self.member() == site {
+            return Err(Failure::with(
+                code::USAGE,
+                format!(
+                    "{site} is the name of the site; add the <MEMBER> after it. `kubectl holdfast status -n {} {site}` lists the members",
+                    api.namespace()
+                ),
+            ));
+        }
+        Ok(site)
     }
 
     /// The word that names the member.
@@ -71,10 +81,15 @@ impl OfRequest {
 }
 
 /// The name that was given, or else that of the only site of the namespace.
+///
+/// A namespace without a site is a usage error too. A script could take "nothing to do" for success.
 pub async fn site(api: &Cluster, named: Option<&str>) -> Result<String, Failure> {
     match named {
         Some(name) => Ok(name.to_owned()),
-        None => api.only_or(code::USAGE).await,
+        None => api.only_or(code::USAGE).await.map_err(|failure| match failure.code {
+            code::NOTHING => Failure { code: code::USAGE, ..failure },
+            _ => failure,
+        }),
     }
 }
 

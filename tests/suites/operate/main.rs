@@ -117,7 +117,11 @@ async fn the_plugin_shows_and_proves_a_site(bed: Arc<Bed>) -> TestResult {
     assert_contains(&plugin(&bed, "status -n objects site-b", 1).await?, &["site-b"]);
     assert_contains(&plugin(&bed, "status -n objects --context nobody", 1).await?, &["nobody"]);
     assert_contains(&plugin(&bed, "status -n objects --kubeconfig /nowhere", 1).await?, &["/nowhere"]);
-    assert_contains(&plugin(&bed, "hold site-a", 2).await?, &["<MEMBER>"]);
+    assert_contains(&plugin(&bed, "hold -n objects site-a", 2).await?, &["<MEMBER>"]);
+    for without_namespace in ["hold site-a", "release", "verify"] {
+        assert_contains(&plugin(&bed, without_namespace, 2).await?, &["-n NAMESPACE"]);
+    }
+    assert_contains(&plugin(&bed, "hold -n objects kn-9", 1).await?, &["kn-9", "fast/kn-3"]);
 
     // Nothing was requested yet.
     for goal in ["redundancy", "hold", "replacement"] {
