@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::conditions::{ConditionType, PoolsReason};
+use holdfast_crds::conditions::{ConditionType, NodeReadyReason, PoolsReason};
 use holdfast_crds::disruption::run_hash;
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::kubernetes::OUT_OF_SERVICE_TAINT;
@@ -20,6 +20,14 @@ use crate::notice::{Notice, Reason};
 /// The conditions that, when True, permit stopping a machine or wiping a disk.
 pub const PERMISSIONS: [ConditionType; 3] =
     [ConditionType::DisruptionAllowed, ConditionType::NodeLocalOutOfService, ConditionType::FullyReplicated];
+
+/// Whether the operator reports that a member's process has another identity than the recorded one.
+pub fn has_other_identity(node: &GarageNode) -> bool {
+    let mut conditions = node.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|it| {
+        it.type_ == ConditionType::Ready.as_str() && it.reason == NodeReadyReason::ReconcileFailed.as_str()
+    })
+}
 
 /// A site's Pods, and those of its Nodes that exist.
 #[derive(Debug, Default)]

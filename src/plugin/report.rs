@@ -159,11 +159,15 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
     let mut conditions: Vec<Condition> =
         status.conditions.iter().map(|c| condition(c, cluster, nodes)).collect();
     if let Some(replacement) = &disk_replacement {
-        for c in conditions.iter_mut().filter(|c| STEPS_OF_REPLACE_DISK.contains(&c.reason.as_str())) {
-            c.next = Some(format!(
-                "replace-disk takes the next step. If it is not running, resume it with `{}`.",
-                replacement.resume
-            ));
+        for c in &mut conditions {
+            if STEPS_OF_REPLACE_DISK.contains(&c.reason.as_str()) {
+                c.next = Some(format!(
+                    "Take no single step: replace-disk takes them, and shows what it is waiting for. If it is not running, resume it with `{}`.",
+                    replacement.resume
+                ));
+            } else if c.kind == ConditionType::DisruptionAllowed.as_str() && c.status == "False" {
+                c.next = Some("Keep the other members running until replace-disk ends.".to_owned());
+            }
         }
     }
     Report {
@@ -204,6 +208,20 @@ impl Report {
                 c.next = Some(format!(
                     "Its old volumes are set aside. If `replace-claims` was interrupted, run it again. Otherwise run `kubectl holdfast \
                      release{} --wait`.",
+                    site.arguments()
+                ));
+            }
+        }
+        if let Some(member) =
+            kept::awaits_role(site, &self.kept_volumes).filter(|_| self.disk_replacement.is_none())
+        {
+            for c in
+                self.conditions.iter_mut().filter(|c| c.reason == PoolsReason::WaitingForReplacement.as_str())
+            {
+                c.next = Some(format!(
+                    "The old volumes of {member} are set aside, and it runs on new ones, so a replacement is unfinished. If the new volumes \
+                     were empty, finish it with `kubectl holdfast replace-disk{} {member} --swapped`. Otherwise see 'Go back to an old \
+                     volume' in the manual.",
                     site.arguments()
                 ));
             }

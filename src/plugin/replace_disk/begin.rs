@@ -314,7 +314,7 @@ pub fn cancellation(site: &Site, word: &str, now: Time) -> Result<(Record, Strin
     let member = &record.member;
     if !names(site, &record, word) {
         return Err(Failure::with(
-            code::NOTHING,
+            code::ACT,
             format!("the replacement in progress is that of {member}; name that member to cancel it"),
         ));
     }

@@ -1,12 +1,12 @@
 //! H45: the state of the member whose disk is to be replaced. Pure functions.
 
-use holdfast_crds::conditions::{ConditionType, NodeReadyReason, PoolsReason};
+use holdfast_crds::conditions::{ConditionType, PoolsReason};
 use holdfast_crds::ids::{MemberName, is_named_in};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::status::NodeLocalService;
 
 use crate::cluster::Site;
-use crate::machines::Machine;
+use crate::machines::{Machine, has_other_identity};
 use crate::verdict::condition;
 
 /// Why no proof of the site can complete with a member.
@@ -56,14 +56,6 @@ impl Fault {
 
 pub fn is_connected(node: &GarageNode) -> bool {
     node.status.as_ref().is_some_and(|status| status.connected)
-}
-
-/// Whether the operator reports that its process has another identity than the recorded one.
-pub fn has_other_identity(node: &GarageNode) -> bool {
-    let mut conditions = node.status.iter().flat_map(|status| &status.conditions);
-    conditions.any(|it| {
-        it.type_ == ConditionType::Ready.as_str() && it.reason == NodeReadyReason::ReconcileFailed.as_str()
-    })
 }
 
 /// The record of a hold of this member.

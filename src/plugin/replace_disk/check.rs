@@ -9,6 +9,8 @@ use crate::{Failure, helper_pod};
 
 /// The name of its container, which tells it from the Pods of other commands.
 const CONTAINER: &str = "check";
+/// How `refuse` in the script begins its message.
+const REFUSAL: &str = "Nothing was changed. ";
 /// The reasons for which a container waits during an ordinary start.
 const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
 
@@ -26,6 +28,9 @@ pub enum Check {
     /// It is starting or running.
     Starting(String),
     Passed,
+    /// The script refused the disks, for this reason.
+    Refused(String),
+    /// It ended without a result, as with an image that has no shell.
     Failed(String),
 }
 
@@ -69,7 +74,9 @@ impl Check {
             state.waiting.and_then(|it| it.reason).filter(|reason| !STARTING.contains(&reason.as_str()));
         match state.terminated {
             Some(end) if end.exit_code == 0 => Self::Passed,
-            Some(_) => Self::Failed(why),
+            Some(_) => why
+                .split_once(REFUSAL)
+                .map_or_else(|| Self::Failed(why.clone()), |(_, why)| Self::Refused(why.to_owned())),
             None if status.phase.as_deref() == Some("Failed") => Self::Failed(why),
             None if obstacle.as_ref().is_some_and(|reason| reason.contains("Image")) => Self::NoImage(why),
             None if obstacle.is_some() => Self::NotStarted(why),

@@ -47,7 +47,7 @@ pub fn text(site: &Site, record: &Record, now: Time) -> String {
     rest.extend(
         used(site, record)
             .filter(|_| record.step < Step::Refill)
-            .map(|bytes| format!("the time to copy {}", decimal_size(bytes))),
+            .map(|bytes| format!("the time to copy up to {}", decimal_size(bytes))),
     );
     let rest = if rest.is_empty() { String::new() } else { format!(", plus {}", rest.join(" and ")) };
     format!("about {}{rest}", span(minutes.max(1) * 60))

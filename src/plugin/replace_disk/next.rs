@@ -15,7 +15,7 @@ use crate::backend::claims::kept::has_one_copy;
 use crate::backend::swap::Disks;
 use crate::cli::Goal;
 use crate::cluster::Site;
-use crate::machines::Machine;
+use crate::machines::{Machine, has_other_identity};
 use crate::notice::Reason as NoticeReason;
 use crate::pending::proof_is_pending;
 use crate::request::{self, Plan};
@@ -66,11 +66,16 @@ pub enum Action {
     Check,
     /// Delete that Pod.
     RemovePod,
-    /// The check failed for this reason. End the command, so that the next one checks again.
+    /// The check refused the disks for this reason. End the command, so that the next one checks again.
     Reject(String),
+    /// The same, if the check had no result.
+    Abandon(String),
     /// Give the member its old volumes back, then end the replacement.
     GoBack,
 }
+
+/// For this long after its request, a proof can be held up by the step before it, so no advice is given.
+const SETTLING_SECONDS: i64 = 60;
 
 type Decision = Result<Next, Failure>;
 
@@ -189,7 +194,8 @@ impl Facts {
                 ]
                 .iter()
                 .any(|stuck| reason == Some(stuck.as_str()));
-                if cannot_complete && !proof_is_pending(&site.cluster) {
+                let has_lasted = self.now.seconds_since(record.step_since) > SETTLING_SECONDS;
+                if cannot_complete && has_lasted && !proof_is_pending(&site.cluster) {
                     append(of_verdict(verdict), if_stuck)
                 } else {
                     of_verdict(verdict)
@@ -415,7 +421,8 @@ impl Facts {
                     record.image
                 )));
             }
-            Check::Failed(why) => return Ok(Next::Do(Action::Reject(why))),
+            Check::Refused(why) => return Ok(Next::Do(Action::Reject(why))),
+            Check::Failed(why) => return Ok(Next::Do(Action::Abandon(why))),
         }
         if let Some(what) = &disks.before_release {
             return Ok(Next::Manual(format!("{what}.")));
@@ -473,11 +480,11 @@ impl Facts {
         }
         let node = site.record_of(&record.member);
         // Without the record of the hold, only the GarageNode shows the new identity.
-        let has_other_identity = match case::hold_of(site, &record.member) {
+        let is_other = match case::hold_of(site, &record.member) {
             Some(_) => site.has_hold_reason(Reason::DifferentIdentity),
-            None => node.is_some_and(case::has_other_identity),
+            None => node.is_some_and(has_other_identity),
         };
-        let is_new = has_other_identity || self.has_left() || self.is_replacement_requested();
+        let is_new = is_other || self.has_left() || self.is_replacement_requested();
         match (record.changes_identity(), is_new, evaluate(site, Goal::Release)) {
             (true, true, _) => Ok(Next::Write(requests::replace(site, &self.at(Step::Replace))?)),
             (false, true, _) => {

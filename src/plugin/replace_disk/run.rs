@@ -10,6 +10,7 @@ use kube::ResourceExt as _;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::check::Check;
 use super::next::{Action, Facts, Next, next};
 use super::question::{Consent, Input, Question};
 use super::record::{Record, Step};
@@ -26,6 +27,7 @@ use crate::{Failure, code, helper_pod};
 pub const POLL: Duration = Duration::from_secs(2);
 /// How long a problem must last before the command ends. Several that need attention also pass, such as a Garage that is slow to answer.
 pub const PATIENCE: Duration = Duration::from_secs(120);
+const RESCHEDULE: Duration = Duration::from_secs(60);
 /// The pause after a change, which bounds the rate of calls if another client keeps undoing it.
 const AFTER_CHANGE: Duration = Duration::from_millis(200);
 
@@ -52,6 +54,8 @@ pub struct Run<'a> {
     pub keep_waiting: bool,
     /// An unavailable API server is retried until `--timeout`.
     pub has_timeout: bool,
+    /// Since when the Pod that checks the disks has had no Node.
+    pub unscheduled_since: Option<Instant>,
 }
 
 /// How one round ends.
@@ -139,7 +143,10 @@ impl Run<'_> {
                 return Err(Failure::with(code::ACT, format!("{why} {}", question.by_flag())));
             }
             Next::Ask(question, why) => self.tell(&facts, &format!("{why} {}", question.by_flag())).await,
-            Next::Manual(what) => self.tell(&facts, &what).await,
+            Next::Manual(what) => {
+                self.tell(&facts, &what).await;
+                Box::pin(self.reschedule(&facts)).await?;
+            }
             Next::Wait(message) => {
                 self.view.progress(&facts, &message);
                 sleep(POLL).await;
@@ -233,16 +240,19 @@ impl Run<'_> {
             Action::RemovePod => helper_pod::remove(api, &check::name(record)).await?,
             Action::Reject(why) => {
                 let advice = Box::pin(swap.reject(api, site)).await?;
-                self.write_after(|_| Ok(requests::store(Some(&Record { swapped: false, ..record.clone() }))))
-                    .await?;
-                helper_pod::remove(api, &check::name(record)).await?;
-                let what = format!(
-                    "{} stays out of service, because its new {}s failed their check: {why}. {advice}. {}",
-                    record.member,
+                return Box::pin(
+                    self.end_check(&format!("its new {}s failed their check: {why}. {advice}", swap.noun())),
+                )
+                .await;
+            }
+            Action::Abandon(why) => {
+                let why = format!(
+                    "the check of its new {}s could not run: {why}. Make sure that they are writable, and that the image {} has the tools \
+                     of busybox; --image selects another",
                     swap.noun(),
-                    self.how_to_resume()
+                    record.image
                 );
-                return Ok(Flow::End(Err(Failure::with(code::ACT, what))));
+                return Box::pin(self.end_check(&why)).await;
             }
             Action::GoBack => {
                 match Box::pin(claims::back::restore(api, site, &record.member, &record.old_volumes)).await? {
@@ -262,6 +272,26 @@ impl Run<'_> {
         }
         sleep(AFTER_CHANGE).await;
         Ok(Flow::Continue)
+    }
+
+    /// Ends the command after a check that did not pass. Someone may now work on the disks, so a swap must be confirmed again.
+    async fn end_check(&self, why: &str) -> Result<Flow, Failure> {
+        let record = &self.record;
+        self.write_after(|_| Ok(requests::store(Some(&Record { swapped: false, ..record.clone() })))).await?;
+        helper_pod::remove(self.api, &check::name(record)).await?;
+        let what = format!("{} stays out of service, because {why}. {}", record.member, self.how_to_resume());
+        Ok(Flow::End(Err(Failure::with(code::ACT, what))))
+    }
+
+    /// Replaces a Pod that has waited long for a Node. The scheduler may otherwise not try it again for five minutes.
+    async fn reschedule(&mut self, facts: &Facts) -> Result<(), Failure> {
+        if !matches!(Check::of(facts.pod.as_ref()), Check::Unscheduled(_)) {
+            self.unscheduled_since = None;
+        } else if self.unscheduled_since.get_or_insert_with(Instant::now).elapsed() >= RESCHEDULE {
+            self.unscheduled_since = None;
+            helper_pod::remove(self.api, &check::name(&facts.record)).await?;
+        }
+        Ok(())
     }
 
     /// The code is 0 only if the old disks are no longer needed, because a script may wipe them then.

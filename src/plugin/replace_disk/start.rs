@@ -69,6 +69,7 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
         view: View::default(),
         keep_waiting,
         has_timeout,
+        unscheduled_since: None,
     };
     let end = tokio::select! {
         end = Box::pin(run.finish()) => Ok(end),
@@ -144,6 +145,11 @@ impl Start<'_> {
             }
             let case = if record.is_over(&site.cluster) {
                 "This replacement is complete. To begin another one, add --again.".to_owned()
+            } else if let Some(flag) = begin::changed_flag(&stored, arguments) {
+                format!(
+                    "{flag} changes the plan of the replacement that began at {}. This is the new plan.",
+                    record.started_at
+                )
             } else {
                 format!(
                     "This replacement began at {}, and resumes at {}.",

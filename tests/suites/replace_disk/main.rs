@@ -17,6 +17,7 @@ use on_claims::{
     a_cancelled_replacement_gives_the_member_its_old_volume_back,
     a_mistake_is_refused_before_anything_is_changed,
     a_replacement_that_is_killed_after_each_write_resumes_and_no_request_fails,
+    status_tells_how_to_finish_a_replacement_whose_site_was_pruned,
 };
 use pool::{
     a_dead_disk_of_a_pool_is_swapped_while_the_command_waits,
@@ -35,6 +36,7 @@ fn main() -> ExitCode {
             test!(a_replacement_that_is_killed_after_each_write_resumes_and_no_request_fails),
             test!(a_cancelled_replacement_gives_the_member_its_old_volume_back),
             // `tests/run.sh` runs the rest beside these, in a test environment of its own.
+            test!(status_tells_how_to_finish_a_replacement_whose_site_was_pruned),
             test!(a_dead_disk_of_a_pool_is_swapped_while_the_command_waits),
             test!(a_pool_member_whose_node_is_gone_moves_to_another),
         ],

@@ -10,7 +10,7 @@ use holdfast_tests::site::{Member, Site};
 use holdfast_tests::suite::TestResult;
 use serde_json::json;
 
-use crate::steps::{Admin, Result, WITHIN};
+use crate::steps::{Admin, Result, WITHIN, eventually};
 use crate::{OBJECTS, read_back, write};
 
 async fn admin(bed: &Arc<Bed>) -> Result<Admin> {
@@ -146,5 +146,46 @@ pub async fn a_cancelled_replacement_gives_the_member_its_old_volume_back(bed: A
     assert_eq!(admin.volume_of(&claim).await?, "kn-3-second-data");
     assert_eq!(site.identity(&bed, &member).await?, identity);
     assert!(bed.disks.blocks("kn-3", &claims::path("second", "data"))?.len() >= OBJECTS);
+    read_back(&admin, &load).await
+}
+
+pub async fn status_tells_how_to_finish_a_replacement_whose_site_was_pruned(bed: Arc<Bed>) -> TestResult {
+    let admin = admin(&bed).await?;
+    let (member, load) = (admin.member_on("kn-1").await?, write(&admin, "pruned", 42_000).await?);
+    let mut run = admin.start(&format!("replace-disk {member} --unverified --yes --keep-waiting"))?;
+    run.prints("The new claims have no volumes yet").await?;
+
+    // The Pod that waits is in a report, and is replaced so that the scheduler tries again.
+    let pod = format!("{member}-metadata-edit");
+    let uid = format!("get pod {pod} -o jsonpath={{.metadata.uid}}");
+    let first = admin.kubectl(&uid).await?;
+    let archive = bed.root.join("report.tar.gz").display().to_string();
+    let files = bed
+        .shell(&format!("kubectl holdfast report -n objects --file '{archive}' && tar -tzf '{archive}'"))
+        .await?;
+    assert!(files.contains(&format!("{pod}.yaml")), "{files}");
+    eventually("the Pod is replaced", async || {
+        if admin.kubectl(&uid).await? == first { Err("it is the first".into()) } else { Ok(()) }
+    })
+    .await?;
+    drop(run);
+
+    admin.kubectl("delete garagecluster site-a --timeout=10m").await?;
+    claims::add_volumes(&bed, "kn-1", "second").await?;
+    bed.apply(&admin.site.manifest()?).await?;
+    let command = format!("replace-disk -n objects site-a {member} --swapped");
+    eventually("status names the command", async || {
+        let status = admin.run("status", 0).await?;
+        if status.contains(&format!("finish it with `kubectl holdfast {command}`")) {
+            Ok(())
+        } else {
+            Err(status.into())
+        }
+    })
+    .await?;
+    let finish = format!("replace-disk {member} --swapped --unverified --yes --keep-waiting");
+    // The other members are starting too.
+    let output = eventually("the replacement ends", async || admin.run(&finish, 0).await).await?;
+    assert!(output.contains("may be deleted: kubectl delete persistentvolume kn-1-first-data"), "{output}");
     read_back(&admin, &load).await
 }

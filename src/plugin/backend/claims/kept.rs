@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::plan::bound_claim;
 use super::storage::{self, Shared};
 use crate::cluster::Site;
+use crate::machines::has_other_identity;
 use crate::pending::{is_hold_requested, pending, proof_is_pending};
 
 pub(super) const RETAIN: &str = "Retain";
@@ -188,6 +189,15 @@ pub fn are_set_aside(site: &Site, kept: &[KeptVolume]) -> bool {
             of_hold.peek().is_some() && of_hold.all(|it| it.state != State::InUse)
         },
     )
+}
+
+/// The member that runs with another identity while its old volumes are kept and still needed. The record of its replacement is lost
+/// if the GarageCluster was deleted and created again.
+pub fn awaits_role<'k>(site: &Site, kept: &'k [KeptVolume]) -> Option<&'k str> {
+    let needed = kept.iter().filter(|it| it.state == State::Needed).map(|it| it.member.as_str());
+    needed
+        .into_iter()
+        .find(|member| site.members().any(|node| node.name_any() == *member && has_other_identity(node)))
 }
 
 /// A warning if a new claim could bind to a free volume that has the storage of the one that is kept.

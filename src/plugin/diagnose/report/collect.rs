@@ -211,8 +211,15 @@ impl Collector<'_> {
         };
         self.add_list("site", here(GARAGE_NODES), refers).await;
         let owners = self.mentioned(|it| vec![text(it, "/metadata/uid")]);
+        // The Pods that work on a member's claims have no labels, so that no Service or budget selects them.
+        let helpers: BTreeSet<String> = self
+            .mentioned(|it| vec![text(it, "/metadata/name")])
+            .iter()
+            .map(|member| crate::helper_pod::name(member))
+            .collect();
         let belongs = |object: &Value| {
             object["metadata"]["labels"][label::CLUSTER] == name
+                || helpers.contains(text(object, "/metadata/name"))
                 || items(object, "/metadata/ownerReferences")
                     .any(|owner| owners.contains(text(owner, "/uid")))
         };

@@ -198,10 +198,9 @@ fn the_member_is_released_only_after_the_check() {
         assert!(matches!(with(json!({"waiting": {"reason": reason}})), Next::Attention(_)), "{reason}");
     }
     assert!(matches!(with(json!({"waiting": {"reason": "ContainerCreating"}})), Next::Wait(_)));
-    assert_eq!(
-        with(json!({"terminated": {"exitCode": 1, "message": "used"}})),
-        Next::Do(Action::Reject("used".to_owned()))
-    );
+    let ended = |message: &str| with(json!({"terminated": {"exitCode": 1, "message": message}}));
+    assert_eq!(ended("Nothing was changed. It is used."), Next::Do(Action::Reject("It is used".to_owned())));
+    assert_eq!(ended("exec sh: no such file"), Next::Do(Action::Abandon("exec sh: no such file".to_owned())));
     let passed = json!({"terminated": {"exitCode": 0}});
     let Next::Write(release) = with(passed.clone()) else { panic!("not released") };
     assert_eq!((release.key, release.value), (key::OUT_OF_SERVICE, None));
