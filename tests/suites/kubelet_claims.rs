@@ -232,7 +232,11 @@ async fn one_command_replaces_a_working_disk_under_load_and_refuses_a_volume_tha
     // A GitOps tool offers the deleted volumes again. They still have an earlier identity, and what was deleted since.
     bed.apply(&claims::manifest("kn-2", FIRST)?).await?;
     let command = format!("replace-disk {member} --to-node kn-2 --yes --keep-waiting");
-    assert!(admin.run(&command, 3).await?.contains("contains files of Garage"));
+    let refusal = admin.run(&command, 3).await?;
+    assert!(
+        refusal.contains("failed their check") && refusal.contains("contains files of Garage"),
+        "{refusal}"
+    );
     admin.hold_reason("SafeToService").await?;
 
     let paths = ["metadata", "data"].map(|volume| claims::path(FIRST, volume)).join(" ");
