@@ -11,7 +11,7 @@ use super::check::Check;
 use super::question::{Consent, Question};
 use super::record::{Record, Step, verified_at};
 use super::{begin, requests};
-use crate::backend::claims::kept::has_one_copy;
+use crate::backend::claims::kept::{self, has_one_copy};
 use crate::backend::swap::Disks;
 use crate::cli::Goal;
 use crate::cluster::Site;
@@ -112,6 +112,18 @@ pub fn next(facts: &Facts, consent: Consent) -> Decision {
         Step::Replace => facts.replace(),
         Step::Refill | Step::Done | Step::Cancel => facts.refill(),
     }
+}
+
+/// Whether a finished replacement exits with code 0, after which a script may wipe the old disks.
+pub fn has_succeeded(site: &Site, record: &Record) -> bool {
+    // An old volume can be older than this record, as after a prune and a new apply.
+    let member = record.member.to_string();
+    let have_other_copies = record.swap().is_tied_to_node()
+        || site.volumes.as_ref().is_ok_and(|inventory| {
+            let mut records = inventory.volumes.iter().filter_map(|volume| kept::Record::of(volume, site));
+            !records.any(|it| it.member == member && it.one_copy)
+        });
+    kept::valid_proof(site).is_some() && !record.one_copy && have_other_copies
 }
 
 fn of_verdict(verdict: Verdict) -> Next {

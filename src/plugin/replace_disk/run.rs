@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::check::Check;
-use super::next::{Action, Facts, Next, next};
+use super::next::{self, Action, Facts, Next, next};
 use super::question::{Consent, Input, Question};
 use super::record::{Record, Step};
 use super::view::View;
@@ -294,12 +294,11 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// The code is 0 only if the old disks are no longer needed, because a script may wipe them then.
     async fn result(&self, facts: Facts) -> Result<String, Failure> {
         let Facts { mut site, record, machine, .. } = facts;
         self.api.add_kept_volumes(std::slice::from_mut(&mut site)).await;
         let text = self.view.repaired() + &text::result(&site, &record, machine);
-        if claims::kept::valid_proof(&site).is_some() && !record.one_copy {
+        if next::has_succeeded(&site, &record) {
             return Ok(text);
         }
         Err(Failure::expected(

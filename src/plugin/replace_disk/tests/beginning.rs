@@ -83,6 +83,37 @@ fn where_a_write_has_one_copy_no_old_disk_is_called_unnecessary() {
 }
 
 #[test]
+fn an_old_volume_that_may_have_the_only_copy_is_no_success_without_its_replacement_record() {
+    use crate::backend::claims::kept::{self, Inventory};
+
+    let volume = |member: &str, one_copy| {
+        let kept = kept::Record {
+            site: World::new(CLAIMS).site().name(),
+            member: member.to_owned(),
+            claim: "data-n2-0".to_owned(),
+            claim_uid: "c-1".to_owned(),
+            replaced_at: at(1),
+            one_copy,
+            successor: None,
+        };
+        let mut volume = kept.patch();
+        volume["spec"]["claimRef"] = json!({"uid": "c-1"});
+        volume["status"] = json!({"phase": "Released"});
+        Ok(Inventory { volumes: vec![from_value(volume).unwrap()], ..Inventory::EMPTY })
+    };
+    let succeeds = |name, volumes| {
+        let mut site = World::new(name).verified(30).site();
+        site.volumes = volumes;
+        crate::replace_disk::next::has_succeeded(&site, &World::new(name).plan("").unwrap())
+    };
+    assert!(succeeds(CLAIMS, volume(CLAIMS, false)));
+    assert!(succeeds(CLAIMS, volume("n1", true)));
+    assert!(!succeeds(CLAIMS, volume(CLAIMS, true)));
+    assert!(!succeeds(CLAIMS, Err("forbidden".to_owned())));
+    assert!(succeeds(POOL, Err("forbidden".to_owned())));
+}
+
+#[test]
 fn a_hold_from_git_is_not_taken_over() {
     let world = World::new(CLAIMS).held("SafeToService");
     let mut site = world.site();
