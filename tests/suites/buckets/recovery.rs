@@ -166,9 +166,15 @@ pub async fn buckets_and_keys_come_back_from_their_manifests_alone(bed: Arc<Bed>
     let mut now = entries(&world, "git").await?;
     now.sort();
     assert_eq!(now, ledger);
-    // A later test checks that these deletions have removed their entries, which saves the wait.
+
     world.delete(KEY, "shop/till").await?;
-    world.delete(BUCKET, "git/dumps").await
+    world.delete(BUCKET, "git/dumps").await?;
+    eventually("the removal of both entries", || async {
+        let left = entries(&world, "git").await?;
+        let is_deleted = |entry: &String| entry.contains("shop/till") || entry.contains("git/dumps");
+        if left.iter().any(is_deleted) { Err(format!("{left:?}").into()) } else { Ok(()) }
+    })
+    .await
 }
 
 pub async fn a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command(bed: Arc<Bed>) -> TestResult {
@@ -356,11 +362,5 @@ pub async fn an_empty_garage_is_not_covered_up(bed: Arc<Bed>) -> TestResult {
         bed.shell(&command(&world, kind, "spare/only", "EvidenceMissing").await?).await?;
     }
     assert_eq!(ids(&world, &lost).await?, before);
-
-    let left = entries(&world, "git").await?;
-    assert!(
-        left.iter().all(|entry| !entry.contains("shop/till") && !entry.contains("git/dumps")),
-        "{left:?}"
-    );
     prune(&world, &["spare"]).await
 }
