@@ -42,6 +42,7 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
             .and_then(|value| RequestToken::parse(value).ok().flatten())
             .map(|token| token.to_string()),
         needed_since: cluster.removal_under_way().and_then(Removal::needed_proof),
+        due: None,
         leaving: cluster
             .removal()
             .filter(|it| {

@@ -260,6 +260,12 @@ pub enum Trigger {
     NodeChanged,
     /// A zone, a capacity or the parameters changed.
     LayoutChanged,
+    /// The interval or the schedule.
+    Scheduled,
+    /// An outage invalidated the last proof.
+    Outage,
+    /// A proof of content has read every block.
+    Content,
 }
 
 /// Evidence with an unknown shape becomes a marker instead of an error. It must neither make the whole object unreadable nor be

@@ -56,7 +56,7 @@ pub use launch::{LaunchOutcome, after_launch};
 pub use merge::{Merged, merge};
 pub use metadata_loss::is_same_database;
 pub use next_look::next_look;
-pub use site::{Busy, Member, PodFacts, PreviousCondition, Site, SiteRole};
+pub use site::{Busy, Due, Member, PodFacts, PreviousCondition, Site, SiteRole};
 pub use spent::Spent;
 pub use timings::{GARAGE_START_SYNC_SECONDS, Timings};
 pub use topology::{Difference, difference, topology_hash};
@@ -91,10 +91,11 @@ pub struct ProofDecision {
 /// Whether the next reconcile must ask each local storage node for its own view: while a proof is active, in `Partial`,
 /// which may launch a retry, and while a federated site is verified (P21). Other reconciles do not ask.
 pub fn needs_peer_views(site: &Site, status: Option<&Redundancy>) -> bool {
-    if site.needed_since.is_some() {
+    let verification = status.and_then(|r| r.verification.as_ref());
+    if site.needed_since.is_some() || site.due.is_some_and(|due| due.is_open(verification)) {
         return true;
     }
-    let Some(v) = status.and_then(|r| r.verification.as_ref()) else { return site.token.is_some() };
+    let Some(v) = verification else { return site.token.is_some() };
     let has_other_sites = status.and_then(|r| r.storage_nodes).is_some_and(|nodes| nodes.remote > 0);
     v.phase.is_active()
         || v.phase == Phase::Partial

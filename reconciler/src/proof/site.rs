@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::Time;
+use holdfast_crds::status::{Time, Trigger, Verification};
 
 /// What the proof needs to know of a GarageCluster and its objects.
 #[derive(Debug, Clone, Default)]
@@ -28,6 +28,8 @@ pub struct Site {
     pub token: Option<String>,
     /// A removal needs a proof that started at or after this time.
     pub needed_since: Option<Time>,
+    /// A proof that is due for another reason.
+    pub due: Option<Due>,
     /// The identity whose database record is kept although it has no role (D13).
     pub leaving: Option<NodeId>,
     /// `accept-metadata-loss`, or the flag of that name.
@@ -53,6 +55,23 @@ pub struct Site {
     pub alone: bool,
     /// The stored `FullyReplicated` condition.
     pub condition: Option<PreviousCondition>,
+}
+
+/// Starts a proof once, unless one started at or after `since`. It restarts an older one that still runs, and does not start
+/// again if the new proof stops or becomes invalid.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Due {
+    /// When the proof became due. A time in the future starts nothing yet.
+    pub since: Time,
+    /// The trigger that the proof records.
+    pub trigger: Trigger,
+}
+
+impl Due {
+    /// Whether no proof has started since it became due.
+    pub(super) fn is_open(self, verification: Option<&Verification>) -> bool {
+        verification.and_then(|v| v.started_at).is_none_or(|started| started < self.since)
+    }
 }
 
 /// `spec.layoutManagement.siteRole`.

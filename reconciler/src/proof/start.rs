@@ -4,7 +4,7 @@ use holdfast_crds::ids::NodeId;
 use holdfast_crds::requests::RequestToken;
 use holdfast_crds::status::{Evidence, Phase, Trigger, Verification};
 
-use super::site::SiteRole;
+use super::site::{Due, SiteRole};
 use super::topology::{Difference, difference, of_the_full_operator};
 use super::turns::Evaluation;
 
@@ -42,6 +42,8 @@ impl Evaluation<'_> {
             self.restart(Trigger::Requested);
         } else if self.is_required_by_removal(changed.is_some()) {
             self.restart(Trigger::NodeChanged);
+        } else if let Some(due) = self.open_due() {
+            self.restart(due.trigger);
         } else if is_of_another {
             match self.verification.trigger.filter(|_| self.verification.phase.is_active()) {
                 // The proof was requested from the other operator, which did not finish it.
@@ -89,6 +91,11 @@ impl Evaluation<'_> {
         self.facts.site.needed_since.is_some_and(|since| {
             layout_changed || v.phase == Phase::Idle || v.started_at.is_none_or(|started| started < since)
         })
+    }
+
+    /// The due proof that has not started yet. One that started before its time would be restarted in every reconcile.
+    fn open_due(&self) -> Option<Due> {
+        self.facts.site.due.filter(|due| due.since <= self.now && due.is_open(Some(&self.verification)))
     }
 
     /// Maintenance may change a disk's contents, which only a new proof of all nodes can verify. Until then, the peers of

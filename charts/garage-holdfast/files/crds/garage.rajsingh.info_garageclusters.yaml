@@ -3170,6 +3170,9 @@ spec:
                         - Requested
                         - NodeChanged
                         - LayoutChanged
+                        - Scheduled
+                        - Outage
+                        - Content
                         type: string
                       verifiedAt:
                         description: When a proof last completed. It is kept when the proof becomes invalid.
@@ -8538,6 +8541,9 @@ spec:
                         - Requested
                         - NodeChanged
                         - LayoutChanged
+                        - Scheduled
+                        - Outage
+                        - Content
                         type: string
                       verifiedAt:
                         description: When a proof last completed. It is kept when the proof becomes invalid.

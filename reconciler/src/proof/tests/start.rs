@@ -337,3 +337,23 @@ fn a_token_that_differs_in_the_white_space_around_it_asks_for_nothing_new() {
     w.run(600, 60).unwrap();
     assert_eq!((w.phase(), w.launched), (Phase::Verified, launched));
 }
+
+#[test]
+fn a_due_proof_replaces_an_older_one_once_and_not_before_its_time() {
+    let mut running = world();
+    running.request("one");
+    until(&mut running, Phase::ScanningBlocks, 60);
+    for mut w in [world(), running, verified()] {
+        let since = time(w.garage.now + 30);
+        w.site.due = Some(Due { since, trigger: Trigger::Content });
+        w.run(20, 5).unwrap();
+        assert_ne!(v(&w).trigger, Some(Trigger::Content));
+        w.run(20, 5).unwrap();
+        let started = v(&w).started_at;
+        assert!(v(&w).trigger == Some(Trigger::Content) && started >= Some(since));
+        until(&mut w, Phase::Verified, 60);
+        w.garage.change_layout(false);
+        w.run(600, 60).unwrap();
+        assert_eq!((w.phase(), v(&w).started_at), (Phase::Idle, started));
+    }
+}
