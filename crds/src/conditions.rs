@@ -190,6 +190,8 @@ reasons! {
         MemberRemoved,
         /// A Pod still accepts an admin or metrics token that was changed (True = bad).
         OldTokenAccepted,
+        /// A GarageBucket is near a quota, or has reached it (True = bad).
+        QuotaPressure,
     }
 }
 
@@ -264,6 +266,18 @@ reasons! {
         Applied,
         /// False: Garage did not store the rules.
         ApplyFailed,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::QuotaPressure`], the least severe first.
+    QuotaReason {
+        /// False: The bucket uses less than 90% of each quota.
+        BelowQuota,
+        /// True: The bucket uses at least 90% of a quota.
+        QuotaNearlyReached,
+        /// True: Garage refuses new objects, or is about to.
+        QuotaReached,
     }
 }
 

@@ -198,6 +198,7 @@ pub fn garage_bucket() -> Result<CustomResourceDefinition, CrdError> {
         column("Website", "boolean", ".status.websiteEnabled"),
         column("Phase", "string", ".status.phase"),
         wide(condition_column("Adopted", "Adopted", "status")),
+        wide(condition_column("Quota", "QuotaPressure", "reason")),
         wide(condition_column("Message", "Ready", "message")),
         age(),
     ];

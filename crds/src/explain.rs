@@ -116,6 +116,9 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::LifecycleConfigured => {
             "Whether Garage has the lifecycle rules of a GarageBucket. It does not affect `Ready`."
         }
+        ConditionType::QuotaPressure => {
+            "True means that a GarageBucket is near a quota, or has reached it. The condition is not set without a quota, and does not affect `Ready`."
+        }
         ConditionType::PermissionsConfigured => {
             "False means that a GarageKey asks for buckets that its namespace may not reach. The condition is not set otherwise."
         }
@@ -511,6 +514,17 @@ table! {
             "Garage did not store the rules."
             "Upgrade Garage to 2.3.0 or newer, or correct the rules.";
     }
+    QuotaPressure {
+        BelowQuota False Good
+            "The bucket uses less than 90% of each quota."
+            "Nothing.";
+        QuotaNearlyReached True Act
+            "The bucket uses at least 90% of a quota."
+            "Raise spec.quotas, or delete objects, before Garage refuses writes.";
+        QuotaReached True Act
+            "The bucket has as many objects as its quota allows, or the rest of its size quota is at most 1% or less than its average object. Garage refuses each write that would exceed a quota."
+            "Raise spec.quotas, or delete objects. Then check that the failed writes, such as backups, are repeated.";
+    }
     PermissionsConfigured {
         BucketScopeDenied False Act
             "No grant allows a bucket that the key names. The key has no permissions on that bucket."
@@ -686,7 +700,7 @@ mod tests {
     use super::*;
     use crate::conditions::{
         AccessReason, AdoptionReason, CredentialsReason, DeletionReason, HandleReason, InUseReason,
-        LifecycleReason, PermissionsReason, RecoveryReason,
+        LifecycleReason, PermissionsReason, QuotaReason, RecoveryReason,
     };
     use crate::conditions::{
         AnotherControllerReason, DisruptionReason, FullyReplicatedReason, IdentityReplacedReason,
@@ -714,6 +728,7 @@ mod tests {
             Adopted: AdoptionReason;
             DeletionBlocked: DeletionReason;
             LifecycleConfigured: LifecycleReason;
+            QuotaPressure: QuotaReason;
             PermissionsConfigured: PermissionsReason;
             CredentialsCurrent: CredentialsReason;
             Recoverable: RecoveryReason;

@@ -1,5 +1,6 @@
 //! All of the plugin's calls to the API server.
 
+mod buckets;
 mod claims;
 mod diagnose;
 mod inventory;
@@ -14,6 +15,7 @@ use holdfast_crds::names::{HAND_FIELD_MANAGER, label};
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::status::Verification;
 use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_terminal::buckets::Buckets;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Node, Pod};
@@ -54,6 +56,8 @@ pub struct Site {
     pub machines: Machines,
     /// The volumes, or why they cannot be listed. Only `status` reads them.
     pub volumes: Result<Inventory, String>,
+    /// Its GarageBuckets. Only `status` reads them.
+    pub buckets: Option<Buckets>,
 }
 
 impl Site {
@@ -65,6 +69,7 @@ impl Site {
             notices: Vec::new(),
             machines: Machines::default(),
             volumes: Ok(Inventory::EMPTY),
+            buckets: None,
         }
     }
 

@@ -136,6 +136,10 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             let mut sites = api.sites(cluster.as_deref(), target.all_namespaces).await?;
             Box::pin(freshness::Checker::new(&api, operator.lease).annotate(&mut sites)).await;
             api.add_kept_volumes(&mut sites).await;
+            // The summary of several sites shows no buckets.
+            if output.is_some() || sites.len() == 1 {
+                Box::pin(api.add_buckets(&mut sites)).await;
+            }
             print(&table::show(
                 &sites,
                 output,

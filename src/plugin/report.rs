@@ -9,6 +9,7 @@ use holdfast_crds::requests::RequestKind;
 use holdfast_crds::snapshots::Snapshots;
 use holdfast_crds::status::{NodeLocalService, Phase, Redundancy, Scope, StorageNodes, Time};
 use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_terminal::buckets::Buckets;
 use serde::Serialize;
 
 use crate::backend::claims::kept::{self, KeptVolume};
@@ -65,6 +66,9 @@ pub struct Report {
     /// The automatic metadata snapshots of each member that has reported them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub snapshots: BTreeMap<String, Snapshots>,
+    /// Its GarageBuckets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub buckets: Option<Buckets>,
     /// Conditions.
     pub conditions: Vec<Condition>,
     /// The volumes that `replace-claims` has kept.
@@ -181,6 +185,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         proof: status.redundancy.as_ref().and_then(|r| proof(cluster, r)),
         nodes: crate::nodes::nodes(status.redundancy.as_ref(), &members, is_silent(&status.conditions)),
         snapshots,
+        buckets: None,
         pending,
         service,
         removal: cluster.removal().cloned(),

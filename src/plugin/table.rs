@@ -25,8 +25,11 @@ pub fn show(
     style: Style,
     now: Timestamp,
 ) -> Result<String, Failure> {
-    let reports: Vec<Report> =
-        sites.iter().map(|s| report(&s.cluster, &s.nodes).with(&s.notices).with_volumes(s)).collect();
+    let of_site = |s: &Site| Report {
+        buckets: s.buckets.clone(),
+        ..report(&s.cluster, &s.nodes).with(&s.notices).with_volumes(s)
+    };
+    let reports: Vec<Report> = sites.iter().map(of_site).collect();
     match output {
         Some(Output::Json) => serde_json::to_string_pretty(&reports)
             .map(|text| text + "\n")
@@ -158,6 +161,10 @@ pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
     }
     out.push_str(&snapshots(r, style, now));
     out.push_str(&kept_volumes(r, style));
+    if let Some(buckets) = &r.buckets {
+        out.push_str(&buckets.table(style));
+        out.extend(buckets.error.iter().map(|why| format!("\n{why}\n")));
+    }
     let shown: Vec<&Condition> = r.conditions.iter().collect();
     if !shown.is_empty() {
         out.push('\n');

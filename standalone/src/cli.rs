@@ -58,6 +58,9 @@ pub struct Status {
     /// Output format [default: text]
     #[arg(short = 'o', long, value_enum)]
     pub output: Option<StatusOutput>,
+    /// Also show the size, objects and quotas of at most MAX buckets, or of 200. Each takes one Admin API call
+    #[arg(long, value_name = "MAX", num_args = 0..=1, default_missing_value = "200")]
+    pub buckets: Option<std::num::NonZeroUsize>,
 }
 
 /// Bring a node back after its disk was replaced, and verify the cluster

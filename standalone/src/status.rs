@@ -1,5 +1,6 @@
 //! `garage-holdfast status`: what each node reports about itself and its peers. It changes nothing in Garage.
 
+mod buckets;
 pub(crate) mod prometheus;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,7 @@ use holdfast_reconciler::garage::Version;
 use holdfast_reconciler::observe::evaluate::DatabaseFault;
 use holdfast_reconciler::observe::{Core, evaluate};
 use holdfast_reconciler::proof::{self, Settings, Timings, Workers};
+use holdfast_terminal::buckets::Buckets;
 use serde::Serialize;
 
 use crate::access::Access;
@@ -40,6 +42,9 @@ pub struct Overview {
     pub replication_factor: Option<u32>,
     /// Its nodes.
     pub nodes: Vec<Node>,
+    /// Its buckets, with `--buckets`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub buckets: Option<Buckets>,
     /// The checks and their results.
     pub checks: Vec<Check>,
     /// The validity of the last proof.
@@ -161,10 +166,16 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
     let unfinished = known.replacing.iter().map(crate::replace::Replacing::unfinished);
     let unfinished: Vec<String> = unfinished.chain(known.speeds.values().map(speed::left_raised)).collect();
     checks.extend(check("replacement", "no replacement is unfinished", unfinished));
+    let buckets = match args.buckets {
+        Some(limit) => Some(Box::pin(buckets::read(&http, &access, &seen, core, limit.get())).await),
+        None => None,
+    };
+    checks.extend(buckets.iter().flat_map(buckets::checks));
     Ok(Overview {
         layout_version: core.layout.version.0,
         replication_factor: seen.factor,
         nodes: nodes(&seen, core, &names),
+        buckets,
         checks,
         proof,
     })
@@ -460,6 +471,7 @@ impl Overview {
             ]
         }));
         out.push_str(&columns(&rows, "", style));
+        out.extend(self.buckets.iter().map(|buckets| buckets.table(style)));
         out.push('\n');
         for check in &self.checks {
             let (word, urgency) = if check.ok { ("ok", Urgency::Good) } else { ("NO", Urgency::Act) };

@@ -1,5 +1,6 @@
 //! Terminal input and output that the standalone commands and the kubectl plugin share.
 
+pub mod buckets;
 pub mod code;
 pub mod nodes;
 pub mod progress;

@@ -10,6 +10,7 @@ pub mod names;
 mod references;
 #[cfg(test)]
 mod tests;
+mod usage;
 mod validate;
 
 use std::fmt;
@@ -23,6 +24,7 @@ pub use catalog::{Catalog, Referrer, is_released, oldest_owner, parse_stored};
 pub use grant::*;
 pub use key::*;
 pub use references::{Needs, consent_step};
+pub use usage::Usage;
 pub use validate::{Object, Problem, Rule, check_bucket, check_grant, check_key, check_key_material};
 
 use crate::status::Time;

@@ -15,6 +15,7 @@ pub mod missing_blocks;
 mod secret;
 mod tls;
 mod url;
+mod usage;
 pub mod version;
 pub(crate) mod wire;
 

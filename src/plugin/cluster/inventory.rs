@@ -9,7 +9,7 @@ use super::Cluster;
 use crate::Failure;
 
 /// Objects in one response, which must arrive within the deadline of a call.
-const PAGE: u32 = 200;
+pub(super) const PAGE: u32 = 200;
 
 /// The `apiVersion`, kind and plural of a resource.
 #[derive(Debug, Clone, Copy)]

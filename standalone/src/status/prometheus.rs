@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use holdfast_crds::buckets::Usage;
 use holdfast_crds::status::Time;
+use holdfast_terminal::buckets::Buckets;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue};
@@ -27,6 +29,9 @@ pub(crate) fn text(overview: Option<&Overview>, now: Time) -> Result<String, Fai
     );
     if let Some(overview) = overview {
         register(&mut registry, overview, now);
+        if let Some(buckets) = &overview.buckets {
+            register_buckets(&mut registry, buckets);
+        }
     }
     // For gauges, OpenMetrics without its `# EOF` line is the Prometheus text format.
     let mut text = String::new();
@@ -79,6 +84,25 @@ fn register(registry: &mut Registry, overview: &Overview, now: Time) {
     of_nodes("node_missing_blocks", "Blocks that the node lacks and could not fetch.", |node| {
         node.missing_blocks
     });
+}
+
+fn register_buckets(registry: &mut Registry, buckets: &Buckets) {
+    let mut of_buckets = |name, help, value: fn(Usage) -> Option<u64>| {
+        let all = buckets.items.iter();
+        gauge(
+            registry,
+            name,
+            help,
+            all.filter_map(|one| Some((vec![("bucket", one.name.clone())], value(one.usage?)?))),
+        );
+    };
+    of_buckets("bucket_size_bytes", "The total size of a bucket's objects.", |usage| Some(usage.size_bytes));
+    of_buckets("bucket_objects", "The number of a bucket's objects.", |usage| Some(usage.objects));
+    of_buckets("bucket_quota_size_bytes", "A bucket's size quota.", |usage| usage.quota_size_bytes);
+    of_buckets("bucket_quota_objects", "A bucket's object quota.", |usage| usage.quota_objects);
+    // If the list could not be read, the number is not known.
+    let omitted = Some(buckets.omitted as u64).filter(|omitted| *omitted > 0 || buckets.error.is_none());
+    gauge(registry, "buckets_omitted", "Buckets that were not read.", one(omitted));
 }
 
 fn one<T>(value: Option<T>) -> Option<(Labels, T)> {
@@ -146,6 +170,7 @@ mod tests {
             layout_version: 2,
             replication_factor: Some(3),
             nodes: nodes(&observation, observation.garage.core.as_ref().unwrap(), &BTreeMap::new()),
+            buckets: None,
             checks: vec![failed.clone(), failed],
             proof: Proof { stands: false, what: String::new(), verified_at: None },
         };

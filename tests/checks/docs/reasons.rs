@@ -1,9 +1,12 @@
-//! Checks that every documented reason is set somewhere. Only the reconciler writes conditions.
+//! Checks that every documented reason is set somewhere. Only the reconciler writes conditions, and it decides all but one.
 
 use super::rules::{Files, read, regex};
 
 /// The parts of the reconciler that only tests use.
 const FOR_TESTS: [&str; 5] = ["/tests", "/testing/", "/sim/", "/models/", "/transitions.rs"];
+
+/// Decides `QuotaPressure` for the reconciler and the commands.
+const QUOTAS: &str = "crds/src/buckets/usage.rs";
 
 /// The enums of reasons and the reasons of each.
 fn declared(conditions: &str) -> Vec<(&str, Vec<&str>)> {
@@ -56,7 +59,8 @@ fn every_reason_is_set_by_the_operator() {
     let sources: Vec<String> = files
         .iter()
         .filter(|(path, _)| {
-            path.starts_with("reconciler/src/") && !FOR_TESTS.iter().any(|part| path.contains(part))
+            *path == QUOTAS
+                || path.starts_with("reconciler/src/") && !FOR_TESTS.iter().any(|part| path.contains(part))
         })
         .map(|(_, text)| production_code(text))
         .collect();

@@ -4,6 +4,7 @@
 mod bench;
 mod faults;
 mod handles;
+mod quotas;
 mod recovery;
 mod support;
 
@@ -28,6 +29,7 @@ use holdfast_tests::site::{condition, yaml};
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::{secrets, test};
 use kube::ResourceExt as _;
+use quotas::a_bucket_that_refuses_writes_is_reported_until_its_quota_is_raised;
 use recovery::{
     a_key_or_bucket_without_evidence_is_adopted_by_the_printed_command, an_empty_garage_is_not_covered_up,
     an_outdated_manifest_gets_neither_an_empty_bucket_nor_a_key_that_has_moved,
@@ -43,6 +45,7 @@ fn main() -> ExitCode {
     } else {
         vec![
             test!(existing_manifests_become_ready_and_their_secrets_work_with_s3),
+            test!(a_bucket_that_refuses_writes_is_reported_until_its_quota_is_raised),
             test!(a_settled_object_causes_no_write_and_foreign_labels_stay),
             test!(drift_is_repaired_and_reported_and_removed_settings_are_cleared),
             test!(no_namespace_reaches_the_buckets_keys_or_secrets_of_another),

@@ -258,14 +258,19 @@ impl World {
         Ok((length(self.admin_get("ListBuckets").await?), length(self.admin_get("ListKeys").await?)))
     }
 
-    /// The sum of the leader's series of a metric that contain `label`.
-    pub async fn metric(&self, name: &str, label: &str) -> Result<u64> {
+    /// The leader's metrics page.
+    pub async fn metrics(&self) -> Result<String> {
         let leader = self.bed.leader().await?;
         let ip = self
             .bed
             .kubectl(&["-n", "garage-holdfast", "get", "pod", &leader.pod, "-o", "jsonpath={.status.podIP}"])
             .await?;
-        let page = reqwest::get(format!("http://{ip}:8080/metrics")).await?.text().await?;
+        Ok(reqwest::get(format!("http://{ip}:8080/metrics")).await?.text().await?)
+    }
+
+    /// The sum of the leader's series of a metric that contain `label`.
+    pub async fn metric(&self, name: &str, label: &str) -> Result<u64> {
+        let page = self.metrics().await?;
         let series = page
             .lines()
             .filter(|line| line.starts_with(&format!("garage_holdfast_{name}{{")) && line.contains(label));

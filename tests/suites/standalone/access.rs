@@ -50,7 +50,7 @@ async fn reconfigure(
 }
 
 /// Repeats `status` until its output has these words. Nodes need some time to reconnect after a restart.
-async fn status_shows(command: impl Fn() -> Command, words: &[&str]) -> Result<(), Error> {
+pub async fn status_shows(command: impl Fn() -> Command, words: &[&str]) -> Result<(), Error> {
     let last = std::cell::RefCell::new(String::new());
     let shown = until("status shows it", async || {
         let (_, output, log) = crate::end(command().spawn()?).await?;
@@ -104,6 +104,10 @@ async fn oldest_or_newest(version: &str) -> Result<(), Error> {
     expect_output(with("status", &few, &[]), 1, &["lacks the scope GetNodeInfo"]).await?;
     let scopes = [&scopes[..], &["GetNodeInfo", "ListBlockErrors", "GetWorkerInfo"]].concat();
     let read_only = scoped_token(&fixture, &scopes).await?;
+    crate::quotas::a_full_bucket_fails_the_status(&fixture, &read_only, |token, args| {
+        with("status", token, args)
+    })
+    .await?;
     expect_output(with("verify", &read_only, &[]), 1, &["lacks the scope LaunchRepairOperation:"]).await?;
     let writes = "ConnectClusterNodes, UpdateClusterLayout, PreviewClusterLayoutChanges, ApplyClusterLayout, \
                   ClusterLayoutSkipDeadNodes, GetWorkerVariable, SetWorkerVariable:";

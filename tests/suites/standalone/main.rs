@@ -12,6 +12,7 @@ mod growth;
 mod long_queue;
 mod lost_metadata;
 mod missing;
+mod quotas;
 mod refused;
 mod replacing;
 mod sizes;

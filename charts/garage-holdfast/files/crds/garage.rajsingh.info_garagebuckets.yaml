@@ -44,6 +44,10 @@ spec:
       name: Adopted
       priority: 1
       type: string
+    - jsonPath: '.status.conditions[?(@.type=="QuotaPressure")].reason'
+      name: Quota
+      priority: 1
+      type: string
     - jsonPath: '.status.conditions[?(@.type=="Ready")].message'
       name: Message
       priority: 1

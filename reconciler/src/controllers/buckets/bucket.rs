@@ -7,6 +7,7 @@ use holdfast_crds::buckets::{BucketDeletionPolicy, GarageBucket, GarageBucketSta
 use holdfast_crds::conditions::{AccessReason, Condition, ConditionType, DeletionReason, LifecycleReason};
 use jiff::Timestamp;
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::connect::Connection;
 use super::memory::BUCKETS;
@@ -15,7 +16,7 @@ use super::{loss, recovery};
 use crate::buckets::directory::Directory;
 use crate::buckets::evidence::{self, Evidence, Unstored};
 use crate::buckets::pace::{self, Priority};
-use crate::buckets::{Failure, bucket, handover, import};
+use crate::buckets::{Failure, bucket, condition, handover, import};
 use crate::garage::StatusKind;
 use crate::garage::buckets::{BucketInfo, Call, Reply};
 
@@ -74,12 +75,13 @@ impl Managed for GarageBucket {
             return Err(Failure::new("Garage no longer has the bucket; see the Adopted condition"));
         };
         run.is_found = true;
-        let web_domain = connection.addresses.web_domain.as_deref();
+        // A change that fails below does not end the metrics.
+        measure(run, &info);
         let plan =
             run.shared.decide(|directory| bucket::plan(&run.object, &info, directory, Timestamp::now()));
         let differences = plan.differences();
         if run.is_inherited() && !differences.is_empty() {
-            bucket::observe(&mut run.status, &info, web_domain);
+            observe(run, &connection, &info).await;
             run.report(&differences).await;
             run.ready_as_found(AccessReason::BucketReady);
             return Ok(());
@@ -111,7 +113,7 @@ impl Managed for GarageBucket {
         let is_first = run.status.observed_generation != run.object.metadata.generation;
         run.manage(plan.after);
         run.status.conditions.retain(|condition| !LEFT_BEHIND.contains(&condition.type_.as_str()));
-        bucket::observe(&mut run.status, &info, web_domain);
+        observe(run, &connection, &info).await;
         let lifecycle = lifecycle_condition(&run.object, &info);
         run.set(ConditionType::LifecycleConfigured, lifecycle);
         if let Some(failure) = plan.failure {
@@ -197,7 +199,9 @@ impl Managed for GarageBucket {
             }
         }
         let message = run.shared.decide(|directory| bucket::blocked(&run.object, &fullest, directory));
-        bucket::observe(&mut run.status, &fullest, connection.addresses.web_domain.as_deref());
+        // This answer is newer than any that is remembered.
+        run.session.memory.forget(&fullest.id);
+        observe(run, &connection, &fullest).await;
         run.set(
             ConditionType::DeletionBlocked,
             Some(Condition::yes(DeletionReason::BucketNotEmpty, message.clone()).written()),
@@ -212,6 +216,27 @@ impl Managed for GarageBucket {
             }
         }
         Err(Failure::new(message))
+    }
+}
+
+/// Updates the bucket's metrics. The answer may come from memory, and is then as old as its entry there.
+fn measure(run: &Run<'_, GarageBucket>, info: &BucketInfo) {
+    let at = run.session.memory.buckets.get(&info.id).map_or_else(Instant::now, |(at, _)| *at);
+    run.shared.metrics.usage.record(&run.object, info.usage(), at);
+}
+
+/// Puts what Garage reports into the status and the metrics, with an Event when the state of the quotas changes (B22).
+async fn observe(run: &mut Run<'_, GarageBucket>, connection: &Connection, info: &BucketInfo) {
+    bucket::observe(&mut run.status, info, connection.addresses.web_domain.as_deref());
+    measure(run, info);
+    let (kind, pressure) = (ConditionType::QuotaPressure, info.usage().condition());
+    let is_warning = pressure.as_ref().is_some_and(Condition::is_true);
+    let pressure = pressure.map(Condition::written);
+    // A new bucket that is below its quota is no news.
+    if is_warning || condition(&run.status.conditions, kind).is_some() {
+        run.announce(kind, pressure, is_warning).await;
+    } else {
+        run.set(kind, pressure);
     }
 }
 

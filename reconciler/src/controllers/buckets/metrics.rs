@@ -8,6 +8,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
 use super::Kind;
+use super::usage::Readings;
 use crate::buckets::condition;
 use crate::buckets::loss::State;
 
@@ -24,6 +25,7 @@ pub struct Metrics {
     reconciles: Family<Labels<2>, Counter>,
     drift: Family<Labels<1>, Counter>,
     calls: Family<Labels<1>, Counter>,
+    pub(super) usage: Readings,
 }
 
 impl Metrics {
@@ -60,6 +62,7 @@ impl Metrics {
             "Admin API calls for buckets and keys, by call",
             all.calls.clone(),
         );
+        registry.register_collector(Box::new(all.usage.clone()));
         all.count(&Catalog::default());
         all
     }

@@ -27,6 +27,7 @@ mod rotation;
 mod secret;
 mod session;
 mod triggers;
+mod usage;
 mod watch;
 
 use std::collections::HashMap;
@@ -190,7 +191,11 @@ pub async fn run(context: Context, settings: Settings, metrics: Metrics) -> Stri
     tasks.spawn(triggers::follow_access(shared.clone()));
     tasks.spawn(async move {
         loop {
-            shared.decide(|directory| shared.metrics.count(directory));
+            let (period, now) = (shared.period(), tokio::time::Instant::now());
+            shared.decide(|directory| {
+                shared.metrics.count(directory);
+                shared.metrics.usage.prune(directory, period, now);
+            });
             tokio::time::sleep(Duration::from_secs(5)).await;
         }
     });

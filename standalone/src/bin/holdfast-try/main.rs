@@ -148,7 +148,8 @@ async fn wait_until_garage_has_checked(flags: &Flags) -> Result<(), Error> {
 }
 
 async fn overview(flags: &Flags) -> Result<status::Overview, Error> {
-    let seen = status::run(&cli::Status { flags: flags.clone(), output: None }, variable).await;
+    let seen =
+        status::run(&cli::Status { flags: flags.clone(), output: None, buckets: None }, variable).await;
     Ok(seen.map_err(|failure| failure.what)?)
 }
 
