@@ -130,6 +130,24 @@ impl Scenario {
         self.kubectl(&["patch", "garagecluster", &self.site.name, "--type=merge", "-p", &patch]).await
     }
 
+    /// Waits until the scale subresource of both versions has these numbers, and returns the number of Pods that its selector matches.
+    async fn scale_shows(&self, wanted: u64, actual: u64) -> Result<usize, Error> {
+        let mut selector = String::new();
+        for version in ["v1beta1", "v1beta2"] {
+            let resource = format!("garageclusters.{version}.garage.rajsingh.info");
+            eventually!("the scale subresource has the numbers", {
+                let scale = self
+                    .kubectl(&["get", &resource, &self.site.name, "--subresource=scale", "-o", "json"])
+                    .await?;
+                let scale: Value = serde_json::from_str(&scale).unwrap();
+                scale["status"]["selector"].as_str().unwrap_or_default().clone_into(&mut selector);
+                scale["spec"]["replicas"] == wanted && scale["status"]["replicas"] == actual
+            });
+            assert!(selector.contains("storage-group=default"), "{version}: {selector}");
+        }
+        Ok(self.kubectl(&["get", "pods", "-l", &selector, "-o", "name"]).await?.lines().count())
+    }
+
     async fn lower_replicas(&self) {
         eventually!("fewer replicas are accepted", {
             self.set_replicas(self.rest.len()).await.inspect_err(|error| println!("{error}")).is_ok()
@@ -212,6 +230,7 @@ async fn a_pool_of_four_shrinks_to_three_and_the_member_does_not_return(bed: Arc
 async fn a_dead_member_of_four_on_claims_is_removed_and_its_claims_are_deleted(bed: Arc<Bed>) -> TestResult {
     let spec = json!({"storage": {"pvcRetentionPolicy": {"whenScaled": "Delete"}}});
     let scenario = Scenario::begin(bed, "lost-claims", Kind::Claims, 4, spec).await?;
+    assert_eq!(scenario.scale_shows(4, 4).await?, 4);
     scenario.kill().await?;
     scenario.remove(&["--lost"]).await;
     scenario.removed().await?;
@@ -223,6 +242,10 @@ async fn a_dead_member_of_four_on_claims_is_removed_and_its_claims_are_deleted(b
         .iter()
         .filter(|claim| claim["metadata"]["deletionTimestamp"].is_null());
     assert_eq!((kept.count(), scenario.count("statefulsets").await), (6, 3));
+    scenario.scale_shows(4, 3).await?;
+    let old_version = "garageclusters.v1beta1.garage.rajsingh.info";
+    scenario.kubectl(&["scale", old_version, &scenario.site.name, "--replicas=3"]).await?;
+    scenario.scale_shows(3, 3).await?;
     scenario.end().await
 }
 

@@ -65,6 +65,9 @@ impl Declared {
     /// Adds the backends' own fields to the GarageCluster's status.
     pub(crate) fn fill_status(&self, view: &KubernetesView, fields: &mut Map<String, Value>) {
         fields.insert("runsClaimMembers".to_owned(), self.runs_claims.into());
+        let (replicas, selector) = claims::scale::observe(&self.site, view, &self.records);
+        fields.insert("scaleReplicas".to_owned(), replicas.into());
+        fields.insert("scaleSelector".to_owned(), selector.into());
         if self.runs_claims {
             let members = claims::group::members(&self.site, view, &self.records);
             fields.insert("groupMembers".to_owned(), json!(Some(members).filter(|it| !it.is_empty())));

@@ -12,6 +12,7 @@ pub(crate) mod render;
 pub(crate) mod retention;
 mod retirement;
 pub(crate) mod roster;
+pub(crate) mod scale;
 mod source;
 pub(crate) mod spec;
 pub(crate) mod switch;

@@ -69,6 +69,33 @@ fn hand_written_nodes_get_workloads_and_roles_and_no_group_is_generated() {
 }
 
 #[test]
+fn the_scale_status_counts_only_the_pods_of_the_default_group() {
+    let scale = |world: &World| {
+        let fields = world.plan().status.unwrap().fields;
+        let selector = fields["scaleSelector"].as_str().unwrap().replace("garage.rajsingh.info/", "");
+        (fields["scaleReplicas"].as_u64().unwrap(), selector)
+    };
+    let group = "cluster=site-a,storage-group=default,tier=storage";
+    let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3", "kn-4"]);
+    edit(&mut world, |spec| spec["storage"]["replicas"] = json!(3));
+    assert_eq!(scale(&world), (0, group.to_owned()));
+    world.settle();
+    assert_eq!(scale(&world), (3, group.to_owned()));
+    add_node(&mut world, "n-0", &json!({ "metadata": sized(), "data": sized() }));
+    world.settle();
+    assert_eq!((world.of(Kind::Pod).len(), scale(&world)), (4, (3, format!("{group},node notin (n-0)"))));
+    world.edit(Kind::Pod, "site-a-storage-0-0", |pod| {
+        pod["metadata"]["deletionTimestamp"] = json!("2026-11-30T00:00:00Z")
+    });
+    assert_eq!(scale(&world).0, 2);
+
+    assert_eq!(scale(&manual()), (0, "cluster=site-a,scale-target=disabled".to_owned()));
+    let mut pool = World::new(&NODES);
+    pool.settle();
+    assert_eq!((pool.of(Kind::Pod).len(), scale(&pool)), (3, (0, group.to_owned())));
+}
+
+#[test]
 fn a_data_path_can_be_added_although_claim_templates_cannot() {
     let mut world = manual();
     let before = world.plan().rolling.unwrap().written_nodes;
