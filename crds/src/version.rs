@@ -2,6 +2,10 @@
 
 use std::fmt;
 
+/// Follows "Garage VERSION, " in a warning about a version that is not [tested](Version::is_tested).
+pub const UNTESTED: &str = "a major version that garage-holdfast is not tested with, so its safety checks may be wrong: use \
+     Garage 2, or a release of garage-holdfast that supports this version";
+
 /// The numbers of a version, as many as were written: `v2.5` of an image stands for every 2.5.x.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version(Vec<u32>);
@@ -23,6 +27,11 @@ impl Version {
     /// Whether it is this minor release or a later one.
     pub fn is_from(&self, major: u32, minor: u32) -> bool {
         self.0.as_slice() >= [major, minor].as_slice()
+    }
+
+    /// Whether this release is tested with its major version. The chart's webhook condition repeats the number.
+    pub fn is_tested(&self) -> bool {
+        self.0.first() == Some(&2)
     }
 
     /// Whether members of both can work together: Garage says so of those with the same first number.

@@ -138,13 +138,13 @@ pub(crate) mod items {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use crate::garage::{Client, Deadlines, FailedSyncs, Http, Secret};
-    use crate::testing::fixtures::garage::{Fake, Reply, TOKEN};
+    use crate::testing::fixtures::garage::{Fake, Reply, TOKEN, metrics_page};
     use crate::testing::fixtures::node;
 
     #[tokio::test]
     async fn reverting_a_layout_calls_garage_and_returns_its_layout() {
         let fake = Fake::start(1, 3).await;
-        fake.set("RevertClusterLayout", Reply::json(&serde_json::json!({"version": 7, "roles": [], "parameters": {"zoneRedundancy": "maximum"}, "partitionSize": 0, "stagedRoleChanges": []})));
+        fake.set("RevertClusterLayout", Reply::json(&serde_json::json!({"version": 7, "roles": [], "parameters": {"zoneRedundancy": "maximum"}, "partitionSize": 0, "stagedRoleChanges": [], "stagedParameters": null})));
         let patient = std::time::Duration::from_secs(300);
         let http = Http::new(Deadlines { connect: patient, read: patient, write: patient }).unwrap();
         let layout = Client::new(&http, fake.address, Secret::new(TOKEN)).revert_layout().await.unwrap();
@@ -181,7 +181,7 @@ mod tests {
             format!("rpc_timeout_counter{{rpc_endpoint=\"{endpoint}\",to=\"{}\"}} {count}\n", node(2).short())
         };
         let page = line("garage_table/sync.rs/Rpc:object", 3) + &line("garage_block/manager.rs/Rpc", 5);
-        let failed = FailedSyncs::read(&page).unwrap();
+        let failed = FailedSyncs::read(&metrics_page(&page)).unwrap();
         assert_eq!(failed.to([node(1), node(2)].into_iter()), 3);
         assert_eq!(failed.most([node(1), node(2)].into_iter()), Some(node(2)));
         assert_eq!(FailedSyncs::read("<html>"), None);

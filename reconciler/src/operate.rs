@@ -243,6 +243,7 @@ impl<'a> Planner<'a> {
     fn condition(&self, problems: Vec<Problem>) -> Condition {
         let (site, roster, observation) = (&self.declared.site, &self.members.roster, self.input.observation);
         let mut condition = condition::from_problems(problems, roster.all.len());
+        condition::note_untested(&mut condition, &observation.garage);
         condition::note_outdated(&mut condition, roster);
         lifecycle_guard::note(&mut condition, site, roster, self.input, self.now);
         upgrade::note(&mut condition, roster, &observation.kubernetes);

@@ -133,6 +133,15 @@ pub(crate) fn closed_page(access: &Access) -> String {
     )
 }
 
+/// Why nothing was taken from a node's metrics page, and the fix.
+pub(crate) fn unknown_page(id: NodeId) -> String {
+    format!(
+        "could not read the counters of node {}, so its restarts and failed calls are unknown: its metrics page lacks the names \
+         that Garage 2 uses. Run a tested Garage that was built with metrics, and let no proxy change the page",
+        id.short()
+    )
+}
+
 /// The process without a role that may have taken the place of the storage node `old`, and its address.
 pub(crate) fn newcomer(
     access: &Access,

@@ -5,15 +5,16 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Once;
 
 use futures::future::join_all;
 use holdfast_crds::ids::NodeId;
-use holdfast_reconciler::garage::{Client, Error, Http, Secret};
+use holdfast_reconciler::garage::{Client, Error, Http, Secret, version};
 use holdfast_reconciler::observe::{Core, evaluate};
 
 use crate::Failure;
 use crate::access::{Access, Address};
-use crate::causes::{is_accepted, may_use_plain_http};
+use crate::causes::{is_accepted, may_use_plain_http, unknown_page};
 use crate::observation::{Observation, ProbeError, observe_with_retries, probe};
 use crate::scopes::{self, Needs, is_denied};
 
@@ -47,7 +48,19 @@ pub(crate) async fn survey(http: &Http, access: &mut Access, needs: Needs) -> Re
         );
         access.admin_origin.placeholder = None;
     }
+    warn_of_untested(&observation);
     Ok(observation)
+}
+
+/// Warns about a Garage that this release is not tested with. `replace` surveys twice, and warns once.
+fn warn_of_untested(observation: &Observation) {
+    static WARNED: Once = Once::new();
+    let version = observation.garage.core.as_ref().ok().and_then(|core| version::untested(&core.nodes));
+    let page = observation.unknown_pages.first().copied().map(unknown_page);
+    let warnings: Vec<String> = version.into_iter().chain(page).collect();
+    if !warnings.is_empty() {
+        WARNED.call_once(|| eprintln!("warning: {}", warnings.join("\nwarning: ")));
+    }
 }
 
 /// One observation. A command that runs for minutes anyway repeats it while answers come late, as they do on a busy machine.

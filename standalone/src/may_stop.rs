@@ -367,8 +367,13 @@ fn has_spare(seen: &Seen<'_>) -> Result<(), Refusal> {
         None if !seen.observation.closed.is_empty() => {
             no(format!("each node {}", causes::closed_page(seen.access)))
         }
-        None => no("no node reports the replication factor on its metrics page: check --metrics-token-file"
-            .to_owned()),
+        None => no(seen.observation.unknown_pages.first().copied().map_or_else(
+            || {
+                "no node reports the replication factor on its metrics page: check --metrics-token-file"
+                    .to_owned()
+            },
+            causes::unknown_page,
+        )),
     }
 }
 
@@ -399,6 +404,9 @@ fn are_connected(
         }
         if observation.closed.contains(id) {
             return no(format!("node {name} {}", causes::closed_page(seen.access)));
+        }
+        if observation.unknown_pages.contains(id) {
+            return no(causes::unknown_page(*id));
         }
         if !observation.marks.contains_key(id) {
             return no(format!(

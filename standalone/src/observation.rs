@@ -7,7 +7,7 @@ use std::time::Instant;
 use futures::future::join_all;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::status::Time;
-use holdfast_reconciler::garage::{Client, Error, Http, NodeInfo, Secret};
+use holdfast_reconciler::garage::{Client, Error, Http, NodeInfo, Secret, is_known_page};
 use holdfast_reconciler::observe::{Ask, Endpoint, GarageView, Limits, NotObserved, Silence, observe_garage};
 use jiff::Timestamp;
 
@@ -62,7 +62,7 @@ impl std::fmt::Display for ProbeError {
             Self::TokenRefused => {
                 f.write_str("the admin token was refused, or this is not the Admin API's port")
             }
-            Self::NotGarage2 => f.write_str("no Admin API v2: Garage 2.0.0 or newer is required"),
+            Self::NotGarage2 => f.write_str("no Admin API v2: Garage 2 is required"),
             Self::LacksScope => f.write_str("the admin token lacks the scope GetNodeInfo"),
             Self::Other(id) => write!(f, "node {} answers there", id.short()),
         }
@@ -92,6 +92,8 @@ pub struct Observation {
     pub(crate) begun: (Instant, Time),
     /// Nodes that refused every token for their metrics page.
     pub(crate) closed: BTreeSet<NodeId>,
+    /// Nodes whose metrics page lacks the names that this release reads. Nothing is taken from such a page.
+    pub(crate) unknown_pages: BTreeSet<NodeId>,
     /// Nodes whose metrics page opened only with another token than the first. This observation lacks their counters.
     pub(crate) reopened: BTreeMap<NodeId, Secret>,
 }
@@ -168,8 +170,13 @@ pub async fn observe_once(
     let (mut backlogs, mut failed_resyncs) = (BTreeMap::new(), BTreeMap::new());
     let mut factor = None;
     let (mut closed, mut reopened) = (BTreeSet::new(), BTreeMap::new());
+    let mut unknown_pages = BTreeSet::new();
     for (id, one, page) in pages {
         let page = match page {
+            Ok((page, _)) if !is_known_page(&page) => {
+                unknown_pages.insert(id);
+                None
+            }
             Ok((page, token)) if one.endpoint.metrics.as_ref() == Some(token) => Some(page),
             Ok((_, token)) => {
                 reopened.insert(id, token.clone());
@@ -206,6 +213,7 @@ pub async fn observe_once(
         failed_resyncs,
         begun,
         closed,
+        unknown_pages,
         reopened,
     }
 }
@@ -282,7 +290,7 @@ async fn page<'a>(
         }
         tried.push(token);
         match client.metrics_page(Some(token)).await {
-            Ok(page) if run::mark(&page).is_some() => return Ok((page, token)),
+            Ok(page) if run::mark(&page).is_some() || !is_known_page(&page) => return Ok((page, token)),
             Ok(_) => {
                 // Garage counts a rejected call too. The next page shows whether the mark was set.
                 let _ = client.first_worker().await;

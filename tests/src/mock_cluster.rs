@@ -242,7 +242,9 @@ fn garage(node: usize) -> Router {
         let call = request.uri().path().trim_start_matches("/v2/").to_owned();
         if request.uri().path() == "/metrics" {
             let page = recorded("metrics-peer-frozen-then-dead").with_extension("txt");
-            return std::fs::read_to_string(page).unwrap_or_default().into_response();
+            // The recording omits the metrics of blocks.
+            let blocks = "block_resync_queue_length 0\nblock_resync_errored_blocks 0\n";
+            return (std::fs::read_to_string(page).unwrap_or_default() + blocks).into_response();
         }
         let Ok(text) = std::fs::read_to_string(recorded(&call)) else {
             return StatusCode::NOT_FOUND.into_response();

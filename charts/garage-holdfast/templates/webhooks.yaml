@@ -5,7 +5,7 @@
 {{- $removal := include "holdfast.annotationKeys" (list . "files/removal-annotations.yaml") }}
 {{- $pools := "object.?spec.?storage.?nodeLocalPools" }}
 {{- $gateway := "object.?spec.?gateway" }}
-{{- $unversioned := "object.?spec.?image.hasValue() && !object.spec.image.matches(':v?[0-9]+[.][0-9]+([.+@-][^/]*)?$')" }}
+{{- $untested := "object.?spec.?image.hasValue() && !object.spec.image.matches(':v?2[.][0-9]+([.+@-][^/]*)?$')" }}
 {{- /* v1beta1 and the scale subresource have the replicas directly in the spec. */}}
 {{- $replicas := "?spec.?storage.?replicas.orValue(%s.?spec.?replicas.orValue(0))" }}
 {{- $now := printf (print "object." $replicas) "object" }}
@@ -46,7 +46,7 @@ webhooks:
           request.operation == 'CREATE'
           ? ({{ $validated }}.exists(k, object.metadata.?annotations[?k].hasValue())
           {{- if $members.manage }}
-          || object.?spec.?storage.?metadata.hasValue() || object.?spec.?storage.?data.hasValue() || ({{ $unversioned }})
+          || object.?spec.?storage.?metadata.hasValue() || object.?spec.?storage.?data.hasValue() || ({{ $untested }})
           {{- end }}
           || {{ $pools }}.hasValue() || {{ $gateway }}.hasValue())
           : ({{ $validated }}.exists(k, object.metadata.?annotations[?k] != oldObject.metadata.?annotations[?k])
@@ -57,7 +57,7 @@ webhooks:
           || object.?spec.?storage.?metadata != oldObject.?spec.?storage.?metadata
           || object.?spec.?storage.?data != oldObject.?spec.?storage.?data
           {{- end }}
-          || (({{ $members.manage }} || {{ $pools }}.hasValue()) && object.?spec.?image != oldObject.?spec.?image && {{ $unversioned }})
+          || (({{ $members.manage }} || {{ $pools }}.hasValue()) && object.?spec.?image != oldObject.?spec.?image && {{ $untested }})
           || (({{ $pools }}.hasValue() || {{ $gateway }}.hasValue())
           && object.metadata.?annotations != oldObject.metadata.?annotations)
           || (({{ $members.manage }} || {{ $pools }}.hasValue() || object.metadata.?annotations[?'garage.rajsingh.info/v1beta2-node-local-pools'].hasValue())

@@ -74,6 +74,10 @@ pub(super) fn report(subject: &mut Subject<'_>, findings: Findings) {
                 {
                     continue;
                 }
+                // `sites` reports the version, also of a site that admission does not see.
+                if warning.text.ends_with(crate::version::UNTESTED) {
+                    continue;
+                }
                 subject.add(position(subject, warning.about), Severity::Warning, "V13", warning.text);
             }
         }

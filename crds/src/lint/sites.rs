@@ -177,9 +177,9 @@ fn check_version(subject: &mut Subject<'_>, has_discovery: bool) {
     let (level, what) = if !version.is_from(2, 0) {
         (
             Level::Blocker,
-            "lacks the Admin API that the operator needs; upgrade the site to 2.0.0 or newer first",
+            "lacks the Admin API that the operator needs; upgrade the site to Garage 2 (2.0.0 or a later 2.x) first",
         )
-    } else if version.is_from(3, 0) {
+    } else if !version.is_tested() {
         (Level::Warning, "the operator is not tested with; use Garage 2")
     } else if has_discovery && CRASH_WITH_DISCOVERY.contains(&version.to_string().as_str()) {
         (

@@ -52,6 +52,9 @@ table_size{table_name="bucket_v2"} 1
 table_size{table_name="object"} 100000
 table_size{table_name="block_ref"} 100000
 block_rc_size 100000
+block_resync_queue_length 0
+block_resync_errored_blocks 0
+rpc_request_counter{rpc_endpoint="garage_rpc/system.rs/SystemRpc",to="1111111111111111"} 1
 "#;
 
 /// Serves `clusters` sites of `nodes` nodes each, until standard input ends.

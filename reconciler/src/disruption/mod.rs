@@ -114,7 +114,8 @@ pub fn step(input: &Input<'_>, previous: Option<&Disruption>) -> DisruptionDecis
         let all = facts.storage.len();
         let message = format!(
             "you may take one node down temporarily: all {all} storage nodes are up and have caught up. Do \
-             not wipe a disk based on this condition, because it does not verify redundancy"
+             not wipe a disk based on this condition, because it does not verify redundancy{}",
+            unread_counters(facts).unwrap_or_default()
         );
         Condition::yes(Reason::AllCaughtUp, message)
     } else {
@@ -170,6 +171,17 @@ fn unasked(facts: &Facts<'_>) -> Option<String> {
     let id = facts.unasked.first().or_else(|| facts.local.iter().find(|id| !facts.reporting(**id)))?;
     Some(format!(
         "do not take a node down, because the state of the site is unknown: no answer from node {}",
+        id.short()
+    ))
+}
+
+/// The remark for a True that lacks the counters of a node. It does not withhold the True, which would also stop the rollout that
+/// makes them readable.
+fn unread_counters(facts: &Facts<'_>) -> Option<String> {
+    let id = facts.local.iter().find(|id| !facts.garage.missed_writes.contains_key(id))?;
+    Some(format!(
+        "; the counters of failed calls could not be read from the metrics page of node {}, so a write that missed a running node \
+         is not noticed: check the metrics token and the Garage version",
         id.short()
     ))
 }

@@ -22,6 +22,7 @@ struct Looker {
     machines: BTreeMap<NodeId, Machine>,
     service: Option<NodeLocalService>,
     timings: Timings,
+    fault: ReadFault,
 }
 
 impl Looker {
@@ -34,12 +35,19 @@ impl Looker {
         };
         let machines = garage.nodes.iter().map(machine).collect();
         let world = World::new(garage, SiteRole::Unset);
-        Self { world, record: None, machines, service: None, timings: Timings::default() }
+        Self {
+            world,
+            record: None,
+            machines,
+            service: None,
+            timings: Timings::default(),
+            fault: ReadFault::None,
+        }
     }
 
     fn poll(&mut self) -> DisruptionDecision {
         self.world.calm().unwrap();
-        let view = observe(&mut self.world.garage, true, ReadFault::None);
+        let view = observe(&mut self.world.garage, true, self.fault);
         let (now, settings) = (time(self.world.garage.now), Settings::default());
         let facts = Facts::read(&self.world.site, &view, now, &settings);
         let proof = self.world.stored.as_ref().and_then(|r| r.verification.as_ref());
@@ -338,6 +346,18 @@ fn a_layout_change_that_moves_data_makes_all_nodes_catch_up_again() {
         assert_eq!(site.poll().is_allowed(), tags_only);
     }
     assert!(site.until_allowed() > 1200);
+}
+
+#[test]
+fn the_condition_says_when_it_could_not_read_the_counters() {
+    let mut site = Looker::new(11);
+    site.until_allowed();
+    for (fault, says) in [(ReadFault::None, false), (ReadFault::NoMetrics, true)] {
+        site.fault = fault;
+        let step = site.poll();
+        assert!(step.is_allowed());
+        assert_eq!(step.condition.message.contains("could not be read"), says, "{}", step.condition.message);
+    }
 }
 
 #[test]

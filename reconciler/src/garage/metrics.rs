@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use holdfast_crds::ids::NodeId;
 
 use super::answers::Requests;
+use super::known::is_known_page;
 
 /// The metric families of failed calls: undelivered, answered with an error, and timed out. A dead peer raises the first. A
 /// frozen peer raises only the last until it is detected, as a recorded page of 2.5.0 shows.
@@ -28,19 +29,20 @@ impl FailedCalls {
     /// Reads them from a metrics page.
     ///
     /// A counter has no line before its first failure, so a page of Garage without one means none. `None`: the page
-    /// is not Garage's, or a line of these counters cannot be read.
+    /// lacks the names that every tested Garage has, or a line of these counters cannot be read.
     pub fn read(page: &str) -> Option<Self> {
+        if !is_known_page(page) {
+            return None;
+        }
         let mut failed = Self::default();
-        let mut garage = false;
         for line in page.lines() {
             let line = line.trim();
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
             let name = line.split(['{', ' ']).next().unwrap_or_default();
-            garage |= ["garage_", "cluster_", "table_", "rpc_"].iter().any(|p| name.starts_with(p));
             if FAILURES.contains(&name) {
-                let sample = sample(&line[name.len()..])?;
+                let sample = sample(&line[name.len()..]).filter(|sample| !sample.endpoint.is_empty())?;
                 let calls = if sample.endpoint.starts_with(TABLE_SYNC) {
                     &mut failed.syncs
                 } else if WRITES.iter().any(|endpoint| sample.endpoint.starts_with(endpoint)) {
@@ -52,11 +54,11 @@ impl FailedCalls {
                 *sum = sum.checked_add(sample.value)?;
             }
         }
-        garage.then_some(failed)
+        Some(failed)
     }
 }
 
-/// The node's S3 requests since its start. A missing metric means none.
+/// The node's S3 requests since its start. A missing metric means none, so call this only for a known page.
 pub fn requests(page: &str) -> Requests {
     let (mut answered, mut seconds, mut failed) = (0.0, 0.0, 0.0);
     for line in page.lines().filter(|line| line.starts_with("api_s3_")) {
@@ -79,7 +81,7 @@ pub fn requests(page: &str) -> Requests {
 }
 
 /// The blocks that a node's resync has fetched since its start, including each one that it then failed to write. The counter has no
-/// line until it first rises.
+/// line until it first rises, so call this only for a known page.
 pub fn fetched_blocks(page: &str) -> Option<u64> {
     let value = page.lines().find_map(|line| line.strip_prefix("block_resync_recv_counter "));
     value.map_or(Some(0), |value| value.trim().parse().ok())

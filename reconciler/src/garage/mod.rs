@@ -1,4 +1,4 @@
-//! Typed client of Garage's Admin API v2 (2.0.0 and later).
+//! Typed client of Garage's Admin API v2 (Garage 2).
 //!
 //! One [`Client`] talks to one Garage process. Each call has a deadline and a limit on the response size, and returns
 //! plain data. A response that cannot be parsed completely is an error, never a default. Only parsed values leave this
@@ -9,6 +9,7 @@ pub(crate) mod buckets;
 mod client;
 mod database;
 mod error;
+mod known;
 pub mod ledger;
 mod metrics;
 pub mod missing_blocks;
@@ -30,6 +31,8 @@ pub use client::{
 };
 pub use database::{Database, TableSizes};
 pub use error::{Error, StatusKind, TlsError, silence_phrase};
+pub(crate) use known::are_known_workers;
+pub use known::is_known_page;
 pub use metrics::FailedCalls;
 pub(crate) use metrics::{fetched_blocks, requests};
 pub use secret::Secret;

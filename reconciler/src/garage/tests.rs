@@ -11,7 +11,7 @@ use crate::act::RepairKind;
 use crate::observe::{
     BlockErrors, HistoryStatus, Layout, Requests, Role, Silence, StagedChange, WorkerState,
 };
-use crate::testing::fixtures::garage::{Fake, Reply, TOKEN};
+use crate::testing::fixtures::garage::{Fake, Reply, TOKEN, metrics_page};
 use crate::testing::fixtures::{body, node, recorded};
 
 const VERSIONS: [&str; 2] = ["2.0.0", "2.5.0"];
@@ -228,7 +228,8 @@ fn only_garages_own_words_mean_not_connected() {
 #[test]
 fn failed_table_syncs_are_summed_over_tables_and_ways_to_fail_to_storage_peers_and_not_to_gateways() {
     let [storage, gateway] = ["33", "44"].map(|pair| pair.repeat(32).parse::<NodeId>().unwrap());
-    let failed = |page: &str| FailedCalls::read(page).map(|failed| failed.syncs.to([storage].into_iter()));
+    let read = |lines: &str| FailedCalls::read(&metrics_page(lines));
+    let failed = |lines: &str| read(lines).map(|failed| failed.syncs.to([storage].into_iter()));
     let page = r#"
 # HELP rpc_netapp_error_counter Number of communication errors
 # TYPE rpc_netapp_error_counter counter
@@ -240,9 +241,9 @@ rpc_netapp_error_counter{from="1111111111111111",rpc_endpoint="garage_table/sync
 rpc_netapp_request_counter{rpc_endpoint="garage_table/sync.rs/Rpc:key"} 7000
 "#;
     assert_eq!(failed(page), Some(259));
-    let both = FailedCalls::read(page).map(|failed| failed.syncs.to([storage, gateway].into_iter()));
+    let both = read(page).map(|failed| failed.syncs.to([storage, gateway].into_iter()));
     assert_eq!(both, Some(7259));
-    let most = |peers: &[NodeId]| FailedCalls::read(page)?.syncs.most(peers.iter().copied());
+    let most = |peers: &[NodeId]| read(page)?.syncs.most(peers.iter().copied());
     assert_eq!(
         [most(&[storage, gateway]), most(&[storage]), most(&[])],
         [Some(gateway), Some(storage), None]
@@ -252,9 +253,11 @@ rpc_netapp_request_counter{rpc_endpoint="garage_table/sync.rs/Rpc:key"} 7000
         Some(2),
         "to whom?"
     );
-    assert_eq!(failed("garage_build_info{version=\"2.5.0\"} 1\n"), Some(0));
-    assert_eq!(failed(""), None);
-    assert_eq!(failed("<html>not found</html>"), None);
+    assert_eq!(failed(""), Some(0));
+    assert_eq!(failed("rpc_timeout_counter{endpoint=\"garage_table/sync.rs/Rpc:key\"} 2"), None, "of what?");
+    for foreign in ["", "<html>not found</html>", "garage_build_info{version=\"2.5.0\"} 1\n"] {
+        assert_eq!(FailedCalls::read(foreign), None, "{foreign}");
+    }
     for broken in ["NaN", "-1", "x", "", "1e300"] {
         let line =
             format!("rpc_netapp_error_counter{{rpc_endpoint=\"garage_table/sync.rs/Rpc:key\"}} {broken}");
@@ -272,7 +275,7 @@ rpc_garage_error_counter{from="1111111111111111",rpc_endpoint="garage_table/tabl
 rpc_timeout_counter{from="1111111111111111",rpc_endpoint="garage_table/sync.rs/Rpc:version",to="3333333333333333"} 7
 rpc_netapp_error_counter{from="1111111111111111",rpc_endpoint="garage_rpc/system.rs/SystemRpc",to="4444444444444444"} 9
 "#;
-    let failed = FailedCalls::read(page).unwrap();
+    let failed = FailedCalls::read(&metrics_page(page)).unwrap();
     assert_eq!([one, other].map(|id| failed.writes.to([id].into_iter())), [42, 0]);
     assert_eq!([one, other].map(|id| failed.syncs.to([id].into_iter())), [7, 0]);
 }
@@ -282,6 +285,8 @@ rpc_netapp_error_counter{from="1111111111111111",rpc_endpoint="garage_rpc/system
 fn a_recorded_page_counts_the_frozen_peer_and_the_dead_one() {
     let page = std::fs::read_to_string(recorded("2.5.0").join("metrics-peer-frozen-then-dead.txt")).unwrap();
     let peer = format!("d06e78e9f7cae858{}", "0".repeat(48)).parse().unwrap();
+    // The recording omits the metrics of blocks.
+    let page = metrics_page(&page);
     assert_eq!(FailedCalls::read(&page).map(|failed| failed.syncs.to([peer].into_iter())), Some(8 + 6));
 }
 
@@ -574,7 +579,7 @@ proptest! {
 
     #[test]
     fn any_metrics_page_is_read_without_a_panic(page in "(rpc_netapp_error_counter[ -~\n]{0,60}\n?){0,4}") {
-        let _ = FailedCalls::read(&page);
+        let _ = FailedCalls::read(&metrics_page(&page));
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! The wire format of Admin API responses, and its conversion to observation data.
 //!
 //! Parsing is total: any input gives a value or [`Error::Malformed`]. Unknown keys are ignored, because later releases
-//! add some. Missing required keys are never guessed.
+//! add some. Missing required keys are never guessed. A key whose null has a meaning is required too (`Option::deserialize`),
+//! so that a renamed key is not read as null.
 
 mod per_node;
 
@@ -123,6 +124,7 @@ struct StatusNode {
     addr: Option<SocketAddr>,
     hostname: Option<String>,
     is_up: bool,
+    #[serde(deserialize_with = "Option::deserialize")]
     last_seen_secs_ago: Option<u64>,
     draining: bool,
     data_partition: Option<PartitionAnswer>,
@@ -169,6 +171,7 @@ struct LayoutAnswer {
     roles: Vec<RoleAnswer>,
     parameters: ParametersWire,
     staged_role_changes: Vec<StagedAnswer>,
+    #[serde(deserialize_with = "Option::deserialize")]
     staged_parameters: Option<ParametersWire>,
 }
 
@@ -177,6 +180,7 @@ struct RoleAnswer {
     id: NodeId,
     zone: String,
     // Null for a gateway.
+    #[serde(deserialize_with = "Option::deserialize")]
     capacity: Option<u64>,
     tags: Vec<String>,
 }

@@ -89,7 +89,7 @@ pub async fn observe_garage(
         Ok(answers) => {
             let expected = expected(&answers.core);
             let client = &answers.client;
-            let workers = per_node(answers.workers, &expected, limits, end, |id| async move {
+            let mut workers = per_node(answers.workers, &expected, limits, end, |id| async move {
                 client.list_workers(Nodes::One(id)).await?.into_one(id)
             })
             .await;
@@ -101,6 +101,12 @@ pub async fn observe_garage(
             } else {
                 Ok(answers.core)
             };
+            // Only now, because the rest of the observation is still valid.
+            for list in workers.values_mut() {
+                if list.as_ref().is_ok_and(|list| !garage::are_known_workers(list)) {
+                    *list = Err(Silence::Failed);
+                }
+            }
             let infos = answers.node_info.into_iter().flat_map(|multi| multi.0);
             let infos: BTreeMap<_, _> = infos.filter_map(|(id, info)| Some((id, info.ok()?))).collect();
             let rpc_timeouts = infos.iter().filter_map(|(id, info)| Some((*id, info.rpc_timeout?))).collect();
@@ -328,7 +334,7 @@ fn not_observed(refusals: Vec<Refusal>) -> NotObserved {
         }
         // The call has no parameter that could be invalid, so the endpoint does not know the path.
         Some(Refusal::Call("GetClusterHealth", Error::Status { kind: StatusKind::InvalidRequest, .. })) => {
-            "this Garage is older than 2.0.0 and has no Admin API v2: run 2.0.0 or newer".to_owned()
+            "this Garage is older than 2.0.0 and has no Admin API v2: run Garage 2".to_owned()
         }
         Some(Refusal::Call(call, error)) => format!("{call}: {error}"),
         Some(Refusal::OldLayout(version)) => {

@@ -292,8 +292,8 @@ fn verified(evaluation: &Evaluation<'_>, r: &Redundancy) -> Condition {
     }
     if evaluation.evidence.sync_metrics_unread == Some(true) {
         message.push_str(
-            "; some nodes did not report failed sync calls, so the table checks rely only on what was \
-             observed",
+            "; the counters of failed sync calls could not be read from the metrics page of some nodes, so the table \
+             checks rely only on what was observed",
         );
     }
     Condition::yes(reason, message)

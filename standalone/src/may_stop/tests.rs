@@ -130,6 +130,7 @@ fn whole() -> Observation {
         failed_resyncs: BTreeMap::new(),
         begun: (Instant::now(), at(0)),
         closed: BTreeSet::new(),
+        unknown_pages: BTreeSet::new(),
         reopened: BTreeMap::new(),
     }
 }

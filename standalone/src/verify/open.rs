@@ -86,7 +86,7 @@ pub(crate) fn reached<'a>(access: &Access, observation: &'a Observation) -> Resu
     Err(Failure::error(noted(format!("no node answers ({})", why.join(". ")), note)))
 }
 
-/// Refuses if a storage node, or the node `also`, does not show its metrics page. `spared` need not.
+/// Refuses if a storage node, or the node `also`, does not show a metrics page that can be read. `spared` need not.
 pub(crate) fn refuse_closed(
     access: &Access,
     observation: &Observation,
@@ -94,9 +94,11 @@ pub(crate) fn refuse_closed(
     also: Option<NodeId>,
     spared: Option<NodeId>,
 ) -> Result<(), Failure> {
-    let mut closed = evaluate::storage_nodes(core)
-        .chain(also)
-        .filter(|id| observation.closed.contains(id) && Some(*id) != spared);
+    let needed = || evaluate::storage_nodes(core).chain(also).filter(|id| Some(*id) != spared);
+    if let Some(id) = needed().find(|id| observation.unknown_pages.contains(id)) {
+        return Err(Failure::with(code::ACT, causes::unknown_page(id)));
+    }
+    let mut closed = needed().filter(|id| observation.closed.contains(id));
     let Some((id, met)) = closed.find_map(|id| observation.met.get_key_value(&id)) else { return Ok(()) };
     Err(Failure::with(
         code::ACT,

@@ -14,6 +14,7 @@ mod lost_metadata;
 mod missing;
 mod quotas;
 mod refused;
+mod renamed;
 mod replacing;
 mod sizes;
 mod stopping;
@@ -87,6 +88,7 @@ fn main() -> ExitCode {
         lost_metadata::a_scrub_on_a_shared_disk_is_no_loss_but_a_later_empty_database_is,
         lost_metadata::block_files_survive_a_restore_of_snapshots_on_all_nodes,
         refused::bad_input_gets_one_clear_sentence_and_launches_nothing,
+        renamed::renamed_metrics_and_workers_are_unread_and_another_major_version_gets_a_warning,
         a_node_may_stop_only_while_the_others_carry_the_cluster,
         stopping::a_node_that_left_the_layout_may_not_stop_while_it_has_blocks,
         stopping::a_node_with_a_smaller_capacity_is_rebalancing_and_not_being_refilled,

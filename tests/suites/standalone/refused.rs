@@ -40,7 +40,7 @@ pub async fn bad_input_gets_one_clear_sentence_and_launches_nothing() -> Result<
     let mut without = verify(&nodes);
     without.env_remove("GARAGE_ADMIN_TOKEN");
     refused(without, 2, &["no admin token", "--admin-token-file"]).await?;
-    refused(verify(&old_garage().await?), 1, &["Garage 2.0.0 or newer is required"]).await?;
+    refused(verify(&old_garage().await?), 1, &["Garage 2 is required"]).await?;
 
     let single = tempfile::tempdir()?;
     let one = Garages::start(&assets::garage(assets::GARAGE)?, single.path(), 1).await?;

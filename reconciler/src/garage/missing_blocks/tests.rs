@@ -40,10 +40,10 @@ impl Cluster {
                 let share = 3 * PARTITIONS / self.lists.len();
                 let role = |(id, _)| json!({"id": id, "zone": "a", "capacity": 9, "tags": [], "storedPartitions": share});
                 let roles: Vec<Value> = nodes().map(role).collect();
-                json!({"version": 1, "roles": roles, "parameters": {"zoneRedundancy": "maximum"}, "stagedRoleChanges": []})
+                json!({"version": 1, "roles": roles, "parameters": {"zoneRedundancy": "maximum"}, "stagedRoleChanges": [], "stagedParameters": null})
             }
             Call::Status => {
-                let node = |(id, list): (_, &Option<_>)| json!({"id": id, "hostname": self.key, "isUp": list.is_some(), "draining": false});
+                let node = |(id, list): (_, &Option<_>)| json!({"id": id, "hostname": self.key, "isUp": list.is_some(), "lastSeenSecsAgo": 1, "draining": false});
                 json!({"layoutVersion": 1, "nodes": nodes().map(node).collect::<Vec<_>>()})
             }
             Call::BlockErrors { node } => {

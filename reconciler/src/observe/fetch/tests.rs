@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::*;
 use crate::garage::{Deadlines, Secret};
-use crate::testing::fixtures::garage::{Fake, Reply, TOKEN};
+use crate::testing::fixtures::garage::{Fake, Reply, TOKEN, metrics_page};
 use crate::testing::fixtures::node;
 
 fn http() -> Http {
@@ -461,7 +461,7 @@ async fn metrics_and_timeouts_are_read_only_where_asked_and_where_there() {
         "metrics",
         Reply::Body(
             200,
-            "rpc_netapp_error_counter{rpc_endpoint=\"garage_table/sync.rs/Rpc:key\"} 4\n".into(),
+            metrics_page("rpc_netapp_error_counter{rpc_endpoint=\"garage_table/sync.rs/Rpc:key\"} 4\n"),
         ),
     );
     b.set("metrics", Reply::Body(400, String::new()));

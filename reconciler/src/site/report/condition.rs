@@ -112,6 +112,15 @@ pub(crate) fn note_small(condition: &mut Condition, members: &Roster<'_>, garage
     }
 }
 
+/// Warns about a running Garage of an untested major version, whatever the reason is: the version may be its cause.
+pub(crate) fn note_untested(condition: &mut Condition, garage: &GarageView) {
+    if let Some(warning) =
+        garage.core.as_ref().ok().and_then(|core| crate::garage::version::untested(&core.nodes))
+    {
+        let _ = write!(condition.message, "; {warning}");
+    }
+}
+
 /// Names members that do not see each other, although the node that was asked first sees both.
 pub(crate) fn note_apart(condition: &mut Condition, apart: &[Apart<'_>]) {
     if condition.reason == PoolsReason::Converged

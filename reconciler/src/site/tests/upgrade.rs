@@ -219,6 +219,20 @@ fn an_image_that_names_no_version_is_named_in_the_condition() {
     }
 }
 
+#[test]
+fn a_running_garage_of_an_untested_major_version_is_named_in_the_condition() {
+    let world = site(&json!({}));
+    let mut observation = world.observe();
+    for (version, is_up, warns) in
+        [("v3.0.0-beta1", true, true), ("v3.0.0", false, false), ("cargo:2.9.0", true, false)]
+    {
+        let node = observation.garage.core.as_mut().unwrap().nodes.values_mut().next().unwrap();
+        (node.version, node.is_up) = (Some(version.to_owned()), is_up);
+        let reported = world.plan_on(&observation).condition.unwrap();
+        assert_eq!(reported.message.contains("not tested with"), warns, "{}", reported.message);
+    }
+}
+
 /// kn-2 has a Pod of [`NEW`] with this container status, and the spec is reverted.
 fn reverted_after(status: &Value) -> World {
     let mut world = site(&json!({}));
