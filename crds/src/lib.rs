@@ -27,6 +27,7 @@ pub mod removal;
 pub mod requests;
 pub mod rollout;
 pub mod running;
+pub mod schedule;
 pub mod schema;
 pub mod snapshots;
 pub mod spec;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::redundancy::{
     Coordination, DeferReason, DeferredNode, Evidence, Incarnation, NodeRedundancy, NodeStage, Phase,
-    Redundancy, Scope, StorageNodes, Trigger, Verification,
+    Redundancy, Schedule, Scope, StorageNodes, Trigger, Verification,
 };
 pub use crate::cluster_status::GarageClusterStatus;
 use crate::ids::{LayoutVersion, MemberName, NodeId};

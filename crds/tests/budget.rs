@@ -7,7 +7,7 @@ use holdfast_crds::databases::{Counts, DatabaseRecord, DatabaseState};
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 use holdfast_crds::status::{
     Coordination, DeferReason, DeferredNode, Evidence, Incarnation, NodeRedundancy, NodeStage, Phase,
-    Redundancy, Scope, StorageNodes, Time, Trigger, Verification,
+    Redundancy, Schedule, Scope, StorageNodes, Time, Trigger, Verification,
 };
 use holdfast_crds::v1beta2::{GarageCluster, GarageClusterSpec, GarageClusterStatus};
 use serde_json::json;
@@ -71,6 +71,14 @@ fn full(moment: Moment) -> Redundancy {
     let finished = if moment == Moment::AllDeferred { &none } else { &local };
     Redundancy {
         scope: Some(Scope::Cluster),
+        schedule: Some(Schedule {
+            cadence: Some("x".repeat(300)),
+            next_at: Some(time()),
+            outage_at: Some(time()),
+            steady_since: Some(time()),
+            waits_for: Some("x".repeat(500)),
+            error: None,
+        }),
         storage_nodes: Some(StorageNodes { total: 256, local: 256, remote: 256, verified: 256 }),
         progress_observed_at: Some(time()),
         last_progress_at: Some(time()),

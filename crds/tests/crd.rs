@@ -188,7 +188,8 @@ fn specs_have_exactly_the_defaults_of_the_full_operator() {
 fn the_definitions_are_well_below_what_the_api_server_takes() {
     for crd in crd::all(None).unwrap() {
         let size = serde_json::to_vec(&crd).unwrap().len();
-        assert!(size < 200 * 1024, "{:?} has {size} bytes", crd.metadata.name);
+        // A client-side apply copies the whole object into an annotation, whose limit is 256 KiB.
+        assert!(size < 230 * 1024, "{:?} has {size} bytes", crd.metadata.name);
     }
 }
 

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use holdfast_crds::conditions::ConditionType;
 use holdfast_crds::ids::{MemberName, NodeId, RequestToken};
 use holdfast_crds::names::annotation;
-use holdfast_crds::removal::{Removal, RemovalPhase};
+use holdfast_crds::removal::{self, Removal, RemovalPhase};
+use holdfast_crds::schedule::Plan;
 use holdfast_crds::spec;
 use holdfast_crds::status::Time;
 use holdfast_crds::v1beta2::GarageCluster;
@@ -16,7 +17,7 @@ use kube::ResourceExt as _;
 use crate::observe::KubernetesView;
 use crate::observe::kubernetes::started_at;
 use crate::operations::{active_hold, blocking_proof, is_out};
-use crate::proof::{Member, PodFacts, PreviousCondition, Site, SiteRole};
+use crate::proof::{Maintenance, Member, PodFacts, PreviousCondition, Site, SiteRole};
 use crate::site::members::identity;
 use crate::site::{self, pods};
 
@@ -37,6 +38,11 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
         },
         remote_clusters: !spec.remote_clusters.is_empty(),
         on_topology_change: spec.verifies_on_topology_change(),
+        schedule: (spec.layout_management.as_ref())
+            .and_then(|layout| layout.redundancy_verification.as_ref())
+            .map(Plan::of)
+            .unwrap_or_default(),
+        maintenance: maintenance(view),
         token: cluster
             .annotation(annotation::cluster::VERIFY_REDUNDANCY)
             .and_then(|value| RequestToken::parse(value).ok().flatten())
@@ -77,6 +83,38 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
         alone: false,
         condition: previous(cluster),
     }
+}
+
+/// The maintenance that goes first (P50). Requests are read from the objects, because the status shows them a reconcile later.
+fn maintenance(view: &KubernetesView) -> Option<Maintenance> {
+    let cluster = &view.cluster;
+    let found = |what: String, needs_proof| Some(Maintenance { what, needs_proof });
+    let status = cluster.status.as_ref();
+    let spent = status.and_then(|status| status.spent_requests.clone()).unwrap_or_default();
+    if let Some(service) = cluster.service().filter(|service| service.is_under_way()) {
+        return found(format!("{} is under maintenance", service.member()), false);
+    }
+    if let Some(removal) = cluster.removal_under_way() {
+        return found(format!("{} is being removed", removal.member), false);
+    }
+    if cluster
+        .annotation(annotation::cluster::REPLACE_IDENTITY)
+        .is_some_and(|it| !spent.is_spent_replacement(it))
+    {
+        return found("a replacement is requested".to_owned(), false);
+    }
+    if cluster.annotation(annotation::cluster::OUT_OF_SERVICE).is_some_and(|it| !spent.is_spent_hold(it)) {
+        return found("a hold is requested".to_owned(), true);
+    }
+    if cluster.annotation(annotation::cluster::REPLACE_DISK).is_some() {
+        return found("`kubectl holdfast replace-disk` has not finished".to_owned(), true);
+    }
+    let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values()).map(AsRef::as_ref);
+    if let Some(node) = removal::requests(cluster, nodes).first() {
+        return found(format!("the removal of {} is requested", node.name_any()), false);
+    }
+    let rollout = status?.member_rollout.as_ref()?;
+    rollout.since.and_then(|_| found("a rollout is waiting or in progress".to_owned(), false))
 }
 
 /// The running Pod of each identity: the one whose process reported it, or else its member's Pod. If that Pod runs another
@@ -196,6 +234,63 @@ mod tests {
             assert_eq!((facts.serviced, facts.is_out), (held.then_some(id), phase == "OutOfService"));
             assert_eq!(blocking_proof(&view).map(|busy| busy.what).as_deref(), what, "{operation} {phase}");
         }
+    }
+
+    #[test]
+    fn requested_and_running_maintenance_goes_first_and_a_spent_request_does_not() {
+        use annotation::cluster::{OUT_OF_SERVICE, REPLACE_DISK, REPLACE_IDENTITY};
+        let id = "0a".repeat(32).parse::<NodeId>().unwrap();
+        let (replace, since) = (format!("fast/kn-1/{id}"), "2026-01-01T00:00:00Z");
+        let rollout = |since: Option<&str>| json!({"memberRollout": {"settledGeneration": 1, "observedGeneration": 2, "since": since}});
+        let hold = |phase| json!({"nodeLocalService": {"pool": "fast", "kubernetesNode": "kn-1", "operation": "OutOfService", "phase": phase}});
+        let removal = |phase| {
+            let current = json!({"member": "a", "garageNode": "a", "phase": phase, "since": since});
+            json!({"memberRemoval": {"acceptsRequests": true, "current": current}})
+        };
+        for (annotations, status, needs_proof) in [
+            (json!({}), rollout(None), None),
+            (json!({}), rollout(Some(since)), Some(false)),
+            (json!({OUT_OF_SERVICE: "fast/kn-1"}), json!({}), Some(true)),
+            (json!({OUT_OF_SERVICE: "fast/kn-1"}), rollout(Some(since)), Some(true)),
+            (
+                json!({OUT_OF_SERVICE: "fast/kn-1"}),
+                json!({"spentRequests": {"outOfService": "fast/kn-1"}}),
+                None,
+            ),
+            (json!({OUT_OF_SERVICE: "fast/kn-1"}), hold("OutOfService"), Some(false)),
+            (json!({}), hold("Restoring"), Some(false)),
+            (json!({}), hold("InService"), None),
+            (json!({REPLACE_DISK: "{}"}), json!({}), Some(true)),
+            (json!({REPLACE_IDENTITY: replace}), json!({}), Some(false)),
+            (
+                json!({REPLACE_IDENTITY: replace}),
+                json!({"spentRequests": {"completedReplacement": replace}}),
+                None,
+            ),
+            (json!({}), removal("Verifying"), Some(false)),
+            (json!({}), removal("Removed"), None),
+        ] {
+            let mut view = view(id);
+            let mut cluster = serde_json::to_value(&*view.cluster).unwrap();
+            (cluster["metadata"]["annotations"], cluster["status"]) = (annotations.clone(), status.clone());
+            view.cluster = read(cluster);
+            assert_eq!(maintenance(&view).map(|it| it.needs_proof), needs_proof, "{annotations} {status}");
+        }
+    }
+
+    #[test]
+    fn a_removal_that_is_only_requested_goes_first() {
+        let mut view = view("0a".repeat(32).parse().unwrap());
+        let mut cluster = serde_json::to_value(&*view.cluster).unwrap();
+        cluster["status"] = json!({"memberRemoval": {"acceptsRequests": true}});
+        view.cluster = read(cluster);
+        assert_eq!(maintenance(&view), None);
+        for node in view.garage_nodes.iter_mut().flat_map(|nodes| Arc::make_mut(nodes).values_mut()) {
+            Arc::make_mut(node)
+                .annotations_mut()
+                .insert(annotation::node::DRAIN.to_owned(), "true".to_owned());
+        }
+        assert!(maintenance(&view).unwrap().what.starts_with("the removal of "));
     }
 
     #[test]

@@ -14,11 +14,12 @@ use crate::access::Flags;
 /// Requires direct access to the Admin API of every storage node, but no Kubernetes. Progress is saved in a state file. After
 /// Ctrl-C or a reboot, run the same command to resume.
 /// Exit codes: 0 verified; 1 read or write error; 2 invalid command line; 3 an administrator must act; 4 timeout; 5 nothing to
-/// verify, or the layout changed; 6 not verified, because a storage node was not queried.
+/// verify, no proof is due, or the layout changed; 6 not verified, because a storage node was not queried.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   garage-holdfast verify --nodes 10.0.0.1
-  garage-holdfast verify --nodes a,b,c --admin-token-file token --timeout 12h -o json")]
+  garage-holdfast verify --nodes a,b,c --admin-token-file token --timeout 12h -o json
+  garage-holdfast verify --nodes 10.0.0.1 --interval 7d --after-outage")]
 pub struct Verify {
     /// Where, and with which token.
     #[command(flatten)]
@@ -26,6 +27,9 @@ pub struct Verify {
     /// Start a new proof instead of resuming an unfinished one
     #[arg(long)]
     pub again: bool,
+    /// When a proof is due.
+    #[command(flatten)]
+    pub due: crate::verify::DueFlags,
     /// Maximum time to wait, such as 90s, 30m or 12h [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub timeout: Option<Duration>,

@@ -1,5 +1,6 @@
 //! `garage-holdfast verify`: runs a proof from start to finish.
 
+mod due;
 mod open;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use holdfast_terminal::progress::{self, Progress};
 use jiff::Timestamp;
 use serde::Serialize;
 
+pub use self::due::DueFlags;
 use self::open::open;
 pub use self::open::{answered, operated};
 pub(crate) use self::open::{reached, refuse_closed, refuse_operated, unasked};
@@ -89,6 +91,7 @@ pub async fn run(
     let mut access = Access::find(&args.flags, &variable).map_err(without_outcome)?;
     let http = access.http().map_err(without_outcome)?;
     let settings = Settings { timings: timings.clone() };
+    due::require(args, &mut access, &http, &settings, &variable).await?;
     let mut session = loop {
         match Box::pin(open(args, &mut access, &http, &settings, &variable, screen)).await {
             Ok(session) => break session,

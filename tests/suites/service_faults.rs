@@ -1,5 +1,5 @@
 //! A hold and a replacement on a real Garage site while calls fail, machines lose power and other clients interfere. At the end,
-//! all members lose their databases.
+//! all members lose their databases, and proofs start automatically.
 //!
 //! The members are on claims. With `HOLDFAST_POOL=1`, which `make soak` sets, they are in a pool.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
@@ -46,6 +46,7 @@ fn main() -> ExitCode {
             test!(a_layout_that_was_changed_while_a_member_was_dead_does_not_stop_its_replacement),
             test!(everything_is_there_after_all_of_that),
             test!(a_proof_launches_no_blocks_repair_while_every_database_is_missing),
+            test!(an_automatic_proof_waits_for_a_hold_follows_its_outage_and_starts_on_schedule),
         ],
     )
 }
@@ -429,5 +430,67 @@ async fn a_proof_launches_no_blocks_repair_while_every_database_is_missing(bed: 
     assert_eq!(blocks(&bed, &site)?, files);
     written.store().set_endpoints(&site.members(&bed).await?.iter().map(Member::s3).collect::<Vec<_>>());
     assert_eq!(written.verify().await?, 20);
+    Ok(())
+}
+
+/// Waits until `check` accepts `status.redundancy`, and returns that.
+async fn redundancy(
+    bed: &Bed,
+    site: &Site,
+    what: &str,
+    check: impl Fn(&Value) -> bool,
+) -> Result<Value, Error> {
+    site.wait(bed, what, PROOF, |object| {
+        let seen = &object["status"]["redundancy"];
+        if check(seen) {
+            Ok(seen.clone())
+        } else {
+            Err(format!("{} {}", seen["schedule"], seen["verification"]))
+        }
+    })
+    .await
+}
+
+async fn an_automatic_proof_waits_for_a_hold_follows_its_outage_and_starts_on_schedule(
+    bed: Arc<Bed>,
+) -> TestResult {
+    let site = site();
+    start(&bed, &site).await?;
+    let patch = async |flags: &[&str], patch: Value| {
+        let patch = patch.to_string();
+        let words =
+            ["-n", &site.namespace, "patch", "garagecluster", &site.name, "--type=merge", "-p", &patch];
+        bed.kubectl(&[&words[..], flags].concat()).await
+    };
+    let spec = |fields: Value| json!({"spec": {"layoutManagement": {"redundancyVerification": fields}}});
+    let refused = patch(&[], spec(json!({"schedule": "* 3 * * 0"}))).await.expect_err("a proof every minute");
+    assert!(refused.to_string().contains("fires more than once an hour"), "{refused}");
+    patch(&[], spec(json!({"interval": "168h", "afterOutage": true}))).await?;
+    let first =
+        redundancy(&bed, &site, "a scheduled time", |it| it["schedule"]["nextAt"].is_string()).await?;
+
+    site.annotate(&bed, HOLD, Some(&name_on(&bed, &site, "kn-3").await?)).await?;
+    site.wait_reason(&bed, OUT_OF_SERVICE, "SafeToService", PROOF).await?;
+    let held = redundancy(&bed, &site, "a proof that waits for the hold", |it| {
+        it["schedule"]["waitsFor"].as_str().is_some_and(|why| why.ends_with("is under maintenance"))
+    })
+    .await?;
+    assert_eq!(held["verification"]["startedAt"], first["verification"]["startedAt"]);
+
+    site.annotate(&bed, HOLD, None).await?;
+    let verified = redundancy(&bed, &site, "the proof after the outage", |it| {
+        it["verification"]["trigger"] == "Outage" && it["verification"]["phase"] == "Verified"
+    })
+    .await?;
+    assert!(verified["schedule"]["nextAt"].as_str() > first["schedule"]["nextAt"].as_str());
+    assert!(verified["schedule"]["outageAt"].is_null(), "{verified}");
+
+    // A week passes.
+    let due = json!({"status": {"redundancy": {"schedule": {"nextAt": first["verification"]["startedAt"]}}}});
+    patch(&["--subresource=status"], due).await?;
+    redundancy(&bed, &site, "the repairs of the scheduled proof", |it| {
+        it["verification"]["trigger"] == "Scheduled" && it["verification"]["phase"] != "Pending"
+    })
+    .await?;
     Ok(())
 }

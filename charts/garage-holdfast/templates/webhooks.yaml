@@ -6,6 +6,8 @@
 {{- $pools := "object.?spec.?storage.?nodeLocalPools" }}
 {{- $gateway := "object.?spec.?gateway" }}
 {{- $untested := "object.?spec.?image.hasValue() && !object.spec.image.matches(':v?2[.][0-9]+([.+@-][^/]*)?$')" }}
+{{- $verification := "?spec.?layoutManagement.?redundancyVerification[?k]" }}
+{{- $scheduled := "['interval', 'schedule', 'timeZone']" }}
 {{- /* v1beta1 and the scale subresource have the replicas directly in the spec. */}}
 {{- $replicas := "?spec.?storage.?replicas.orValue(%s.?spec.?replicas.orValue(0))" }}
 {{- $now := printf (print "object." $replicas) "object" }}
@@ -48,10 +50,13 @@ webhooks:
           {{- if $members.manage }}
           || object.?spec.?storage.?metadata.hasValue() || object.?spec.?storage.?data.hasValue() || ({{ $untested }})
           {{- end }}
+          || {{ $scheduled }}.exists(k, object.{{ $verification }}.hasValue())
           || {{ $pools }}.hasValue() || {{ $gateway }}.hasValue())
           : ({{ $validated }}.exists(k, object.metadata.?annotations[?k] != oldObject.metadata.?annotations[?k])
           || {{ $pools }} != oldObject.?spec.?storage.?nodeLocalPools
           || {{ $gateway }} != oldObject.?spec.?gateway
+          || {{ $scheduled }}.exists(k, object.{{ $verification }}.hasValue()
+          && object.{{ $verification }} != oldObject.{{ $verification }})
           {{- if $members.manage }}
           || {{ $now }} < {{ $before }} || ({{ $now }} > 0 && {{ $before }} == 0)
           || object.?spec.?storage.?metadata != oldObject.?spec.?storage.?metadata

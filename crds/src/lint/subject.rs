@@ -211,7 +211,10 @@ impl<'s> Subject<'s> {
             matches!(path, "spec" | "spec.storage")
                 || VALIDATED_FIELDS.iter().any(|validated| path.starts_with(validated))
         };
-        let is_of_itself = matches!(refusal.rule, Rule::V1 | Rule::V2);
+        let is_of_itself = matches!(refusal.rule, Rule::V1 | Rule::V2 | Rule::V33);
+        let schedule = self.object.get(&["spec", "layoutManagement", "redundancyVerification"]);
+        let is_open =
+            |node: &Node| node.members().iter().any(|(_, it)| it.as_str().is_some_and(has_placeholder));
         let is_about_volumes = matches!(refusal.rule, Rule::V25 | Rule::V26 | Rule::V27 | Rule::V28);
         let volumes = [&["spec", "storage"][..], &["spec", "replicas"]]
             .into_iter()
@@ -222,6 +225,7 @@ impl<'s> Subject<'s> {
         }
         if value.is_some_and(has_placeholder)
             || (is_about_volumes && volumes.map(Node::to_value).any(|it| has_placeholder(&it.to_string())))
+            || (refusal.rule == Rule::V33 && schedule.is_some_and(is_open))
             || (!is_of_itself && self.unfilled.iter().any(|(_, path)| is_about(path)))
         {
             let message = format!("{} can be checked only when all values are filled in", refusal.rule.id());

@@ -44,6 +44,18 @@ pub struct RedundancyVerification {
     /// Whether a change to the storage nodes, their zones or their capacities starts a proof. Defaults to false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_topology_change: Option<bool>,
+    /// Starts a proof this long after the last one completed, such as `168h`. At least `1h`. Cannot be combined with `schedule`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval: Option<String>,
+    /// Starts proofs on a cron schedule in the format of a CronJob, such as `0 3 * * 0`. At most once an hour.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<String>,
+    /// The time zone of `schedule`, such as `Europe/Paris`. Defaults to UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_zone: Option<String>,
+    /// Whether a proof starts after an outage or a restart has invalidated the last one. Defaults to false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_outage: Option<bool>,
 }
 
 /// `layoutManagement.drain`.

@@ -1,6 +1,7 @@
 //! `status.redundancy`: the record of a proof.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,9 @@ pub struct Redundancy {
     /// The proof. Unset while the reason is `SiteRoleUnset`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verification: Option<Verification>,
+    /// The state of automatic proofs. Set only if the spec has an interval, a schedule or `afterOutage`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<Schedule>,
     /// When `nodes` was last updated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress_observed_at: Option<Time>,
@@ -44,6 +48,43 @@ pub struct Redundancy {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["nodeId"]))]
     pub databases: Vec<DatabaseRecord>,
+}
+
+/// The state of automatic proofs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Schedule {
+    /// The interval or schedule from which `nextAt` was computed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cadence: Option<String>,
+    /// When the next scheduled proof is due. A time that has passed stays until a proof completes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_at: Option<Time>,
+    /// When an outage invalidated the last proof. A proof is due until one completes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outage_at: Option<Time>,
+    /// Since when every storage node has been up, without a restart, maintenance or an unmet precondition.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub steady_since: Option<Time>,
+    /// Why a proof that is due does not start.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waits_for: Option<String>,
+    /// Why the interval or schedule cannot be used. It then starts no proof.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+/// One line for an administrator.
+impl fmt::Display for Schedule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self { error: Some(error), .. } => write!(f, "no proof is scheduled: {error}"),
+            Self { waits_for: Some(why), .. } => write!(f, "the automatic proof waits, because {why}"),
+            Self { outage_at: Some(at), .. } => write!(f, "a proof is due after the outage at {at}"),
+            Self { next_at: Some(at), .. } => write!(f, "the next scheduled proof is due at {at}"),
+            _ => f.write_str("no proof is due until an outage invalidates a valid one"),
+        }
+    }
 }
 
 /// `status.redundancy.scope`.

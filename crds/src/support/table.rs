@@ -199,7 +199,7 @@ pub static CLUSTER: &[Row] = &[
     remark(&["remoteClusters[]"], &["name", "zone"], "They only mark the site as federated."),
     remark(&["layoutManagement"], &["autoApply"], "With `false`, you assign the role of every new member yourself."),
     run(&["layoutManagement"], &["siteRole"]),
-    run(&["layoutManagement.redundancyVerification"], &["onTopologyChange"]),
+    run(&["layoutManagement.redundancyVerification"], &["onTopologyChange", "interval", "schedule", "timeZone", "afterOutage"]),
     remark(&["connectTo"], &["adminApiEndpoint", "adminTokenSecretRef", "rpcSecretRef"], "For a handle."),
     remark(&["connectTo.clusterRef"], &["name", "namespace"], "For a handle, in its own namespace."),
     run(&["monitoring"], &["enabled", "interval", "additionalLabels", "metricRelabelings"]),

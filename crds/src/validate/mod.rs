@@ -19,6 +19,7 @@ mod image;
 mod node;
 mod removal;
 mod resources;
+mod schedule;
 mod sent;
 mod settings;
 #[cfg(test)]
@@ -92,11 +93,13 @@ pub enum Rule {
     V31,
     /// The acknowledgement of a lost member.
     V32,
+    /// The interval or the schedule of proofs.
+    V33,
 }
 
 impl Rule {
     /// Every rule that can refuse.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::V1,
         Self::V2,
         Self::V4,
@@ -118,6 +121,7 @@ impl Rule {
         Self::V30,
         Self::V31,
         Self::V32,
+        Self::V33,
     ];
 
     /// The code of the rule, such as `V1`.
@@ -144,6 +148,7 @@ impl Rule {
             Self::V30 => "V30",
             Self::V31 => "V31",
             Self::V32 => "V32",
+            Self::V33 => "V33",
         }
     }
 
@@ -171,6 +176,7 @@ impl Rule {
             Self::V30 => "a removal must leave a single site with enough nodes, zones and free space",
             Self::V31 => "a removal runs alone",
             Self::V32 => "a dead member is removed only by its exact identity, and never with missing data",
+            Self::V33 => "proofs need one valid interval or schedule",
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::convert::Version;
 use crate::json::{self, Ahead, Raw, Text};
 use crate::removal::RemovalPhase;
 use crate::running::RunningConfig;
-use crate::spec::{DatabaseEngine, MaintenanceSpec};
+use crate::spec::{DatabaseEngine, MaintenanceSpec, RedundancyVerification};
 use crate::status::SpentRequests;
 use crate::v1beta2::StorageTier;
 
@@ -194,6 +194,7 @@ struct Replication<'a> {
 struct LayoutManagement<'a> {
     #[serde(borrow)]
     site_role: Option<Text<'a>>,
+    redundancy_verification: Option<RedundancyVerification>,
 }
 
 #[derive(Default, Deserialize)]
@@ -371,6 +372,7 @@ impl<'a> SentCluster<'a> {
         };
         let replicas = if version == Version::V1beta1 { spec.replicas } else { storage_spec.replicas };
         let policy = storage_spec.layout_policy.filter(|policy| !policy.is_empty()).or(spec.layout_policy);
+        let layout = spec.layout_management.unwrap_or_default();
         let replication = spec.replication.unwrap_or_default();
         let status = object.status.unwrap_or_default();
         let redundancy = status.redundancy.unwrap_or_default();
@@ -384,7 +386,8 @@ impl<'a> SentCluster<'a> {
             connect_to: spec.connect_to.is_some(),
             remote_clusters: spec.remote_clusters.is_some_and(|r| !r.is_empty()),
             other_sites: redundancy.coordination.is_some(),
-            follower: spec.layout_management.and_then(|l| l.site_role).is_some_and(|r| r.0 == "Follower"),
+            follower: layout.site_role.is_some_and(|r| r.0 == "Follower"),
+            verification: layout.redundancy_verification,
             factor: replication.factor.unwrap_or(3),
             consistency_mode: replication.consistency_mode.map_or(Cow::Borrowed("consistent"), |m| m.0),
             engine: spec

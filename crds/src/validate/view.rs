@@ -8,7 +8,7 @@ use crate::names::annotation::{cluster as key, node as node_key};
 use crate::names::flux;
 use crate::requests::{RemovalRequestKind, ReplaceRequest, RequestKind};
 use crate::running::RunningConfig;
-use crate::spec::DatabaseEngine;
+use crate::spec::{DatabaseEngine, RedundancyVerification};
 use crate::status::{NodeLocalService, ServiceOperation, ServicePhase, SpentRequests};
 
 /// Why a request or object could not be read. The text never holds a value of the payload.
@@ -245,6 +245,8 @@ pub struct ClusterView<'a> {
     pub other_sites: bool,
     /// `spec.layoutManagement.siteRole` is `Follower`.
     pub follower: bool,
+    /// `spec.layoutManagement.redundancyVerification`.
+    pub verification: Option<RedundancyVerification>,
     /// `spec.replication.factor`; absent means 3.
     pub factor: i64,
     /// `spec.replication.consistencyMode`; absent means `consistent`.
@@ -300,6 +302,7 @@ impl Default for ClusterView<'_> {
             remote_clusters: false,
             other_sites: false,
             follower: false,
+            verification: None,
             factor: 3,
             consistency_mode: Cow::Borrowed("consistent"),
             engine: Cow::Borrowed(DatabaseEngine::default().as_str()),

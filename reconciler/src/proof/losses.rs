@@ -1,7 +1,7 @@
 //! Detects nodes that lost, or may have lost, items or blocks since their turn.
 
 use holdfast_crds::ids::NodeId;
-use holdfast_crds::status::{DeferReason, Evidence, Incarnation, NodeStage, Phase};
+use holdfast_crds::status::{DeferReason, Evidence, Incarnation, NodeStage, Phase, Verification};
 
 use super::facts::NodeFacts;
 use super::turns::Evaluation;
@@ -74,6 +74,12 @@ fn loss(node: &NodeFacts, then: Option<&Incarnation>) -> Option<Loss> {
         .or((node.room != Room::Enough).then_some(Loss::NoRoom))
 }
 
+/// Whether a proof was completed and is still valid, or will be after another quiet period.
+pub(super) fn is_completed(v: &Verification) -> bool {
+    v.phase == Phase::Verified
+        || v.phase == Phase::Settling && v.verified_at.is_some_and(|at| Some(at) > v.started_at)
+}
+
 impl Evaluation<'_> {
     /// Discards evidence that is no longer valid. Runs in every reconcile, even while the proof is paused.
     pub(super) fn apply_losses(&mut self) {
@@ -128,9 +134,7 @@ impl Evaluation<'_> {
 
     /// Whether this proof was completed, and is True or waiting to become True again. It launches no more repairs.
     pub(super) fn was_true(&self) -> bool {
-        self.verification.phase == Phase::Verified
-            || self.verification.phase == Phase::Settling
-                && self.verification.verified_at.is_some_and(|at| Some(at) > self.verification.started_at)
+        is_completed(&self.verification)
     }
 
     /// A node that missed writes is incomplete. The sender reports this immediately, whereas block errors appear only two
@@ -209,6 +213,7 @@ impl Evaluation<'_> {
         });
         if let Some((id, why)) = invalidated {
             self.notes.idle_because = Some(format!("storage node {} {why} after the last proof", id.short()));
+            self.notes.outage = true;
             self.enter(Phase::Idle);
             self.clear_turn();
             self.evidence = Evidence::default();

@@ -28,6 +28,7 @@ mod next_look;
 mod preconditions;
 mod progress;
 mod rollback;
+mod schedule;
 mod settling;
 mod site;
 mod spent;
@@ -56,7 +57,7 @@ pub use launch::{LaunchOutcome, after_launch};
 pub use merge::{Merged, merge};
 pub use metadata_loss::is_same_database;
 pub use next_look::next_look;
-pub use site::{Busy, Due, Member, PodFacts, PreviousCondition, Site, SiteRole};
+pub use site::{Busy, Due, Maintenance, Member, PodFacts, PreviousCondition, Site, SiteRole};
 pub use spent::Spent;
 pub use timings::{GARAGE_START_SYNC_SECONDS, Timings};
 pub use topology::{Difference, difference, topology_hash};
@@ -169,6 +170,7 @@ pub fn step(
     evaluation.start();
     evaluation.apply_losses();
     evaluation.apply_metadata_losses();
+    evaluation.yield_to_maintenance();
     evaluation.check_preconditions();
     evaluation.run();
     evaluation.finish(previous)

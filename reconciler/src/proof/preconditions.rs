@@ -21,7 +21,7 @@ impl Evaluation<'_> {
         }
     }
 
-    fn first_failing(&self) -> Option<(String, bool)> {
+    pub(super) fn first_failing(&self) -> Option<(String, bool)> {
         // Every wait of a proof depends on the clock, and the quiet period depends on nothing else.
         if let Some(why) = self.facts.site.clock {
             return Some((why.to_owned(), true));

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{
-    Coordination, Evidence, NodeRedundancy, NodeStage, Phase, Redundancy, Scope, StorageNodes, Time,
-    Verification,
+    Coordination, Evidence, NodeRedundancy, NodeStage, Phase, Redundancy, Schedule, Scope, StorageNodes,
+    Time, Verification,
 };
 
 use super::Settings;
@@ -19,7 +19,11 @@ use crate::observe::evaluate::{self, Room};
 const MAX_NODES: usize = 256;
 
 /// Builds the next status. It equals the previous one if no write is needed.
-pub(super) fn assemble(evaluation: &Evaluation<'_>, previous: Option<&Redundancy>) -> Redundancy {
+pub(super) fn assemble(
+    evaluation: &Evaluation<'_>,
+    schedule: Option<Schedule>,
+    previous: Option<&Redundancy>,
+) -> Redundancy {
     let f = evaluation.facts;
     let count = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
     let total = f.storage.len();
@@ -36,6 +40,7 @@ pub(super) fn assemble(evaluation: &Evaluation<'_>, previous: Option<&Redundancy
             evidence: (evaluation.evidence != Evidence::default()).then(|| evaluation.evidence.clone()),
             ..evaluation.verification.clone()
         }),
+        schedule,
         deferred_nodes: evaluation.deferred.values().take(MAX_NODES).cloned().collect(),
         coordination: evaluation.coordination.record.clone(),
         databases: evaluation.databases.records(),

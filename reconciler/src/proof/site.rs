@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_crds::ids::NodeId;
+use holdfast_crds::schedule::Plan;
 use holdfast_crds::status::{Time, Trigger, Verification};
 
 /// What the proof needs to know of a GarageCluster and its objects.
@@ -24,6 +25,10 @@ pub struct Site {
     pub remote_clusters: bool,
     /// `spec.layoutManagement.redundancyVerification.onTopologyChange` (absent = off).
     pub on_topology_change: bool,
+    /// The proofs that start by a schedule or after an outage.
+    pub schedule: Plan,
+    /// Maintenance that is requested or under way, to which those proofs yield.
+    pub maintenance: Option<Maintenance>,
     /// `verify-redundancy`, where it is not empty and not longer than 253 characters.
     pub token: Option<String>,
     /// A removal needs a proof that started at or after this time.
@@ -115,6 +120,15 @@ pub struct Busy {
     pub what: String,
     /// It moves data, so the quiet period's evidence is dropped (a drain, a migration, a replacement).
     pub moves_data: bool,
+}
+
+/// Maintenance that keeps automatic proofs from starting.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Maintenance {
+    /// A stable description, such as "a rollout is pending".
+    pub what: String,
+    /// It is waiting for a proof, so an automatic proof that has already started continues.
+    pub needs_proof: bool,
 }
 
 /// The `FullyReplicated` condition that the last reconcile wrote.

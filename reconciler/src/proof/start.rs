@@ -135,6 +135,7 @@ impl Evaluation<'_> {
                 (None, None) => return,
             };
             self.stop(&why);
+            self.notes.outage = true;
         }
         self.verification.others_verified_at = None;
     }

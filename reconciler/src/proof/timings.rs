@@ -44,6 +44,10 @@ pub struct Timings {
     /// The time between announcing a rollout's next member and deleting its Pod. A machine without power is detected as down
     /// within two minutes.
     pub leaves: i64,
+    /// An automatic proof starts only on a site that has been steady for this long.
+    pub steady: i64,
+    /// The minimum time between an automatic proof and the next one that an outage starts.
+    pub outage_gap: i64,
 }
 
 impl Timings {
@@ -74,6 +78,8 @@ impl Timings {
             progress_step: 5,
             settled_start: 10,
             leaves: 20,
+            steady: 5,
+            outage_gap: 10,
         }
     }
 }
@@ -100,6 +106,8 @@ impl Default for Timings {
             progress_step: 60,
             settled_start: 10,
             leaves: 150,
+            steady: 900,
+            outage_gap: 6 * 3600,
         }
     }
 }
@@ -124,5 +132,6 @@ mod tests {
         assert_eq!((t.rpc_timeout, t.quiet_margin, t.quiet_min, t.anti_entropy), (300, 60, 670, 720));
         assert_eq!((t.hold_down, t.follower_offset_min, t.follower_offset_max), (900, 60, 600));
         assert_eq!((t.stalled, t.progress_step, t.settled_start, t.leaves), (1800, 60, 10, 150));
+        assert_eq!((t.steady, t.outage_gap), (900, 21_600));
     }
 }

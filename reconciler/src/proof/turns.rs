@@ -53,6 +53,8 @@ pub(super) struct Notes {
     pub(super) waits_for: Option<String>,
     /// Why the phase became `Idle` in this reconcile.
     pub(super) idle_because: Option<String>,
+    /// The phase became `Idle` because a node may have missed data.
+    pub(super) outage: bool,
     /// A stage or turn was finished.
     pub(super) progressed: bool,
 }
@@ -99,8 +101,9 @@ impl<'a> Evaluation<'a> {
 
     /// Converts the working copy into the status, the condition and the actions.
     pub(super) fn finish(mut self, previous: Option<&Redundancy>) -> ProofDecision {
+        let schedule = self.follow_schedule(previous);
         self.watch_block_errors();
-        let redundancy = progress::assemble(&self, previous);
+        let redundancy = progress::assemble(&self, schedule, previous);
         let condition = condition::evaluate(&self, &redundancy);
         let made_up_after = self.timings.anti_entropy + self.quiet_period();
         ProofDecision {

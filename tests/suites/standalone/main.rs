@@ -6,6 +6,7 @@
 
 mod access;
 mod calls;
+mod due;
 #[path = "../../../standalone/src/bin/holdfast-try/garages.rs"]
 mod garages;
 mod growth;
@@ -261,7 +262,7 @@ pub async fn end(child: Child) -> Result<(Option<i32>, String, String), Error> {
 }
 
 async fn lost_blocks_come_back_on_two_nodes() -> Result<(), Error> {
-    refilled(assets::GARAGE, 2).await.map(drop)
+    due::a_timer_starts_a_proof_only_when_one_is_due(refilled(assets::GARAGE, 2).await?).await
 }
 
 async fn lost_blocks_come_back_on_the_oldest_garage() -> Result<(), Error> {

@@ -1014,9 +1014,21 @@ spec:
                   redundancyVerification:
                     description: Settings for starting a proof automatically.
                     properties:
+                      afterOutage:
+                        description: Whether a proof starts after an outage or a restart has invalidated the last one. Defaults to false.
+                        type: boolean
+                      interval:
+                        description: Starts a proof this long after the last one completed, such as `168h`. At least `1h`. Cannot be combined with `schedule`.
+                        type: string
                       onTopologyChange:
                         description: Whether a change to the storage nodes, their zones or their capacities starts a proof. Defaults to false.
                         type: boolean
+                      schedule:
+                        description: Starts proofs on a cron schedule in the format of a CronJob, such as `0 3 * * 0`. At most once an hour.
+                        type: string
+                      timeZone:
+                        description: The time zone of `schedule`, such as `Europe/Paris`. Defaults to UTC.
+                        type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   siteRole:
@@ -2889,6 +2901,32 @@ spec:
                     description: When `nodes` was last updated.
                     format: date-time
                     type: string
+                  schedule:
+                    description: The state of automatic proofs. Set only if the spec has an interval, a schedule or `afterOutage`.
+                    properties:
+                      cadence:
+                        description: The interval or schedule from which `nextAt` was computed.
+                        type: string
+                      error:
+                        description: Why the interval or schedule cannot be used. It then starts no proof.
+                        type: string
+                      nextAt:
+                        description: When the next scheduled proof is due. A time that has passed stays until a proof completes.
+                        format: date-time
+                        type: string
+                      outageAt:
+                        description: When an outage invalidated the last proof. A proof is due until one completes.
+                        format: date-time
+                        type: string
+                      steadySince:
+                        description: Since when every storage node has been up, without a restart, maintenance or an unmet precondition.
+                        format: date-time
+                        type: string
+                      waitsFor:
+                        description: Why a proof that is due does not start.
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   scope:
                     description: '`status.redundancy.scope`.'
                     enum:
@@ -4803,9 +4841,21 @@ spec:
                   redundancyVerification:
                     description: Settings for starting a proof automatically.
                     properties:
+                      afterOutage:
+                        description: Whether a proof starts after an outage or a restart has invalidated the last one. Defaults to false.
+                        type: boolean
+                      interval:
+                        description: Starts a proof this long after the last one completed, such as `168h`. At least `1h`. Cannot be combined with `schedule`.
+                        type: string
                       onTopologyChange:
                         description: Whether a change to the storage nodes, their zones or their capacities starts a proof. Defaults to false.
                         type: boolean
+                      schedule:
+                        description: Starts proofs on a cron schedule in the format of a CronJob, such as `0 3 * * 0`. At most once an hour.
+                        type: string
+                      timeZone:
+                        description: The time zone of `schedule`, such as `Europe/Paris`. Defaults to UTC.
+                        type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   siteRole:
@@ -8260,6 +8310,32 @@ spec:
                     description: When `nodes` was last updated.
                     format: date-time
                     type: string
+                  schedule:
+                    description: The state of automatic proofs. Set only if the spec has an interval, a schedule or `afterOutage`.
+                    properties:
+                      cadence:
+                        description: The interval or schedule from which `nextAt` was computed.
+                        type: string
+                      error:
+                        description: Why the interval or schedule cannot be used. It then starts no proof.
+                        type: string
+                      nextAt:
+                        description: When the next scheduled proof is due. A time that has passed stays until a proof completes.
+                        format: date-time
+                        type: string
+                      outageAt:
+                        description: When an outage invalidated the last proof. A proof is due until one completes.
+                        format: date-time
+                        type: string
+                      steadySince:
+                        description: Since when every storage node has been up, without a restart, maintenance or an unmet precondition.
+                        format: date-time
+                        type: string
+                      waitsFor:
+                        description: Why a proof that is due does not start.
+                        type: string
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   scope:
                     description: '`status.redundancy.scope`.'
                     enum:

@@ -9,6 +9,7 @@ mod federation;
 mod launches;
 mod losses;
 mod next_look;
+mod schedule;
 mod standalone;
 mod start;
 mod status;

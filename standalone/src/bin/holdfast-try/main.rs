@@ -157,6 +157,7 @@ async fn prove(flags: &Flags, timings: &Timings) -> Result<(), Error> {
     let args = cli::Verify {
         flags: flags.clone(),
         again: false,
+        due: verify::DueFlags::default(),
         timeout: None,
         keep_waiting: false,
         accept_metadata_loss: None,

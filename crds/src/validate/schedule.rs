@@ -1,0 +1,22 @@
+//! V33: the interval or the schedule of automatic proofs.
+
+use super::Rule;
+use super::about::{About, Findings};
+use super::view::ClusterView;
+use crate::ids::Quoted;
+use crate::schedule::{Field, Plan, written};
+
+/// Validates the fields if one of them changed (V3).
+pub(super) fn validate(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>) -> Findings {
+    let Some(spec) = &new.verification else { return Ok(Vec::new()) };
+    if old.and_then(|old| old.verification.as_ref()).map(written) == Some(written(spec)) {
+        return Ok(Vec::new());
+    }
+    if let Some(Err(invalid)) = Plan::of(spec).cadence {
+        return Err(About::Field(invalid.field.path()).refuse(Rule::V33, format_args!("{invalid}")));
+    }
+    let [_, None, Some(zone)] = written(spec) else { return Ok(Vec::new()) };
+    let path = Field::TimeZone.path();
+    let text = format!("{}: {} has no effect without schedule; remove it", path.join("."), Quoted(zone));
+    Ok(vec![About::Field(path).warn(text)])
+}
