@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::claims::GroupMember;
+use crate::content::{self, ContentProof};
 use crate::disruption::{self, Disruption};
+use crate::health::{self, MemberHealth};
 use crate::removal::{self, MemberRemoval};
 use crate::rollout::{self, MemberRollout};
 use crate::running::RunningConfig;
@@ -103,6 +105,13 @@ pub struct GarageClusterStatus {
     /// The proof that every object is on every node that should hold it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redundancy: Option<Redundancy>,
+    /// The current or last proof that reads the content of every block.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "content::read")]
+    pub content_proof: Option<ContentProof>,
+    /// The corrupt blocks, the scrubs and the failing workers of each storage node of this site, sorted by node ID.
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "health::read")]
+    #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["nodeId"]))]
+    pub member_health: Vec<MemberHealth>,
     /// The current or last hold or replacement of a pool member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_local_service: Option<NodeLocalService>,

@@ -192,6 +192,30 @@ reasons! {
         OldTokenAccepted,
         /// A GarageBucket is near a quota, or has reached it (True = bad).
         QuotaPressure,
+        /// The content of every block was read, and redundancy was verified after that.
+        ContentVerified,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::ContentVerified`].
+    ContentReason {
+        /// True: every block was read.
+        Verified,
+        /// False: a member reads its blocks.
+        Scrubbing,
+        /// False: the next scrub cannot start or continue yet.
+        Waiting,
+        /// False: the scrubs are done, and the proof of redundancy is running.
+        Verifying,
+        /// False: that proof has stopped.
+        Interrupted,
+        /// False: a member did not read all of its blocks.
+        ScrubFailed,
+        /// False: the result no longer describes the site.
+        Outdated,
+        /// Unknown: the operator does not follow the site.
+        NotObserved,
     }
 }
 

@@ -142,6 +142,9 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::StorageRolloutReady => {
             "Every member runs the image and the configuration in the spec. The operator rolls out a change to one member at a time."
         }
+        ConditionType::ContentVerified => {
+            "Every member has read and checked all of its blocks, and redundancy was verified after that. The condition is present while `verify-content` is set. It never affects `Ready` or the meaning of `FullyReplicated`."
+        }
         ConditionType::OldTokenAccepted => {
             "The admin token or the metrics token was changed, and the members in the message still accept the old one. The condition is present only until the last of them has restarted."
         }
@@ -692,6 +695,32 @@ table! {
             "An old token was in use and may still work. The operator cannot read the current tokens."
             "Check the Secrets that spec.admin names. NodeLocalPoolsReady shows what is missing.";
     }
+    ContentVerified {
+        Verified True Good
+            "Every block was read in the period that the message names. Garage has fetched the corrupt ones again from other members."
+            "Nothing.";
+        Scrubbing False Working
+            "A member is reading its blocks. The message has the progress and an estimate."
+            "Wait: `kubectl holdfast wait --for content` shows the progress. To cancel the proof, run `kubectl holdfast withdraw verify-content`.";
+        Waiting False Waiting
+            "The next scrub cannot start or continue yet. The message says what it waits for."
+            "Bring back the member or finish the operation that the message names. The proof then continues automatically.";
+        Verifying False Working
+            "Every member has finished its scrub. A proof of redundancy now checks that each corrupt block was replaced."
+            "Wait. FullyReplicated shows the progress, and what to do if it cannot complete.";
+        Interrupted False Act
+            "The scrubs are complete, but the proof of redundancy after them has stopped."
+            "Run `kubectl holdfast verify`. The scrubs are not repeated.";
+        ScrubFailed False Act
+            "A member did not read all of its blocks. The message names it and the cause. No other member is held while the request is set."
+            "After a read error, replace that member's disk with `kubectl holdfast replace-disk`. Otherwise fix the cause. Then run `kubectl holdfast verify --content` again, or `kubectl holdfast withdraw verify-content`.";
+        Outdated False Waiting
+            "The last proof of content no longer describes the site. The message says why."
+            "Before you wipe a working disk, run `kubectl holdfast verify --content` again.";
+        NotObserved Unknown Waiting
+            "The operator does not follow the site, so the last result may be outdated."
+            "Fix the cause that the message names.";
+    }
 }
 
 #[cfg(test)]
@@ -703,9 +732,10 @@ mod tests {
         LifecycleReason, PermissionsReason, QuotaReason, RecoveryReason,
     };
     use crate::conditions::{
-        AnotherControllerReason, DisruptionReason, FullyReplicatedReason, IdentityReplacedReason,
-        MonitoringReason, NodeReadyReason, OldTokenReason, OutOfServiceReason, PoolsReason, QuorumReason,
-        ReadyReason, RemovalReason, RolloutReason, StatusPrunedReason, UnsupportedReason,
+        AnotherControllerReason, ContentReason, DisruptionReason, FullyReplicatedReason,
+        IdentityReplacedReason, MonitoringReason, NodeReadyReason, OldTokenReason, OutOfServiceReason,
+        PoolsReason, QuorumReason, ReadyReason, RemovalReason, RolloutReason, StatusPrunedReason,
+        UnsupportedReason,
     };
 
     fn all() -> Vec<(ConditionType, &'static str)> {
@@ -739,6 +769,7 @@ mod tests {
             StorageRolloutReady: RolloutReason;
             MemberRemoved: RemovalReason;
             OldTokenAccepted: OldTokenReason;
+            ContentVerified: ContentReason;
         }
         all
     }

@@ -413,6 +413,17 @@ impl GarageCluster {
         self.status.as_ref()?.node_local_service.as_ref()
     }
 
+    /// The token that requests a proof of content, without the white space around it.
+    pub fn content_token(&self) -> Option<&str> {
+        let token = self.annotation(annotation::cluster::VERIFY_CONTENT)?.trim();
+        crate::requests::RequestToken::parse(token).ok().flatten().map(|_| token)
+    }
+
+    /// The current or last proof of content.
+    pub fn content_proof(&self) -> Option<&crate::content::ContentProof> {
+        self.status.as_ref()?.content_proof.as_ref()
+    }
+
     /// The identities whose role went to a member on another Node: that of the replacement on record, and those before it.
     pub fn replaced_identities(&self) -> Vec<NodeId> {
         let spent = self.status.as_ref().and_then(|status| status.spent_requests.as_ref());

@@ -125,6 +125,13 @@ pub enum Action {
         /// The kind of repair.
         kind: RepairKind,
     },
+    /// Send a command to the scrub worker of one node.
+    Scrub {
+        /// The target node.
+        node: NodeId,
+        /// The command.
+        command: crate::garage::ScrubCommand,
+    },
     /// `SetWorkerVariable` on one node.
     SetWorkerVariable {
         /// The target node.
@@ -155,6 +162,9 @@ impl Action {
             Self::SkipDeadNodes { version, .. } => format!("ClusterLayoutSkipDeadNodes of version {version}"),
             Self::LaunchRepair { node, kind } => {
                 format!("LaunchRepairOperation {kind:?} on {}", node.short())
+            }
+            Self::Scrub { node, command } => {
+                format!("LaunchRepairOperation Scrub {command:?} on {}", node.short())
             }
             Self::SetWorkerVariable { node, variable, .. } => {
                 format!("SetWorkerVariable {variable} on {}", node.short())

@@ -16,6 +16,8 @@
 //! decide   what the site's members need                           operate      calls the next two in order
 //!            what every site has                                  site         Secrets, configuration, layout, refill speed
 //!            how a member runs                                    backend      node-local pools, claims
+//!          which disk shows signs of failing                      health       corrupt blocks, scrubs, workers
+//!          which member reads its blocks next                     content      `ContentVerified`
 //!          what is proven, and which repair comes next            proof        `FullyReplicated`
 //!          whose disk may be touched                              maintenance  one operation at a time
 //!          whether one more node may go down                      disruption   `DisruptionAllowed`
@@ -44,10 +46,12 @@ mod buckets;
 pub mod caches;
 pub mod clock;
 mod compat;
+pub mod content;
 pub mod controllers;
 pub mod disruption;
 mod finalizers;
 pub mod garage;
+pub mod health;
 pub mod last_check;
 pub mod lease;
 pub mod load;

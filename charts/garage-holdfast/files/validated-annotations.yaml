@@ -4,6 +4,7 @@
 - garage.rajsingh.info/node-local-out-of-service-acknowledge-unverified
 - garage.rajsingh.info/node-local-replace-identity
 - garage.rajsingh.info/restart-at
+- garage.rajsingh.info/verify-content
 - garage.rajsingh.info/v1beta2-node-local-pools
 - garage.rajsingh.info/v1beta2-gateway-tier
 - garage.rajsingh.info/v1beta2-only

@@ -60,6 +60,8 @@ pub mod annotation {
         keys! {
             /// Any token of at most 253 characters. A new token requests one full proof.
             VERIFY_REDUNDANCY = "verify-redundancy";
+            /// Any token of at most 253 characters. A new token requests a scrub of each member, and then a proof.
+            VERIFY_CONTENT = "verify-content";
             /// The code in the `FullyReplicated` message: accepts that one suspected loss of metadata.
             ACCEPT_METADATA_LOSS = "accept-metadata-loss";
             /// `pool/kubernetes-node`: hold this member out of service while present.

@@ -197,6 +197,17 @@ requests! {
             "GarageCluster. From this time on, a rollout restarts each member whose Pod was created before it. Removing the annotation cancels the remaining restarts. An empty value is ignored.",
         )
     },
+    /// `verify-content`.
+    VerifyContent => RequestSpec {
+        check: Some(|value| RequestToken::parse(value).map(drop)),
+        protect_from_flux: true,
+        reread_before: &[Disruptive::Maintenance],
+        ..RequestSpec::new(
+            key::VERIFY_CONTENT,
+            "any token of at most 253 characters",
+            "GarageCluster. A new value requests a scrub of each member, one at a time, and then a proof of redundancy. A hold waits for the result. Removing the annotation cancels the proof, or removes its result. An empty value is ignored.",
+        )
+    },
 }
 
 requests! {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 
 use super::{Action, CallFailure, GarageCalls, Outcome, Peer, Refusal, RepairKind};
-use crate::garage::{Client, Endpoint, Error, Http, Layout, Preview, StagedChange};
+use crate::garage::{Client, Endpoint, Error, Http, Layout, Preview, ScrubCommand, StagedChange};
 
 /// The Admin API addresses and tokens of the running Pods, for one reconciliation.
 pub struct Endpoints {
@@ -102,6 +102,10 @@ impl GarageCalls for Endpoints {
 
     async fn launch_repair(&self, node: NodeId, kind: RepairKind) -> Result<(), CallFailure> {
         Ok(self.near(node)?.launch_repair(node, kind).await?)
+    }
+
+    async fn scrub(&self, node: NodeId, command: ScrubCommand) -> Result<(), CallFailure> {
+        Ok(self.near(node)?.scrub(node, command).await?)
     }
 
     async fn set_worker_variable(

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 
 use super::{Action, Answer, Outcome, Peer, Refusal, RepairKind, is_exactly_staged, roles_hold, same_change};
-use crate::garage::{Layout, StagedChange};
+use crate::garage::{Layout, ScrubCommand, StagedChange};
 
 /// How a call to Garage failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,6 +66,12 @@ pub trait GarageCalls: Sync {
         node: NodeId,
         kind: RepairKind,
     ) -> impl Future<Output = Result<(), CallFailure>> + Send;
+    /// The same call for the scrub worker. By default it is not executed.
+    fn scrub(&self, _: NodeId, _: ScrubCommand) -> impl Future<Output = Result<(), CallFailure>> + Send {
+        std::future::ready(Err(CallFailure::NotExecuted(Refusal::Garage(
+            "scrubs are not supported".to_owned(),
+        ))))
+    }
     /// `SetWorkerVariable?node=<node>`; `Ok` only if the node is in the `success` map.
     fn set_worker_variable(
         &self,
@@ -94,6 +100,7 @@ pub(crate) async fn perform<G: GarageCalls>(action: &Action, garage: &G) -> Outc
             Err(failure) => failure.into(),
         },
         Action::LaunchRepair { node, kind } => done(garage.launch_repair(*node, *kind).await),
+        Action::Scrub { node, command } => done(garage.scrub(*node, *command).await),
         Action::SetWorkerVariable { node, variable, value } => {
             done(garage.set_worker_variable(*node, variable, value).await)
         }

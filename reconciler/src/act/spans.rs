@@ -24,6 +24,7 @@ pub(super) fn write(action: &Action) -> Span {
         | Action::ApplyLayout { .. }
         | Action::SkipDeadNodes { .. }
         | Action::LaunchRepair { .. }
+        | Action::Scrub { .. }
         | Action::SetWorkerVariable { .. } => return Span::none(),
     };
     tracing::info_span!(

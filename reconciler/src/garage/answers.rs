@@ -205,8 +205,10 @@ pub struct Worker {
     pub errors: u64,
     /// Failed steps in a row.
     pub consecutive_errors: u64,
-    /// Seconds since its last error, where it had one. The text is not kept: it may hold anything.
+    /// Seconds since its last error, where it had one.
     pub last_error_secs_ago: Option<u64>,
+    /// That error, as one short line without anything that has the form of a secret.
+    pub last_error: Option<String>,
     /// Garage's progress text, such as `12.50%`.
     pub progress: Option<String>,
     /// Its queue, where it has one.

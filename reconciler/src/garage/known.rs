@@ -11,7 +11,8 @@ const GAUGES: [&str; 3] = ["table_size", "block_resync_queue_length", "block_res
 const CALLS: &str = "rpc_request_counter";
 const CALL_LABELS: [&str; 2] = ["rpc_endpoint=\"garage_", "to=\""];
 /// The series that are read as zero while they are absent.
-const COUNTERS: [&str; 11] = [
+const COUNTERS: [&str; 12] = [
+    "block_corruption_counter",
     "rpc_netapp_error_counter",
     "rpc_garage_error_counter",
     "rpc_timeout_counter",

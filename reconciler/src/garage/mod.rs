@@ -2,17 +2,19 @@
 //!
 //! One [`Client`] talks to one Garage process. Each call has a deadline and a limit on the response size, and returns
 //! plain data. A response that cannot be parsed completely is an error, never a default. Only parsed values leave this
-//! module, because Garage's error texts may contain anything.
+//! module, because Garage's error texts may contain anything. That of a worker is made printable first.
 
 mod answers;
 pub(crate) mod buckets;
 mod client;
 mod database;
 mod error;
+mod error_text;
 mod known;
 pub mod ledger;
 mod metrics;
 pub mod missing_blocks;
+mod scrub;
 mod secret;
 mod tls;
 mod url;
@@ -35,6 +37,8 @@ pub(crate) use known::are_known_workers;
 pub use known::is_known_page;
 pub use metrics::FailedCalls;
 pub(crate) use metrics::{fetched_blocks, requests};
+pub use scrub::ScrubCommand;
+pub(crate) use scrub::{Activity, ScrubWorker, corrupt_blocks};
 pub use secret::Secret;
 pub use tls::CaError;
 pub use url::{AdminUrl, UrlError};

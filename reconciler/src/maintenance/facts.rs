@@ -61,7 +61,7 @@ pub(super) fn of_hold(
         members: Err("the members of the pools are not known".to_owned()),
         cordoned: Vec::new(),
         free_space: unasked(),
-        proof: proof(input),
+        proof: content(kubernetes, member_name).and_then(|()| proof(input)),
         one_copy: has_one_copy(kubernetes),
         rest: Err("the members of the pools are not known".to_owned()),
         rest_proof: rest_proof(input, service.garage_node_id),
@@ -203,6 +203,22 @@ pub(super) fn allowed(input: &Input<'_>) -> Check {
 /// whatever the spec says since.
 fn has_one_copy(kubernetes: &KubernetesView) -> bool {
     running_config::acknowledges_one_copy(kubernetes)
+}
+
+/// W8: a requested proof of content has read the copies on the other members.
+fn content(kubernetes: &KubernetesView, member: &MemberName) -> Check {
+    let mut nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+    let identity = nodes.find(|node| node.member().as_ref() == Some(member)).and_then(|node| node.node_id());
+    let cluster = &kubernetes.cluster;
+    crate::content::obstacle(cluster.content_token(), cluster.content_proof(), identity).map_or(
+        Ok(()),
+        |why| {
+            Err(format!(
+                "{why}; see the condition ContentVerified. To continue without it, remove {}",
+                annotation::cluster::VERIFY_CONTENT
+            ))
+        },
+    )
 }
 
 /// `FullyReplicated` is True/Verified for the layout that this reconcile observed.

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::fetch::{Limits, until};
 use super::garage::{Core, NodeState, Silence, Worker};
-use crate::garage::{Client, Database, Endpoint, Http, NodeInfo, Nodes, TableSizes};
+use crate::garage::{Activity, Client, Database, Endpoint, Http, NodeInfo, Nodes, ScrubWorker, TableSizes};
 
 /// The databases of `nodes`, each given with the sizes on its metrics page. With `ask`, the Admin API supplies those that are missing.
 pub(super) async fn complete(
@@ -42,9 +42,10 @@ pub(super) async fn oldest_bucket(
 
 /// The end of a node's last scrub, as it reports it.
 pub(crate) fn last_scrub(workers: &[Worker]) -> Option<Time> {
-    let scrub = workers.iter().find(|worker| worker.name == "Block scrub worker")?;
-    let line = scrub.freeform.iter().find_map(|line| line.strip_prefix("Last scrub completed at "))?;
-    line.trim().parse().ok().map(Time::new)
+    match ScrubWorker::find(workers)?.activity()? {
+        Activity::Idle(last) => Some(last),
+        Activity::Running(_) | Activity::Paused(_) => None,
+    }
 }
 
 /// Garage's first scrub comes about a month after its first start. Before that it reports the epoch.

@@ -133,6 +133,7 @@ pub async fn observe_garage(
                 rpc_timeouts,
                 requests: BTreeMap::new(),
                 fetched_blocks: BTreeMap::new(),
+                corrupt_blocks: BTreeMap::new(),
                 worker_variables: BTreeMap::new(),
                 databases,
                 oldest_bucket,
@@ -153,9 +154,10 @@ pub async fn observe_garage(
         for site in &sites {
             site.read_disks_if_new(core);
         }
-        for (id, Page { failed, requests, fetched, .. }) in pages {
+        for (id, Page { failed, requests, fetched, corrupt, .. }) in pages {
             view.requests.insert(id, requests);
             view.fetched_blocks.extend(fetched.map(|blocks| (id, blocks)));
+            view.corrupt_blocks.extend(corrupt.map(|blocks| (id, blocks)));
             view.sync_rpc_errors.insert(id, failed.syncs.to(evaluate::storage_nodes(core)));
             view.sync_rpc_peers
                 .extend(failed.syncs.most(evaluate::storage_nodes(core)).map(|peer| (id, peer)));
@@ -546,6 +548,7 @@ struct Page {
     failed: FailedCalls,
     requests: Requests,
     fetched: Option<u64>,
+    corrupt: Option<u64>,
     sizes: Option<TableSizes>,
 }
 
@@ -556,6 +559,7 @@ impl Page {
             failed: FailedCalls::read(text)?,
             requests,
             fetched: garage::fetched_blocks(text),
+            corrupt: garage::corrupt_blocks(text),
             sizes,
         })
     }

@@ -39,6 +39,8 @@ pub struct GarageView {
     pub requests: BTreeMap<NodeId, Requests>,
     /// Per node whose metrics page could be read: the missing blocks that it has fetched since its start.
     pub fetched_blocks: BTreeMap<NodeId, u64>,
+    /// Per node whose metrics page could be read: the corrupt blocks that reads and scrubs have found since its start.
+    pub corrupt_blocks: BTreeMap<NodeId, u64>,
     /// Garage's worker variables, of the nodes that were asked for them.
     pub worker_variables: BTreeMap<NodeId, BTreeMap<String, String>>,
     /// The metadata database of each node whose table sizes are known: from its metrics page, or because [`super::Ask::databases`]
@@ -64,6 +66,7 @@ impl GarageView {
             rpc_timeouts: BTreeMap::new(),
             requests: BTreeMap::new(),
             fetched_blocks: BTreeMap::new(),
+            corrupt_blocks: BTreeMap::new(),
             worker_variables: BTreeMap::new(),
             databases: BTreeMap::new(),
             oldest_bucket: None,

@@ -33,6 +33,7 @@ fn workers() -> Vec<Worker> {
         errors: 0,
         consecutive_errors: 0,
         last_error_secs_ago: None,
+        last_error: None,
         progress: None,
         queue_length: Some(0),
         persistent_errors: None,

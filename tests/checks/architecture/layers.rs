@@ -13,6 +13,8 @@ const LAYERS: [(&str, &[&str]); 5] = [
         "decisions",
         &[
             "proof",
+            "health",
+            "content",
             "last_check",
             "disruption",
             "operations",

@@ -2115,6 +2115,117 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              contentProof:
+                description: The current or last proof that reads the content of every block.
+                properties:
+                  completedAt:
+                    description: When the proof of redundancy after the scrubs completed.
+                    format: date-time
+                    type: string
+                  current:
+                    description: The scrub that is running.
+                    properties:
+                      errors:
+                        description: The errors of the scrub worker in that process.
+                        format: int64
+                        type: integer
+                      hasUnseenErrors:
+                        description: Whether the scrub may have had an error that was not observed. It is then repeated.
+                        type: boolean
+                      launches:
+                        description: How often it was told to start (1 to 3).
+                        format: int32
+                        type: integer
+                      nodeId:
+                        description: The node's identity.
+                        pattern: '^[0-9a-f]{64}$'
+                        type: string
+                      observedAt:
+                        description: When that progress was observed.
+                        format: date-time
+                        type: string
+                      percent:
+                        description: Its progress.
+                        format: int32
+                        maximum: 100.0
+                        minimum: 0.0
+                        type: integer
+                      previousScrubAt:
+                        description: The end of the node's previous scrub, by its own clock. A later time shows that this one has completed.
+                        format: date-time
+                        type: string
+                      process:
+                        description: Identifies the Garage process.
+                        type: string
+                      startedAt:
+                        description: When it was last told to start.
+                        format: date-time
+                        type: string
+                    required:
+                    - errors
+                    - launches
+                    - nodeId
+                    - observedAt
+                    - percent
+                    - previousScrubAt
+                    - process
+                    - startedAt
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  nodes:
+                    description: The storage nodes, sorted by node ID.
+                    items:
+                      description: The part of one storage node.
+                      properties:
+                        corruptBefore:
+                          description: Its count of corrupt blocks when the proof started.
+                          format: int64
+                          type: integer
+                        corruptBlocks:
+                          description: The corrupt blocks that were found on it during the proof.
+                          format: int64
+                          type: integer
+                        endedAt:
+                          description: When its scrub ended.
+                          format: date-time
+                          type: string
+                        failure:
+                          description: Why not all of its blocks were read.
+                          type: string
+                        nodeId:
+                          description: The node's identity.
+                          pattern: '^[0-9a-f]{64}$'
+                          type: string
+                        startedAt:
+                          description: When the scrub that counts began.
+                          format: date-time
+                          type: string
+                      required:
+                      - nodeId
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - nodeId
+                    x-kubernetes-list-type: map
+                  requestToken:
+                    description: The `verify-content` token that requested it.
+                    maxLength: 253
+                    type: string
+                  scrubbedAt:
+                    description: When the last of its scrubs ended.
+                    format: date-time
+                    type: string
+                  startedAt:
+                    description: When it started.
+                    format: date-time
+                    type: string
+                required:
+                - requestToken
+                - startedAt
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               disruption:
                 description: Whether every storage node has caught up on the writes that it missed while it was down.
                 properties:
@@ -2298,6 +2409,93 @@ spec:
                 description: 'Deprecated: never populated.'
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              memberHealth:
+                description: The corrupt blocks, the scrubs and the failing workers of each storage node of this site, sorted by node ID.
+                items:
+                  description: The signs of a failing disk on one storage node. A value that was never observed is unset, not 0.
+                  properties:
+                    corruptBlocks:
+                      description: The number of corrupt blocks that reads and scrubs have found on this identity. It is a lower bound, and never falls.
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    counters:
+                      description: The internal state that carries that number across a restart of Garage.
+                      properties:
+                        beforeProcess:
+                          description: The corrupt blocks that were found before it started.
+                          format: int64
+                          type: integer
+                        process:
+                          description: Identifies the Garage process.
+                          type: string
+                        scrubs:
+                          description: The last count of the scrub worker.
+                          format: int64
+                          type: integer
+                        scrubsBeforeProcess:
+                          description: The count of the scrub worker when it started.
+                          format: int64
+                          type: integer
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    failingWorkers:
+                      description: The background workers that keep failing.
+                      items:
+                        description: A background worker of Garage that keeps failing.
+                        properties:
+                          error:
+                            description: Its error when it was first seen to fail, shortened.
+                            type: string
+                          name:
+                            description: Its name.
+                            type: string
+                        required:
+                        - name
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      maxItems: 8
+                      type: array
+                    lastCorruptionAt:
+                      description: When that number was last seen to rise.
+                      format: date-time
+                      type: string
+                    lastScrubAt:
+                      description: When the last scrub completed.
+                      format: date-time
+                      type: string
+                    neverScrubbed:
+                      description: Whether Garage reports that it has never completed a scrub.
+                      type: boolean
+                    nodeId:
+                      description: The node's identity.
+                      pattern: '^[0-9a-f]{64}$'
+                      type: string
+                    observed:
+                      description: Whether the node responded to the last poll. If not, the other fields keep their previous values.
+                      type: boolean
+                    scrub:
+                      description: '`memberHealth[].scrub`.'
+                      enum:
+                      - Idle
+                      - Running
+                      - Paused
+                      - Disabled
+                      type: string
+                    unscrubbedSince:
+                      description: Since when the node has been observed without a completed scrub.
+                      format: date-time
+                      type: string
+                  required:
+                  - nodeId
+                  - observed
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 256
+                type: array
+                x-kubernetes-list-map-keys:
+                - nodeId
+                x-kubernetes-list-type: map
               memberRemoval:
                 description: The removal of storage members.
                 properties:
@@ -7524,6 +7722,117 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              contentProof:
+                description: The current or last proof that reads the content of every block.
+                properties:
+                  completedAt:
+                    description: When the proof of redundancy after the scrubs completed.
+                    format: date-time
+                    type: string
+                  current:
+                    description: The scrub that is running.
+                    properties:
+                      errors:
+                        description: The errors of the scrub worker in that process.
+                        format: int64
+                        type: integer
+                      hasUnseenErrors:
+                        description: Whether the scrub may have had an error that was not observed. It is then repeated.
+                        type: boolean
+                      launches:
+                        description: How often it was told to start (1 to 3).
+                        format: int32
+                        type: integer
+                      nodeId:
+                        description: The node's identity.
+                        pattern: '^[0-9a-f]{64}$'
+                        type: string
+                      observedAt:
+                        description: When that progress was observed.
+                        format: date-time
+                        type: string
+                      percent:
+                        description: Its progress.
+                        format: int32
+                        maximum: 100.0
+                        minimum: 0.0
+                        type: integer
+                      previousScrubAt:
+                        description: The end of the node's previous scrub, by its own clock. A later time shows that this one has completed.
+                        format: date-time
+                        type: string
+                      process:
+                        description: Identifies the Garage process.
+                        type: string
+                      startedAt:
+                        description: When it was last told to start.
+                        format: date-time
+                        type: string
+                    required:
+                    - errors
+                    - launches
+                    - nodeId
+                    - observedAt
+                    - percent
+                    - previousScrubAt
+                    - process
+                    - startedAt
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  nodes:
+                    description: The storage nodes, sorted by node ID.
+                    items:
+                      description: The part of one storage node.
+                      properties:
+                        corruptBefore:
+                          description: Its count of corrupt blocks when the proof started.
+                          format: int64
+                          type: integer
+                        corruptBlocks:
+                          description: The corrupt blocks that were found on it during the proof.
+                          format: int64
+                          type: integer
+                        endedAt:
+                          description: When its scrub ended.
+                          format: date-time
+                          type: string
+                        failure:
+                          description: Why not all of its blocks were read.
+                          type: string
+                        nodeId:
+                          description: The node's identity.
+                          pattern: '^[0-9a-f]{64}$'
+                          type: string
+                        startedAt:
+                          description: When the scrub that counts began.
+                          format: date-time
+                          type: string
+                      required:
+                      - nodeId
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - nodeId
+                    x-kubernetes-list-type: map
+                  requestToken:
+                    description: The `verify-content` token that requested it.
+                    maxLength: 253
+                    type: string
+                  scrubbedAt:
+                    description: When the last of its scrubs ended.
+                    format: date-time
+                    type: string
+                  startedAt:
+                    description: When it started.
+                    format: date-time
+                    type: string
+                required:
+                - requestToken
+                - startedAt
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               disruption:
                 description: Whether every storage node has caught up on the writes that it missed while it was down.
                 properties:
@@ -7707,6 +8016,93 @@ spec:
                 description: 'Deprecated: never populated.'
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              memberHealth:
+                description: The corrupt blocks, the scrubs and the failing workers of each storage node of this site, sorted by node ID.
+                items:
+                  description: The signs of a failing disk on one storage node. A value that was never observed is unset, not 0.
+                  properties:
+                    corruptBlocks:
+                      description: The number of corrupt blocks that reads and scrubs have found on this identity. It is a lower bound, and never falls.
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    counters:
+                      description: The internal state that carries that number across a restart of Garage.
+                      properties:
+                        beforeProcess:
+                          description: The corrupt blocks that were found before it started.
+                          format: int64
+                          type: integer
+                        process:
+                          description: Identifies the Garage process.
+                          type: string
+                        scrubs:
+                          description: The last count of the scrub worker.
+                          format: int64
+                          type: integer
+                        scrubsBeforeProcess:
+                          description: The count of the scrub worker when it started.
+                          format: int64
+                          type: integer
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    failingWorkers:
+                      description: The background workers that keep failing.
+                      items:
+                        description: A background worker of Garage that keeps failing.
+                        properties:
+                          error:
+                            description: Its error when it was first seen to fail, shortened.
+                            type: string
+                          name:
+                            description: Its name.
+                            type: string
+                        required:
+                        - name
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      maxItems: 8
+                      type: array
+                    lastCorruptionAt:
+                      description: When that number was last seen to rise.
+                      format: date-time
+                      type: string
+                    lastScrubAt:
+                      description: When the last scrub completed.
+                      format: date-time
+                      type: string
+                    neverScrubbed:
+                      description: Whether Garage reports that it has never completed a scrub.
+                      type: boolean
+                    nodeId:
+                      description: The node's identity.
+                      pattern: '^[0-9a-f]{64}$'
+                      type: string
+                    observed:
+                      description: Whether the node responded to the last poll. If not, the other fields keep their previous values.
+                      type: boolean
+                    scrub:
+                      description: '`memberHealth[].scrub`.'
+                      enum:
+                      - Idle
+                      - Running
+                      - Paused
+                      - Disabled
+                      type: string
+                    unscrubbedSince:
+                      description: Since when the node has been observed without a completed scrub.
+                      format: date-time
+                      type: string
+                  required:
+                  - nodeId
+                  - observed
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 256
+                type: array
+                x-kubernetes-list-map-keys:
+                - nodeId
+                x-kubernetes-list-type: map
               memberRemoval:
                 description: The removal of storage members.
                 properties:

@@ -13,6 +13,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 
+use super::health_metrics::{Health, Members};
 use super::site_metrics::{Cluster, SiteMetrics, Sites};
 use crate::controllers::ActionCounter;
 use crate::observe::{GarageView, KubernetesView};
@@ -33,6 +34,7 @@ pub struct Metrics {
     observed: Family<Cluster, Gauge>,
     actions: ActionCounter,
     sites: Arc<Mutex<BTreeMap<Cluster, SiteMetrics>>>,
+    health: Health,
 }
 
 impl Metrics {
@@ -46,6 +48,7 @@ impl Metrics {
             observed: Family::default(),
             actions: ActionCounter::register(registry),
             sites: Arc::default(),
+            health: Health::default(),
         };
         registry.register("passes", "Reconciliations of a GarageCluster, by result", metrics.passes.clone());
         registry.register_with_unit(
@@ -66,6 +69,7 @@ impl Metrics {
             metrics.observed.clone(),
         );
         registry.register_collector(Box::new(Sites(metrics.sites.clone())));
+        registry.register_collector(Box::new(metrics.health.clone()));
         metrics
     }
 
@@ -96,6 +100,10 @@ impl Metrics {
         }
     }
 
+    pub(super) fn health(&self, namespace: &str, cluster: &str, members: Members) {
+        self.health.set(Cluster::new(namespace, cluster), members);
+    }
+
     /// Records a site's status. Without `news`, it does so only if the site has no metrics yet.
     pub(super) fn record_status(&self, namespace: &str, cluster: &str, parts: &Parts, news: bool) {
         self.site_metrics(Cluster::new(namespace, cluster), |site_metrics| {
@@ -111,6 +119,7 @@ impl Metrics {
         self.calls.remove(&labels);
         self.errors.remove(&labels);
         self.observed.remove(&labels);
+        self.health.forget(&labels);
         self.sites.lock().unwrap_or_else(PoisonError::into_inner).remove(&labels);
     }
 

@@ -24,7 +24,9 @@ use crate::lease::Leadership;
 use crate::observe::kubernetes::Stores;
 use crate::{proof, site, spans};
 
+mod content_io;
 mod disruption_io;
+mod health_metrics;
 mod ledger_io;
 mod maintenance_io;
 #[cfg(feature = "simulation")]

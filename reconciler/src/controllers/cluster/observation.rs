@@ -41,8 +41,6 @@ pub(super) async fn observe(
             // One node's view hides a broken link between two others, so holds, refills and `DisruptionAllowed` query every
             // node.
             let query_all = serving || disruption::needs_peer_views(&view.cluster);
-            let refilling = shared.settings.pools.manage && site::runtime::speed::is_refilling(&view);
-            let metrics = proof::needs_metrics(&site, previous) || query_all || refilling;
             // Client routing also depends on each member's own view.
             let unsure = shared.settings.pools.manage
                 && site::resources::clients::is_unsure(&view, &memory.pool, Timestamp::now());
@@ -51,7 +49,9 @@ pub(super) async fn observe(
             // A disk is safe only while no other member lists a block that it lacks.
             let block_errors = serving || proof::needs_block_errors(previous, Time::new(now), &settings);
             let databases = proof::needs_databases(&site, previous);
-            let metrics = metrics || databases;
+            // Only the metrics page counts the corrupt blocks that clients have read (W1).
+            let metrics =
+                site.storage_tier || proof::needs_metrics(&site, previous) || query_all || databases;
             let ask = Ask { peer_views, metrics, rpc_timeouts: proving, block_errors, databases };
             let known = recorded_version(&view.cluster);
             let limits = Limits::default();

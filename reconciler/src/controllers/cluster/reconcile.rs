@@ -13,7 +13,10 @@ use super::memory::Memory;
 use super::observation::{observe, read_member};
 use super::read::{self, Live, Stored};
 use super::status_write::{unwatched, write};
-use super::{Error, Shared, disruption_io, ledger_io, maintenance_io, monitoring_io, removal_io, rollout_io};
+use super::{
+    Error, Shared, content_io, disruption_io, health_metrics, ledger_io, maintenance_io, monitoring_io,
+    removal_io, rollout_io,
+};
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
 use crate::backend::objects::remove_finalizer;
 use crate::finalizers::waits_for;
@@ -79,6 +82,8 @@ pub(super) async fn run(
     shared.metrics.members(&namespace, &name, &observation.kubernetes);
     ledger_io::read(shared, &observation, memory, now).await;
     let mut decided = decide(shared, &live, &observation, memory, now).await?;
+    let members = health_metrics::members(&observation, &decided.content.health, Time::new(now));
+    shared.metrics.health(&namespace, &name, members);
     report_unsupported(shared, &live, &observation.kubernetes, &mut decided.parts);
     let monitor = monitoring_io::plan(shared, &live, &mut memory.monitoring, &mut decided.parts).await;
     let is_stored = write(shared, &live, &decided.parts, memory, now).await?;
@@ -142,6 +147,7 @@ async fn release_finalizers(shared: &Shared, live: &Live) -> Result<Next, Error>
 struct Decided {
     pools: site::SitePlan,
     proof: proof::ProofDecision,
+    content: content_io::Decision,
     /// When a wait of the proof ends.
     proof_due: Option<Duration>,
     service: maintenance::ServiceStep,
@@ -181,7 +187,7 @@ async fn decide(
     let mut site = proof_input::for_proof(&observation.kubernetes, &memory.pool);
     site.busy = memory.barred(now).or(site.busy);
     let settings = proof::Settings { timings: shared.timings() };
-    let proof = proof::step(&site, &observation.garage, previous, Time::new(now), &settings);
+    let (content, proof) = content_io::decide(observation, &site, &settings, Time::new(now));
     let proof_due = proof::next_look(previous, proof.redundancy.as_ref(), Time::new(now), &settings.timings);
 
     let maintained = maintenance::Input {
@@ -251,6 +257,7 @@ async fn decide(
     parts.pools(&pools);
     parts.set_or_remove(ConditionType::FullyReplicated, proof.condition.clone());
     parts.remember("redundancy", proof.redundancy.as_ref()).map_err(Error::Status)?;
+    content_io::add_to_status(&content, &mut parts)?;
     if is_evaluated {
         maintenance_io::add_to_status(&service, &mut parts)?;
     }
@@ -266,6 +273,7 @@ async fn decide(
     Ok(Decided {
         pools,
         proof,
+        content,
         proof_due,
         service,
         is_evaluated,
@@ -306,6 +314,10 @@ async fn perform_actions(
         let copies = memory.copies.clone();
         acted |= rollout_io::act(shared, live, rollout, observation, &memory.pool, &copies, places).await?;
     }
+    if is_stored {
+        let clients = || clients(shared, &observation.kubernetes, memory);
+        acted |= content_io::act(shared, live, &decided.content, clients, places).await?;
+    }
     let launches = if is_stored { proof.actions.as_slice() } else { &[] };
     acted |= act(shared, observation, live, pools, launches, proof.redundancy.as_ref(), memory).await?;
     ledger_io::write(shared, observation, &pools.ledger, memory).await?;
@@ -323,7 +335,11 @@ impl Decided {
             within(AFTER_ACTION)
         } else if let Some(after) = self.service.wake_after {
             within(after)
-        } else if proving || self.removal.is_open() || !pools_ready.is_none_or(Condition::is_true) {
+        } else if proving
+            || self.content.step.is_scrubbing()
+            || self.removal.is_open()
+            || !pools_ready.is_none_or(Condition::is_true)
+        {
             within(ACTIVE)
         } else {
             let delays = [

@@ -1,7 +1,7 @@
 //! Writes the status of a cluster, and handles conflicts and pruned fields.
 
 use holdfast_crds::conditions::{
-    Condition, ConditionType, DisruptionReason, FullyReplicatedReason, OutOfServiceReason,
+    Condition, ConditionType, ContentReason, DisruptionReason, FullyReplicatedReason, OutOfServiceReason,
 };
 use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
@@ -139,6 +139,11 @@ pub(super) fn unwatched(status: &Value, why: &str) -> Parts {
         ConditionType::DisruptionAllowed,
         DisruptionReason::NotObserved.as_str(),
         format!("do not take a node down, because the state of the site is unknown: {why}"),
+    );
+    unknown(
+        ConditionType::ContentVerified,
+        ContentReason::NotObserved.as_str(),
+        format!("the content cannot be observed: {why}"),
     );
     let service = &status["nodeLocalService"];
     let member = match (service["pool"].as_str(), service["kubernetesNode"].as_str()) {

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::transport::{fetch, read_at_most, stream_body, with_deadline};
 use super::{Client, Multi, Nodes};
 use crate::garage::missing_blocks::Call;
-use crate::garage::{BlockErrors, Error, RepairKind, Worker, wire};
+use crate::garage::{BlockErrors, Error, RepairKind, ScrubCommand, Worker, wire};
 
 /// Garage reads each of a block's references from a quorum, one after the other, and does not paginate its block errors.
 const LOOK_UP_DEADLINE: Duration = Duration::from_secs(60);
@@ -70,8 +70,21 @@ impl Client {
             RepairKind::Tables => "tables",
             RepairKind::Blocks => "blocks",
         };
+        self.launch(node, json!(kind)).await
+    }
+
+    /// Sends a command to the scrub worker of one node. Only its state shows whether the command had an effect.
+    pub async fn scrub(&self, node: NodeId, command: ScrubCommand) -> Result<(), Error> {
+        let command = match command {
+            ScrubCommand::Start => "start",
+            ScrubCommand::Cancel => "cancel",
+        };
+        self.launch(node, json!({ "scrub": command })).await
+    }
+
+    async fn launch(&self, node: NodeId, repair: serde_json::Value) -> Result<(), Error> {
         let path = format!("LaunchRepairOperation?node={node}");
-        let body = self.post(&path, Some(&json!({ "repairType": kind }))).await?;
+        let body = self.post(&path, Some(&json!({ "repairType": repair }))).await?;
         // Any value in the success map means that it was accepted. Current releases return `null`.
         Multi(wire::multi(&body, |_| Ok(()))?).into_one(node)
     }

@@ -85,6 +85,7 @@ struct WorkerAnswer {
 #[serde(rename_all = "camelCase")]
 struct LastErrorAnswer {
     secs_ago: u64,
+    message: Option<String>,
 }
 
 /// `"idle"`, `"busy"`, `"done"`, or an object whose one key is the state (`throttled` with its duration).
@@ -115,7 +116,12 @@ pub fn workers(value: &str) -> Result<Vec<Worker>, Error> {
             state: worker_state(&w.state),
             errors: w.errors,
             consecutive_errors: w.consecutive_errors,
-            last_error_secs_ago: w.last_error.map(|e| e.secs_ago),
+            last_error_secs_ago: w.last_error.as_ref().map(|e| e.secs_ago),
+            last_error: w
+                .last_error
+                .and_then(|e| e.message)
+                .as_deref()
+                .map(crate::garage::error_text::printable),
             progress: w.progress,
             queue_length: w.queue_length,
             persistent_errors: w.persistent_errors,

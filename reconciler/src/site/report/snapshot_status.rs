@@ -158,6 +158,7 @@ mod tests {
             errors,
             consecutive_errors: errors,
             last_error_secs_ago: None,
+            last_error: None,
             progress: None,
             queue_length: None,
             persistent_errors: None,

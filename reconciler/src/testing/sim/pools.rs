@@ -263,6 +263,7 @@ impl World {
             errors: 0,
             consecutive_errors: 0,
             last_error_secs_ago: None,
+            last_error: None,
             progress: None,
             queue_length: Some(queue),
             persistent_errors: Some(0),
@@ -357,6 +358,7 @@ impl World {
             rpc_timeouts: BTreeMap::new(),
             requests: self.requests.clone(),
             fetched_blocks: BTreeMap::new(),
+            corrupt_blocks: BTreeMap::new(),
             worker_variables: BTreeMap::new(),
             databases: BTreeMap::new(),
             oldest_bucket: None,
@@ -518,6 +520,7 @@ impl World {
             Action::KeepAnnotations { .. }
             | Action::SkipDeadNodes { .. }
             | Action::LaunchRepair { .. }
+            | Action::Scrub { .. }
             | Action::Event(_) => {
                 panic!("not the pools' to do: {action:?}")
             }

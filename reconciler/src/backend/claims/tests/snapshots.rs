@@ -140,6 +140,7 @@ fn a_member_whose_snapshots_fail_or_may_not_fit_is_named() {
             errors: 2,
             consecutive_errors: if index == 0 { 2 } else { 0 },
             last_error_secs_ago: Some(1),
+            last_error: None,
             progress: None,
             queue_length: None,
             persistent_errors: None,

@@ -158,6 +158,7 @@ impl World {
                     errors: 0,
                     consecutive_errors: 0,
                     last_error_secs_ago: None,
+                    last_error: None,
                     progress: None,
                     queue_length: Some(queue),
                     persistent_errors: Some(0),
