@@ -281,13 +281,19 @@ pub enum Command {
     Remove(crate::remove::Arguments),
     /// Request a proof that every block is on every node that should store it
     ///
-    /// Sets the annotation verify-redundancy to a new token.
+    /// Sets the annotation verify-redundancy to a new token, or verify-content with --content.
     #[command(after_help = "Examples:
-  kubectl holdfast verify -n objects site-a --wait")]
+  kubectl holdfast verify -n objects site-a --wait
+
+  # Also read every block, before a working disk is wiped
+  kubectl holdfast verify -n objects site-a --content --wait")]
     Verify {
         /// The site.
         #[command(flatten)]
         of: OfSite,
+        /// First read and check every block, with a scrub of one member at a time. This can take days
+        #[arg(long)]
+        content: bool,
         /// Restart a running proof and discard its progress
         #[arg(long)]
         again: bool,
@@ -374,6 +380,8 @@ pub enum Goal {
     /// FullyReplicated is True, for the latest request
     #[default]
     Redundancy,
+    /// ContentVerified is True, for the latest request
+    Content,
     /// The disk of the held member may be touched
     Hold,
     /// The member is back in service

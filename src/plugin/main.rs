@@ -7,6 +7,7 @@ mod advice_tests;
 mod backend;
 mod cli;
 mod cluster;
+mod content;
 mod diagnose;
 mod explain;
 mod freshness;
@@ -183,7 +184,15 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
         }
         Command::ReplaceDisk(arguments) => Box::pin(replace_disk::run(&api, &arguments)).await,
         Command::Remove(arguments) => Box::pin(remove::run(&api, &arguments)).await,
-        Command::Verify { of, again, dry_run, wait } => {
+        Command::Verify { of, content: true, again, dry_run, wait } => {
+            let (cluster, now) = (of.site(&api).await?, jiff::Timestamp::now());
+            if !wait.wait || again || !content::is_running(&api.site(&cluster).await?.cluster) {
+                let plan = |site: &cluster::Site| content::request(site, again, now);
+                api.perform(&cluster, plan, false, Mode::of(dry_run, wait.wait)).await?;
+            }
+            wait::after_request(&api, &cluster, Goal::Content, &wait).await
+        }
+        Command::Verify { of, content: false, again, dry_run, wait } => {
             let (cluster, now) = (of.site(&api).await?, jiff::Timestamp::now());
             // With --wait, a proof that is running is waited for instead of being refused.
             if !wait.wait || again || request::running_proof(&api.site(&cluster).await?).is_none() {

@@ -10,6 +10,7 @@ use holdfast_crds::snapshots::Snapshots;
 use holdfast_crds::status::{NodeLocalService, Phase, Redundancy, Scope, StorageNodes, Time};
 use holdfast_crds::v1beta2::GarageCluster;
 use holdfast_terminal::buckets::Buckets;
+use holdfast_terminal::disks::Disks;
 use serde::Serialize;
 
 use crate::backend::claims::kept::{self, KeptVolume};
@@ -69,6 +70,9 @@ pub struct Report {
     /// Its GarageBuckets.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub buckets: Option<Buckets>,
+    /// The space, the corrupt blocks and the scrubs of each storage node.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub disks: Vec<Disks>,
     /// Conditions.
     pub conditions: Vec<Condition>,
     /// The volumes that `replace-claims` has kept.
@@ -142,6 +146,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         .iter()
         .filter(|n| n.metadata.namespace.as_deref().unwrap_or_default() == namespace && n.belongs_to(&name));
     let members: Vec<Member> = own.clone().map(member).collect();
+    let disks = crate::content::disks(cluster, own.clone());
     let snapshots =
         own.filter_map(|n| Some((n.member()?.to_string(), n.status.as_ref()?.snapshots.clone()?))).collect();
     let pending = pending(cluster);
@@ -186,6 +191,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         nodes: crate::nodes::nodes(status.redundancy.as_ref(), &members, is_silent(&status.conditions)),
         snapshots,
         buckets: None,
+        disks,
         pending,
         service,
         removal: cluster.removal().cloned(),

@@ -159,6 +159,7 @@ pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
         out.push('\n');
         out.push_str(&node_table(&r.nodes, style, now));
     }
+    out.push_str(&crate::content::text(r, style, now));
     out.push_str(&snapshots(r, style, now));
     out.push_str(&kept_volumes(r, style));
     if let Some(buckets) = &r.buckets {

@@ -46,6 +46,7 @@ pub fn evaluate(site: &Site, goal: Goal) -> Verdict {
     }
     match goal {
         Goal::Redundancy => redundancy(site),
+        Goal::Content => crate::content::verdict(site),
         Goal::Hold => hold(site),
         Goal::Release => release(site),
         Goal::Replacement => replacement(site),

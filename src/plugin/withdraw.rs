@@ -37,6 +37,7 @@ pub fn any(site: &Site, kind: RequestKind) -> Result<Plan, Failure> {
     }
     let stays = match kind {
         RequestKind::Verify => "; a proof that has begun continues",
+        RequestKind::VerifyContent => "; the proof is cancelled, or its result is removed",
         RequestKind::AcceptMetadataLoss => "; a loss that the operator has already accepted stays accepted",
         RequestKind::AcknowledgeUnverified => {
             "; a member that is already stopped stays stopped until its release"

@@ -2,6 +2,7 @@
 
 pub mod buckets;
 pub mod code;
+pub mod disks;
 pub mod nodes;
 pub mod progress;
 pub mod screen;

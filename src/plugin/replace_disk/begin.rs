@@ -17,7 +17,7 @@ use crate::cluster::Site;
 use crate::machines::Machine;
 use crate::pending::{Asked, pending};
 use crate::request::{self, Plan};
-use crate::{Failure, code, helper_pod, verdict, writers};
+use crate::{Failure, code, content, helper_pod, verdict, writers};
 
 /// For this many seconds, the same command repeats the result of a finished replacement instead of beginning another. A proof that is
 /// older than this is repeated before the member is stopped.
@@ -300,6 +300,27 @@ pub fn first_write(site: &Site, record: &Record, now: Time) -> Result<Plan, Fail
         Step::Replace => requests::replace(site, record),
         _ => Ok(requests::store(Some(record))),
     }
+}
+
+/// W9: the write of an invocation with `--content`, which also stores the record. `None` if the copies are already being read, or
+/// were read during this replacement. The proof of content ends with a proof of redundancy, so no other is requested.
+pub fn content_write(site: &Site, record: &Record) -> Result<Option<Plan>, Failure> {
+    let is_done = match record.step {
+        Step::Verify => site.cluster.content_token() == Some(&content::token(record.started_at.timestamp())),
+        _ => record.first == Step::Verify && site.cluster.content_token().is_some(),
+    };
+    if is_done || content::is_running(&site.cluster) || record.is_over(&site.cluster) {
+        return Ok(None);
+    }
+    if record.step != Step::Verify {
+        return refuse(format!(
+            "--content reads the other copies while {} still runs, but it is down or its hold is already requested. Leave the flag out, \
+             keep the old disks, and run `kubectl holdfast verify{} --content` before you wipe them",
+            record.member,
+            site.arguments()
+        ));
+    }
+    requests::content(site, record).map(Some)
 }
 
 /// The record with which a cancellation begins, and what that does.

@@ -45,6 +45,9 @@ pub struct Arguments {
     /// On claims, wait for a physical swap before the new claims are created. A pool always waits for it
     #[arg(long)]
     pause: bool,
+    /// Before the member is stopped, read and check every block with a scrub of each member. This can take days
+    #[arg(long, conflicts_with_all = ["unverified", "cancel"])]
+    content: bool,
     /// Do not ask whether to carry out the plan. This gives none of the three confirmations below
     #[arg(short = 'y', long)]
     yes: bool,

@@ -4,6 +4,7 @@ use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, OutOfServi
 use holdfast_crds::ids::KubernetesNodeName;
 use holdfast_crds::names::annotation::cluster as key;
 use holdfast_crds::status::{NodeLocalService, ServicePhase, Time};
+use holdfast_reconciler::content::Obstacle;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 
 use super::case::{self, Fault};
@@ -20,7 +21,7 @@ use crate::notice::Reason as NoticeReason;
 use crate::pending::proof_is_pending;
 use crate::request::{self, Plan};
 use crate::verdict::{self, Verdict, condition, evaluate};
-use crate::{Failure, code};
+use crate::{Failure, code, content};
 
 /// What was read just now.
 pub struct Facts {
@@ -216,6 +217,27 @@ impl Facts {
         }))
     }
 
+    /// W8: the state of a requested proof of content, while it keeps the member in service.
+    fn content(&self) -> Option<Next> {
+        let Self { site, record, .. } = self;
+        Some(match content::obstacle(&site.cluster, record.identity)? {
+            unread @ Obstacle::Unread(..) => Next::Attention(format!(
+                "{unread}, so {} stays in service. If that disk is failing, cancel this replacement and replace it first. To continue \
+                 without this proof, run `kubectl holdfast withdraw{} verify-content`",
+                record.member,
+                site.arguments()
+            )),
+            // What is left is the proof of redundancy, which the caller waits for.
+            Obstacle::Unfinished
+                if site.cluster.content_proof().is_some_and(|it| it.scrubbed_at.is_some())
+                    && !content::is_pending(&site.cluster) =>
+            {
+                return None;
+            }
+            Obstacle::Unfinished => of_verdict(content::verdict(site)),
+        })
+    }
+
     fn without_a_proof(&self) -> String {
         format!(
             "If the disk of {} is what keeps the proof from completing, run `{} --unverified`.",
@@ -247,6 +269,9 @@ impl Facts {
         if let Some(next) = self.unverified_hold(consent)? {
             return Ok(next);
         }
+        if let Some(next) = self.content() {
+            return Ok(next);
+        }
         if let Some(next) = self.proof(&self.without_a_proof())? {
             return Ok(next);
         }
@@ -261,6 +286,9 @@ impl Facts {
             let is_acknowledged =
                 record.unverified && site.cluster.annotation(key::ACKNOWLEDGE_UNVERIFIED).is_some();
             if !is_acknowledged && let Some(next) = self.unverified_hold(consent)? {
+                return Ok(next);
+            }
+            if let Some(next) = self.content().filter(|_| site.has_hold_reason(Reason::WaitingForProof)) {
                 return Ok(next);
             }
             if site.has_hold_reason(Reason::WaitingForProof)

@@ -42,6 +42,12 @@ pub fn verify(site: &Site, record: &Record, restart: bool, now: Time) -> Result<
     Ok(with(plan, Some(&record)))
 }
 
+/// Requests a proof of content, with a token by which the replacement recognizes it.
+pub fn content(site: &Site, record: &Record) -> Result<Plan, Failure> {
+    let record = Record { verified_before: verified_at(&site.cluster), ..record.clone() };
+    Ok(with(crate::content::request(site, false, record.started_at.timestamp())?, Some(&record)))
+}
+
 pub fn hold(site: &Site, record: &Record) -> Result<Plan, Failure> {
     let plan = if record.unverified { request::hold_unverified } else { request::hold };
     Ok(with(plan(site, &record.member.to_string())?, Some(record)))

@@ -138,7 +138,7 @@ impl Start<'_> {
         let state =
             machine(api, member.as_ref().ok().and_then(|member| case::node_of(&site, member))).await?;
         let fault = member.as_ref().ok().and_then(|member| Fault::of(&site, member, state));
-        let intent = if let Some(stored) = begin::resumed(&site, arguments, fault.is_some(), now())? {
+        let mut intent = if let Some(stored) = begin::resumed(&site, arguments, fault.is_some(), now())? {
             let record = begin::amended(&site, &stored, arguments, now())?;
             if arguments.swapped && record.step < Step::NewDisks && !(record.pause && record.unverified) {
                 return Err(begin::swapped_too_early(&record));
@@ -183,6 +183,9 @@ impl Start<'_> {
                 machine: state,
             }
         };
+        if arguments.content {
+            intent.write = begin::content_write(&site, &intent.record)?.or(intent.write);
+        }
         if intent.is_new {
             let target = match &intent.record.to_node {
                 Some(node) => api.node(node.as_str()).await?,
@@ -232,6 +235,7 @@ impl Start<'_> {
             }
         }
         print(&text::plan(site, record, case, &preview.old, now()))?;
+        print(&text::content(site, record, self.arguments.content, now()))?;
         for warning in preview.warnings {
             eprintln!("warning: {warning}");
         }

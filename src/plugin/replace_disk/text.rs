@@ -107,6 +107,21 @@ pub fn plan(site: &Site, record: &Record, case: &str, old: &[String], now: Time)
     text
 }
 
+/// W9: when the other copies were last read, while the old disks still work.
+pub fn content(site: &Site, record: &Record, is_requested: bool, now: Time) -> String {
+    if record.unverified || record.step > Step::NewDisks {
+        return String::new();
+    }
+    if is_requested {
+        return "Step 1 begins with a scrub of each member, which reads every block. The estimate does not include that.\n".to_owned();
+    }
+    let how = match record.step {
+        Step::Verify => "add --content",
+        _ => "cancel this replacement, and begin it again with --content",
+    };
+    crate::content::offer(site, record.identity, how, now) + "\n"
+}
+
 /// The steps as a list, for a terminal.
 pub fn steps(site: &Site, record: &Record, style: Style, now: Time) -> String {
     let mut text = style.heading(&format!("{}: replacing {}", site.name(), subject(record))) + "\n";

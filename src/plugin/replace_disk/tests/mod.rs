@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 mod beginning;
+mod content;
 mod steps;
 
 use clap::Parser as _;

@@ -8,7 +8,7 @@ use crate::notice::{Notice, Reason};
 use crate::replace_disk::next::{Action, Facts, Next, next};
 use crate::replace_disk::question::{Consent, Question};
 
-const NONE: Consent = Consent { unverified: false, node_is_off: false, swapped: false };
+pub(super) const NONE: Consent = Consent { unverified: false, node_is_off: false, swapped: false };
 const ALL: Consent = Consent { unverified: true, node_is_off: true, swapped: true };
 
 impl World {
@@ -24,7 +24,7 @@ impl World {
         }
     }
 
-    fn next(&self, consent: Consent) -> Next {
+    pub(super) fn next(&self, consent: Consent) -> Next {
         next(&self.facts(), consent).unwrap()
     }
 

@@ -1,0 +1,211 @@
+//! The members' disks and the proof of content: its request, its verdict, and what is said before a working disk is wiped.
+
+use holdfast_crds::conditions::{ConditionType, ContentReason};
+use holdfast_crds::explain::Urgency;
+use holdfast_crds::health::MemberHealth;
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::names::annotation::cluster as key;
+use holdfast_crds::node::{GarageNode, PartitionStatus};
+use holdfast_crds::status::Time;
+use holdfast_crds::v1beta2::GarageCluster;
+use holdfast_reconciler::content::{self, Obstacle};
+use holdfast_terminal::disks::{self, Disks, Finding, Space};
+use jiff::Timestamp;
+
+use crate::cli::Goal;
+use crate::cluster::Site;
+use crate::report::Report;
+use crate::request::{self, Change, Plan};
+use crate::style::Style;
+use crate::verdict::{self, Verdict, condition, not_yet, words};
+use crate::{Failure, code};
+
+/// The disks of a site's storage nodes. `nodes` are its GarageNodes.
+pub fn disks<'a>(cluster: &GarageCluster, nodes: impl Iterator<Item = &'a GarageNode> + Clone) -> Vec<Disks> {
+    let space = |disk: &PartitionStatus| {
+        let (total, available) = (disk.total.as_ref()?, disk.available.as_ref()?);
+        Some(Space { total_bytes: total.bytes().ok()?, available_bytes: available.bytes().ok()? })
+    };
+    let of = |health: &MemberHealth| {
+        let node = nodes.clone().find(|node| node.node_id() == Some(health.node_id));
+        let status = node.and_then(|node| node.status.as_ref()).filter(|_| health.observed);
+        Disks {
+            name: node
+                .and_then(GarageNode::member)
+                .map_or_else(|| health.node_id.short(), |it| it.to_string()),
+            data: status.and_then(|status| space(status.data_partition.as_ref()?)),
+            metadata: status.and_then(|status| space(status.metadata_partition.as_ref()?)),
+            health: MemberHealth { counters: None, ..health.clone() },
+        }
+    };
+    let mut all: Vec<Disks> =
+        cluster.status.iter().flat_map(|status| &status.member_health).map(of).collect();
+    all.sort_by(|a, b| a.name.cmp(&b.name));
+    all
+}
+
+/// The disks in `status`: a table, and what needs attention.
+pub fn text(report: &Report, style: Style, now: Timestamp) -> String {
+    if report.disks.is_empty() {
+        return String::new();
+    }
+    let verify = format!("kubectl holdfast verify -n {} {} --content", report.namespace, report.name);
+    let findings = report.disks.iter().flat_map(|node| node.findings(&verify, Time::new(now)));
+    let line = |finding: Finding| {
+        let urgency = if finding.is_fault { Urgency::Act } else { Urgency::Waiting };
+        format!("{} {}\n", style.paint(Some(urgency), "warning:"), finding.what)
+    };
+    let table = disks::table(&report.disks, "MEMBER", style, Time::new(now));
+    format!("\n{table}{}", findings.map(line).collect::<String>())
+}
+
+/// Whether the requested proof of content has yet to complete.
+pub fn is_running(cluster: &GarageCluster) -> bool {
+    cluster.content_token().is_some()
+        && (is_pending(cluster) || cluster.content_proof().is_some_and(|proof| proof.completed_at.is_none()))
+}
+
+/// Whether the operator has yet to see the request.
+pub fn is_pending(cluster: &GarageCluster) -> bool {
+    let handled = cluster.content_proof().map(|proof| proof.request_token.as_str());
+    cluster.content_token().is_some_and(|token| Some(token) != handled)
+}
+
+/// What keeps the disk of this identity in service.
+pub fn obstacle(cluster: &GarageCluster, identity: NodeId) -> Option<Obstacle> {
+    content::obstacle(cluster.content_token(), cluster.content_proof(), Some(identity))
+}
+
+/// The token of a request that is made at this time.
+pub fn token(at: Timestamp) -> String {
+    format!("kubectl-{}", at.as_millisecond())
+}
+
+/// Requests a proof of content. Restarting a running one may discard days of work, so it must be requested explicitly.
+pub fn request(site: &Site, again: bool, now: Timestamp) -> Result<Plan, Failure> {
+    let (name, arguments) = (site.name(), site.arguments());
+    if site.cluster.spec.blocks.as_ref().is_some_and(|blocks| blocks.disable_scrub == Some(true)) {
+        let what = format!(
+            "the members of {name} cannot read their blocks, because spec.blocks.disableScrub is set: remove it, and wait until \
+             they have restarted"
+        );
+        return Err(Failure::with(code::ACT, what));
+    }
+    if is_running(&site.cluster) && !again {
+        let what = format!(
+            "a proof of content of {name} is already running: wait for it with `kubectl holdfast wait{arguments} --for content`, or \
+             add --again to restart it"
+        );
+        return Err(Failure::with(code::NOTHING, what));
+    }
+    request::plan(
+        site,
+        Change::one(key::VERIFY_CONTENT, Some(token(now))),
+        "a scrub of each member is requested, and then a full proof".to_owned(),
+        format!("run `kubectl holdfast wait{arguments} --for content`"),
+    )
+}
+
+/// The verdict of `wait --for content`.
+pub fn verdict(site: &Site) -> Verdict {
+    if is_pending(&site.cluster) {
+        return Verdict::Waiting("the operator has not seen the request yet".to_owned());
+    }
+    let request = format!("request one with `kubectl holdfast verify{} --content`", site.arguments());
+    let is = |reason: ContentReason| {
+        condition(&site.cluster, ConditionType::ContentVerified)
+            .is_some_and(|it| it.reason == reason.as_str())
+    };
+    match condition(&site.cluster, ConditionType::ContentVerified) {
+        None => Verdict::Nothing(format!("no proof of content is requested; {request}")),
+        Some(it) if it.status == "True" => Verdict::Reached(words(it)),
+        Some(it) if is(ContentReason::Outdated) => Verdict::Nothing(format!("{}; {request}", words(it))),
+        // Only the proof of redundancy knows whether it needs an administrator.
+        Some(it) if is(ContentReason::Verifying) => match verdict::evaluate(site, Goal::Redundancy) {
+            Verdict::Act(message) => Verdict::Act(message),
+            _ => Verdict::Waiting(words(it)),
+        },
+        it => not_yet(site, it),
+    }
+}
+
+/// W9: what is known of the copies that remain when the disk of `identity` is wiped. `how` says how to have them read.
+pub fn offer(site: &Site, identity: NodeId, how: &str, now: Time) -> String {
+    let last_read = disks::last_read(
+        &disks(&site.cluster, site.members().collect::<Vec<_>>().into_iter()),
+        identity,
+        now,
+    );
+    match condition(&site.cluster, ConditionType::ContentVerified) {
+        _ if is_running(&site.cluster) => {
+            format!("{last_read} The member keeps running until the proof of content has read them again.")
+        }
+        Some(it) if it.status == "True" => format!("{last_read} The last proof of content is still valid."),
+        _ => format!("{last_read} {} To read the other copies first, {how}.", disks::WHY_CONTENT),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::report::tests::{cluster, id, member};
+
+    fn site(token: &str, conditions: &[(&str, &str, &str)], completed: bool) -> Site {
+        let at = "2026-01-02T03:00:00Z";
+        let condition = |(kind, status, reason): &(&str, &str, &str)| json!({"type": kind, "status": status, "reason": reason, "message": "m", "lastTransitionTime": at});
+        let status = json!({
+            "conditions": conditions.iter().map(condition).collect::<Value>(),
+            "contentProof": {"requestToken": "one", "startedAt": at, "completedAt": completed.then_some(at)},
+            "memberHealth": [{"nodeId": id(1), "observed": true}, {"nodeId": id(2), "observed": true, "neverScrubbed": true}],
+        });
+        Site::new(cluster(&json!({key::VERIFY_CONTENT: token}), &status), (1..=3).map(member).collect())
+    }
+
+    #[test]
+    fn the_result_of_an_earlier_request_does_not_end_a_wait() {
+        let verified = [("ContentVerified", "True", "Verified")];
+        assert!(matches!(verdict(&site("one\n", &verified, true)), Verdict::Reached(_)));
+        assert!(matches!(verdict(&site("two", &verified, true)), Verdict::Waiting(_)));
+        assert!(matches!(verdict(&site("", &[], true)), Verdict::Nothing(_)));
+        let ended = |reason| verdict(&site("one", &[("ContentVerified", "False", reason)], true));
+        assert!(matches!((ended("Outdated"), ended("ScrubFailed")), (Verdict::Nothing(_), Verdict::Act(_))));
+    }
+
+    #[test]
+    fn a_wait_ends_if_the_proof_after_the_scrubs_needs_an_administrator() {
+        let with = |status, reason| {
+            verdict(&site(
+                "one",
+                &[("ContentVerified", "False", "Verifying"), ("FullyReplicated", status, reason)],
+                false,
+            ))
+        };
+        assert!(matches!(with("False", "Stalled"), Verdict::Act(_)));
+        assert!(matches!(with("True", "Verified"), Verdict::Waiting(_)));
+    }
+
+    #[test]
+    fn a_running_proof_is_restarted_only_on_request_and_none_starts_without_scrubs() {
+        let now = Timestamp::UNIX_EPOCH;
+        assert_eq!(request(&site("one", &[], false), false, now).unwrap_err().code, code::NOTHING);
+        assert_eq!(request(&site("one", &[], false), true, now).unwrap().key, key::VERIFY_CONTENT);
+        let mut done = site("one", &[], true);
+        assert!(request(&done, false, now).is_ok());
+        done.cluster.spec.blocks = serde_json::from_value(json!({"disableScrub": true})).unwrap();
+        assert!(request(&done, false, now).unwrap_err().what.contains("disableScrub"));
+    }
+
+    #[test]
+    fn the_offer_names_only_the_copies_that_remain() {
+        let text = offer(
+            &site("", &[], true),
+            id(1).parse().unwrap(),
+            "add --content",
+            Time::new(Timestamp::UNIX_EPOCH),
+        );
+        assert!(text.contains("scrub: fast/kn-2 never.") && text.ends_with("add --content."), "{text}");
+    }
+}
