@@ -24,6 +24,9 @@ pub struct Verify {
     /// Where, and with which token.
     #[command(flatten)]
     pub flags: Flags,
+    /// First read and check every block, with a scrub of one node at a time. This can take days
+    #[arg(long)]
+    pub content: bool,
     /// Start a new proof instead of resuming an unfinished one
     #[arg(long)]
     pub again: bool,
@@ -90,6 +93,9 @@ pub struct Replace {
     /// Check the preconditions and show the plan, but change nothing
     #[arg(long)]
     pub dry_run: bool,
+    /// For a node that still has its data: first read and check every block, with a scrub of one node at a time. This can take days
+    #[arg(long)]
+    pub content: bool,
     /// Replace only this identity: all 64 hexadecimal digits, or the 16 that `status` shows [default: the storage node that is down]
     #[arg(long, value_name = "ID", value_parser = crate::replace::case::identity)]
     pub old_identity: Option<String>,

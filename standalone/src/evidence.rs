@@ -5,6 +5,7 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
+use holdfast_crds::content::ContentProof;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::node::Refill;
 use holdfast_crds::status::{Redundancy, Time};
@@ -42,6 +43,9 @@ pub struct Record {
     /// The proof, as a GarageCluster has it in `status.redundancy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redundancy: Option<Redundancy>,
+    /// The current or last proof of content, as a GarageCluster has it in `status.contentProof`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) content: Option<ContentProof>,
     /// The blocks that each node has fetched since the proof or the replacement began.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) fetched: BTreeMap<NodeId, Fetched>,

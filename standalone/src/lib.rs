@@ -16,9 +16,11 @@ pub mod backlog;
 mod causes;
 pub mod cli;
 mod compat;
+mod content;
 mod discovery;
 pub mod evidence;
 mod fetched;
+mod health;
 pub mod may_stop;
 mod missing_blocks;
 pub mod observation;
@@ -26,6 +28,7 @@ pub mod replace;
 pub mod run;
 mod scopes;
 pub mod session;
+mod side_file;
 mod speed;
 pub mod status;
 pub mod verify;
@@ -43,6 +46,7 @@ use crate::screen::Screen;
 use crate::style::Style;
 
 pub use crate::compat::look;
+pub use crate::content::Content;
 
 /// The error of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]

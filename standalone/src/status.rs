@@ -17,12 +17,14 @@ use holdfast_reconciler::observe::evaluate::DatabaseFault;
 use holdfast_reconciler::observe::{Core, evaluate};
 use holdfast_reconciler::proof::{self, Settings, Timings, Workers};
 use holdfast_terminal::buckets::Buckets;
+use holdfast_terminal::disks::{self, Disks, Finding};
 use serde::Serialize;
 
 use crate::access::Access;
 use crate::backlog::Behind;
 use crate::discovery::{revisit, survey};
 use crate::evidence::{Record, place};
+use crate::health::Health;
 use crate::observation::Observation;
 use crate::scopes::Needs;
 use crate::session::{doubt, remember, site};
@@ -45,6 +47,11 @@ pub struct Overview {
     /// Its buckets, with `--buckets`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub buckets: Option<Buckets>,
+    /// The space, the corrupt blocks and the scrubs of each storage node.
+    pub disks: Vec<Disks>,
+    /// What needs attention, but fails no check.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Finding>,
     /// The checks and their results.
     pub checks: Vec<Check>,
     /// The validity of the last proof.
@@ -163,6 +170,15 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
         // The code that accepts a loss is valid only once `verify` has recorded that loss.
         "metadata may be lost".clone_into(&mut proof.what);
     }
+    let mut health = Health::open(path);
+    health.look(&observed);
+    let disks = health.disks(Some(core), &names);
+    let (faults, warnings) = health.findings(&disks, now);
+    checks.extend(check(
+        "content",
+        "no storage node has recently reported a corrupt or unreadable block",
+        faults,
+    ));
     let unfinished = known.replacing.iter().map(crate::replace::Replacing::unfinished);
     let unfinished: Vec<String> = unfinished.chain(known.speeds.values().map(speed::left_raised)).collect();
     checks.extend(check("replacement", "no replacement is unfinished", unfinished));
@@ -176,6 +192,8 @@ pub async fn run(args: &cli::Status, variable: impl Fn(&str) -> Option<String>) 
         replication_factor: seen.factor,
         nodes: nodes(&seen, core, &names),
         buckets,
+        disks,
+        warnings,
         checks,
         proof,
     })
@@ -473,6 +491,16 @@ impl Overview {
         out.push_str(&columns(&rows, "", style));
         out.extend(self.buckets.iter().map(|buckets| buckets.table(style)));
         out.push('\n');
+        if !self.disks.is_empty() {
+            let _ = writeln!(
+                out,
+                "{}",
+                disks::table(&self.disks, "NODE", style, Time::new(jiff::Timestamp::now()))
+            );
+        }
+        for warning in &self.warnings {
+            let _ = writeln!(out, "{} {}", style.paint(Some(Urgency::Waiting), "warning:"), warning.what);
+        }
         for check in &self.checks {
             let (word, urgency) = if check.ok { ("ok", Urgency::Good) } else { ("NO", Urgency::Act) };
             let _ = writeln!(out, "{}  {}", style.paint(Some(urgency), word), check.what);

@@ -28,12 +28,12 @@ use crate::observation::Observation;
 use crate::screen::{self, Screen};
 use crate::session::{Reconciled, Session, has_launched, is_unfinished, is_young};
 use crate::style::span;
-use crate::{Failure, backlog, code, fetched, missing_blocks};
+use crate::{Content, Failure, backlog, code, content, fetched, missing_blocks};
 
 /// A failure must persist this long.
 const FAILURE_GRACE: Duration = Duration::from_secs(8);
 /// How long an unavailable cluster is tolerated without `--timeout`.
-const MAX_OUTAGE: Duration = Duration::from_secs(120);
+pub(crate) const MAX_OUTAGE: Duration = Duration::from_secs(120);
 
 /// How a proof ended, for programs.
 #[derive(Debug, Serialize)]
@@ -54,6 +54,9 @@ pub struct Outcome {
     pub nodes: Vec<Node>,
     /// The missing blocks that each node fetched during the proof.
     pub fetched_blocks: BTreeMap<NodeId, u64>,
+    /// The result of `--content`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub content: Option<Content>,
 }
 
 impl Outcome {
@@ -62,7 +65,8 @@ impl Outcome {
         let named = |node: &'_ Node| Some((node.member.clone()?, *self.fetched_blocks.get(&node.node_id?)?));
         let fetched: Vec<(String, u64)> = self.nodes.iter().filter_map(named).collect();
         let repaired = progress::repaired(fetched.iter().map(|(name, blocks)| (name.as_str(), *blocks)));
-        format!("{}: {}\n{repaired}\n", self.reason, self.message)
+        let content = self.content.as_ref().map(Content::line).unwrap_or_default();
+        format!("{}: {}\n{content}{repaired}\n", self.reason, self.message)
     }
 }
 
@@ -106,19 +110,26 @@ pub async fn run(
             Err(failure) => return Err(without_outcome(failure)),
         }
     };
-    let resumes = continues(args, &session.record);
-    if !resumes {
-        session.record.fetched.clear();
-    }
-    screen.say(Some(introduction(&session, resumes, true)));
-    let options = ProofOptions {
-        resumes,
+    let mut options = ProofOptions {
+        resumes: continues(args, &session.record),
         begun,
         timeout: args.timeout,
         keep_waiting: args.keep_waiting,
         failure_grace: FAILURE_GRACE,
     };
-    let outcome = prove(&mut session, options, screen, async |_, _, _| Ok(())).await?;
+    if args.content {
+        let is_later = Box::pin(content::scrub(&mut session, args.again, options, screen)).await;
+        options.resumes &= is_later.map_err(without_outcome)?;
+    }
+    if !options.resumes {
+        session.record.fetched.clear();
+    }
+    screen.say(Some(introduction(&session, options.resumes, true)));
+    let mut outcome = prove(&mut session, options, screen, async |_, _, _| Ok(())).await?;
+    if args.content {
+        outcome.content =
+            Some(Box::pin(content::conclude(&mut session, screen)).await.map_err(without_outcome)?);
+    }
     // The proof was the last step of any replacement.
     let finish = |record: &mut Record| {
         record.replacing = None;
@@ -126,7 +137,10 @@ pub async fn run(
         record.manual_swaps.retain(|id, _| !outcome.nodes.iter().any(|node| node.node_id == Some(*id)));
     };
     session.update(finish).map_err(without_outcome)?;
-    Ok(outcome)
+    match outcome.content.as_ref().and_then(Content::failure) {
+        Some(failure) => Err((failure, Some(Box::new(outcome)))),
+        None => Ok(outcome),
+    }
 }
 
 /// How a proof is run.
@@ -143,7 +157,7 @@ pub(crate) struct ProofOptions {
 }
 
 /// The pause between two observations: at least two fit into the shortest wait that ends with one.
-fn every(timings: &Timings) -> Duration {
+pub(crate) fn every(timings: &Timings) -> Duration {
     Duration::from_secs((timings.clean_gap / 2).max(1).unsigned_abs()).min(ACTIVE)
 }
 
@@ -341,6 +355,7 @@ fn outcome(session: &Session, reconciled: &Reconciled) -> Outcome {
         state: session.store.path().display().to_string(),
         nodes: table(&session.record, &reconciled.look, silent),
         fetched_blocks: session.record.fetched.iter().map(|(id, fetched)| (*id, fetched.total)).collect(),
+        content: None,
     }
 }
 

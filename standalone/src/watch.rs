@@ -3,8 +3,6 @@
 //! The operator keeps this record in `status.disruption`. Here it is in a file beside the state file of `verify`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use holdfast_crds::disruption::Disruption;
@@ -16,8 +14,8 @@ use holdfast_reconciler::proof::{Facts, Member, PodFacts, Settings, Site, Timing
 use serde::{Deserialize, Serialize};
 
 use crate::access::Access;
-use crate::backlog;
 use crate::observation::Observation;
+use crate::{backlog, side_file};
 
 /// One observation, with what is needed to evaluate it as the operator would.
 #[derive(Debug, Clone, Copy)]
@@ -150,24 +148,14 @@ pub(crate) struct Watch {
 impl Watch {
     /// Reads the file beside `state`, the state file of `verify`.
     pub(crate) fn open(state: Result<&Path, &str>) -> Self {
-        let path = match state {
-            Ok(state) => state.with_extension("catch-up"),
-            Err(why) => return Self { trouble: Some(why.to_owned()), ..Self::default() },
-        };
-        let read = match fs::read(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Waits::default()),
-            read => read.and_then(|text| Ok(serde_json::from_slice(&text)?)),
-        };
-        match read {
-            Ok(waits) => Self { waits, path: Some(path), trouble: None },
-            Err(error) => {
-                let trouble = format!("{}: {error}; remove it or use another --state", path.display());
-                Self { trouble: Some(trouble), ..Self::default() }
-            }
+        match side_file::open(state, "catch-up") {
+            Ok((waits, path)) => Self { waits, path: Some(path), trouble: None },
+            Err(why) => Self { trouble: Some(why), ..Self::default() },
         }
     }
 
-    /// [`Waits::advance`], and saves what changed.
+    /// [`Waits::advance`], and saves what changed. Commands may overwrite each other: each record carries the counters that it was
+    /// checked against, so an older one only means a longer wait.
     pub(crate) fn advance(
         &mut self,
         seen: &Seen<'_>,
@@ -177,8 +165,7 @@ impl Watch {
         let before = self.waits.clone();
         let caught = self.waits.advance(seen, without, verified_at);
         if let Some(path) = self.path.as_ref().filter(|_| self.waits != before) {
-            let failed = save(path, &self.waits).err();
-            self.trouble = failed.map(|error| format!("{}: {error}; use another --state", path.display()));
+            self.trouble = side_file::save(path, &self.waits).err();
         }
         caught
     }
@@ -194,17 +181,4 @@ impl Watch {
         );
         advice
     }
-}
-
-/// Replaces the file in one step. Commands may overwrite each other: each record carries the counters that it was checked against, so
-/// an older one only means a longer wait.
-fn save(path: &Path, waits: &Waits) -> io::Result<()> {
-    path.parent().map_or(Ok(()), fs::create_dir_all)?;
-    let next = path.with_extension(format!("catch-up.{}", std::process::id()));
-    let saved = fs::write(&next, serde_json::to_vec_pretty(waits)?).and_then(|()| fs::rename(&next, path));
-    if saved.is_err() {
-        // The error of the write is the one to report.
-        let _ = fs::remove_file(&next);
-    }
-    saved
 }

@@ -33,7 +33,7 @@ use crate::session::{Session, remember};
 use crate::speed::{self, Speed};
 use crate::style::span;
 use crate::verify::{self, ProofOptions};
-use crate::{Failure, causes, code, fetched};
+use crate::{Failure, causes, code, content, fetched};
 
 /// An unmet precondition of the proof must last this long. The nodes need some seconds after a layout change.
 const FAILURE_GRACE: Duration = Duration::from_secs(60);
@@ -183,6 +183,12 @@ impl<'a> Job<'a> {
         };
         let case = resumed.as_ref().map_or_else(classify, |replacing| Ok(replacing.case))?;
         self.check_access(observation, core, case)?;
+        if self.args.content && case.is_empty() {
+            self.screen.say(Some(
+                "The node is empty, so --content does not apply. Before you wipe the old disk, run `garage-holdfast verify --content`."
+                    .to_owned(),
+            ));
+        }
         let replacing = match resumed {
             Some(replacing) if self.args.dry_run => {
                 return Ok(format!("Dry run: {}.\n", replacing.unfinished()));
@@ -288,7 +294,12 @@ impl<'a> Job<'a> {
                         id.short()
                     ));
                 }
-                return Ok((text::plan(&address, node, case), None));
+                let content = match (case.is_empty(), self.args.content) {
+                    (true, _) => String::new(),
+                    (false, true) => "\nBefore that proof, each node reads all of its blocks.".to_owned(),
+                    (false, false) => format!("\n{}", content::offer(&self.session, observation, node)),
+                };
+                return Ok((text::plan(&address, node, case) + &content, None));
             }
         };
         match sizes {
@@ -361,8 +372,20 @@ impl<'a> Job<'a> {
     async fn refill(&mut self, case: Case, proving: bool) -> Result<String, Failure> {
         let node =
             self.session.record.replacing.as_ref().map_or(self.target.node, |replacing| replacing.node);
-        let resumes = proving && verify::is_resumable(&self.session.record);
-        self.screen.say(Some(verify::introduction(&self.session, resumes, false)));
+        let mut options = ProofOptions {
+            resumes: proving && verify::is_resumable(&self.session.record),
+            begun: Instant::now(),
+            timeout: None,
+            keep_waiting: false,
+            failure_grace: FAILURE_GRACE,
+        };
+        let reads_content = self.args.content && !case.is_empty();
+        if reads_content {
+            options.resumes &=
+                Box::pin(content::scrub(&mut self.session, false, options, self.screen)).await?;
+        }
+        self.screen.say(Some(verify::introduction(&self.session, options.resumes, false)));
+        let mut offer = String::new();
         let (mut speed, mut blocks, mut rpc) = (Speed::new(node), 0, self.target.rpc);
         let mut is_full = false;
         let after_each = async |session: &mut Session, seen: &Observation, screen: &mut Screen| {
@@ -373,20 +396,16 @@ impl<'a> Job<'a> {
             rpc = rpc.or_else(|| seen.garage.core.as_ref().ok()?.nodes.get(&node)?.addr);
             let state = seen.garage.core.as_ref().ok().and_then(|core| core.nodes.get(&node));
             is_full = state.is_some_and(|state| evaluate::room(state) == Room::None(Disk::Data));
+            if !reads_content && !case.is_empty() {
+                offer = content::offer(session, seen, node) + "\n";
+            }
             let proof = session.record.redundancy.as_ref().and_then(|status| status.verification.as_ref());
             let is_scanned = proof
                 .is_some_and(|proof| !proof.phase.is_active() || proof.completed_node_ids.contains(&node));
             speed.step(session, seen, case.is_empty() && !is_scanned, screen).await
         };
-        let options = ProofOptions {
-            resumes,
-            begun: Instant::now(),
-            timeout: None,
-            keep_waiting: false,
-            failure_grace: FAILURE_GRACE,
-        };
         let proven = verify::prove(&mut self.session, options, self.screen, after_each).await;
-        let outcome = match proven {
+        let mut outcome = match proven {
             Ok(outcome) => outcome,
             Err((failure, Some(outcome))) if case == Case::Running && failure.code == code::ACT => {
                 return Err(self.not_proven_while_running(failure, outcome.reason, is_full));
@@ -394,12 +413,19 @@ impl<'a> Job<'a> {
             Err((failure, _)) => return Err(failure),
         };
         let fetched = self.session.record.fetched.get(&node).map_or(0, |fetched| fetched.total);
+        if reads_content {
+            outcome.content = Some(Box::pin(content::conclude(&mut self.session, self.screen)).await?);
+        }
         self.session.update(|record| record.replacing = None)?;
         let (address, result) = (&self.target.address, outcome.text());
         if case.is_empty() || fetched > blocks / 2 {
             return Ok(format!("{result}{}\n", text::next(address, node, case, rpc)));
         }
-        let steps = text::may_replace_now(address, self.factor);
+        if let Some(refusal) = outcome.content.as_ref().and_then(|it| it.refusal(node, &address.to_string()))
+        {
+            return Err(refusal);
+        }
+        let steps = offer + &text::may_replace_now(address, self.factor);
         if case == Case::Running {
             return Err(Failure::with(
                 code::ACT,

@@ -6,6 +6,7 @@ use std::fmt;
 use holdfast_crds::buckets::Usage;
 use holdfast_crds::status::Time;
 use holdfast_terminal::buckets::Buckets;
+use holdfast_terminal::disks::Disks;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue};
@@ -83,6 +84,34 @@ fn register(registry: &mut Registry, overview: &Overview, now: Time) {
     });
     of_nodes("node_missing_blocks", "Blocks that the node lacks and could not fetch.", |node| {
         node.missing_blocks
+    });
+
+    let mut of_disks = |name, help, value: fn(&Disks, Time) -> Option<u64>| {
+        let sample = |node: &Node| {
+            let disks = overview.disks.iter().find(|disks| disks.health.node_id == node.node_id)?;
+            Some((labels(node), value(disks, now)?))
+        };
+        gauge(registry, name, help, overview.nodes.iter().filter_map(sample));
+    };
+    of_disks("node_data_size_bytes", "Size of the file system of data_dir.", |it, _| {
+        Some(it.data?.total_bytes)
+    });
+    of_disks("node_metadata_size_bytes", "Size of the file system of metadata_dir.", |it, _| {
+        Some(it.metadata?.total_bytes)
+    });
+    of_disks("node_corrupt_blocks", "Corrupt blocks that reads and scrubs have found.", |it, _| {
+        it.health.corrupt_blocks.map(i64::unsigned_abs)
+    });
+    of_disks(
+        "node_scrub_timestamp_seconds",
+        "When the last scrub completed; 0 before the first.",
+        |it, _| it.health.scrub_timestamp().map(i64::unsigned_abs),
+    );
+    of_disks("node_scrub_overdue", "Whether a scrub is overdue.", |it, now| {
+        it.health.is_scrub_overdue(now).map(u64::from)
+    });
+    of_disks("node_failing_workers", "Background workers that keep failing.", |it, _| {
+        it.health.observed.then_some(it.health.failing_workers.len() as u64)
     });
 }
 
@@ -171,6 +200,8 @@ mod tests {
             replication_factor: Some(3),
             nodes: nodes(&observation, observation.garage.core.as_ref().unwrap(), &BTreeMap::new()),
             buckets: None,
+            disks: Vec::new(),
+            warnings: Vec::new(),
             checks: vec![failed.clone(), failed],
             proof: Proof { stands: false, what: String::new(), verified_at: None },
         };

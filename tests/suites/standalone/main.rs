@@ -7,6 +7,7 @@
 mod access;
 mod calls;
 mod due;
+mod content;
 #[path = "../../../standalone/src/bin/holdfast-try/garages.rs"]
 mod garages;
 mod growth;
@@ -83,6 +84,9 @@ fn main() -> ExitCode {
         replacing::a_dead_node_is_replaced_with_one_command,
         replacing::a_node_that_keeps_its_identity_is_verified_and_then_refilled,
         access::one_address_is_enough_and_each_access_problem_names_its_cause,
+        content::the_last_intact_copy_is_passed_on_before_its_node_is_wiped,
+        content::corrupt_blocks_of_one_node_are_found_across_restarts_and_stay_visible,
+        content::a_block_that_is_corrupt_on_every_node_is_not_verified,
         lost_blocks_come_back_on_two_nodes,
         missing::a_block_that_no_node_has_is_listed_with_its_objects,
         lost_metadata::block_files_survive_a_change_of_the_database_engine,
@@ -112,6 +116,7 @@ fn main() -> ExitCode {
         with_an_address_too_few_nothing_is_proven_and_the_node_is_named,
         lost_metadata::an_accepted_loss_lets_the_oldest_garage_delete_its_old_blocks,
         a_run_that_was_interrupted_weeks_ago_scans_again,
+        content::corrupt_blocks_are_found_on_the_oldest_garage,
         lost_blocks_come_back_on_the_oldest_garage,
         lost_blocks_come_back_on_the_newest_garage,
         missing::missing_blocks_are_listed_on_four_nodes_of_the_oldest_garage,
