@@ -85,7 +85,7 @@ fn the_scale_status_counts_only_the_pods_of_the_default_group() {
     world.settle();
     assert_eq!((world.of(Kind::Pod).len(), scale(&world)), (4, (3, format!("{group},node notin (n-0)"))));
     world.edit(Kind::Pod, "site-a-storage-0-0", |pod| {
-        pod["metadata"]["deletionTimestamp"] = json!("2026-11-30T00:00:00Z")
+        pod["metadata"]["deletionTimestamp"] = json!("2026-11-30T00:00:00Z");
     });
     assert_eq!(scale(&world).0, 2);
 
