@@ -127,9 +127,7 @@ impl Evaluation<'_> {
             return;
         };
         if is_automatic(&self.verification) && is_running(&self.verification) && !self.was_true() {
-            self.stop("");
-            self.notes.idle_because =
-                Some(format!("the automatic proof stopped, because {}", maintenance.what));
+            self.stop(&format!("the automatic proof stopped, because {}", maintenance.what));
         }
     }
 

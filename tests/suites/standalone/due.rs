@@ -30,6 +30,12 @@ pub async fn a_timer_starts_a_proof_only_when_one_is_due(mut fixture: Fixture) -
     let mut overdue = state;
     overdue["redundancy"]["schedule"]["nextAt"] = first.clone();
     std::fs::write(fixture.state("overdue.json"), overdue.to_string())?;
+    let node = fixture.garages.nodes[1].id;
+    overdue["replacing"] =
+        serde_json::json!({"address": "b", "node": node, "case": "Running", "proving": false});
+    std::fs::write(fixture.state("replacing.json"), overdue.to_string())?;
+    expect_output(timer(&fixture, "replacing.json"), 3, &["is not finished", "no repair was started"])
+        .await?;
 
     fixture.garages.nodes[1].kill()?;
     fixture.garages.begin(1).await?;

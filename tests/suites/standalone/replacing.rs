@@ -146,9 +146,6 @@ async fn same_identity(mut fixture: Fixture) -> Result<(), Error> {
     let layout = fixture.garages.client(0).layout().await?;
     let steps = ["still runs", "Repaired: nothing", "you may stop this one now", "data_layout"];
     expect_output(replace(&fixture, &address, &["--yes"]), 3, &steps).await?;
-    let mut timer = fixture.verify("state.json");
-    timer.arg("--after-outage");
-    expect_output(timer, 3, &["is not finished", "no repair was started"]).await?;
 
     fixture.garages.nodes[1].kill()?;
     fixture.garages.nodes[1].wipe(Disks::Data)?;
