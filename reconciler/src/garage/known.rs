@@ -12,13 +12,13 @@ const CALLS: &str = "rpc_request_counter";
 const CALL_LABELS: [&str; 2] = ["rpc_endpoint=\"garage_", "to=\""];
 /// The series that are read as zero while they are absent.
 const COUNTERS: [&str; 12] = [
-    "block_corruption_counter",
     "rpc_netapp_error_counter",
     "rpc_garage_error_counter",
     "rpc_timeout_counter",
     "api_s3_error_counter",
     "api_s3_request_duration_count",
     "api_s3_request_duration_sum",
+    "block_corruption_counter",
     "block_resync_recv_counter",
     "block_resync_error_counter",
     "table_internal_update_counter",
@@ -57,21 +57,27 @@ fn is_renamed_counter(name: &str) -> bool {
     !COUNTERS.contains(&name) && COUNTERS.iter().any(|counter| words(counter).eq(words(name)))
 }
 
+/// Workers that a version or a setting omits, each after the word by which it is recognized under another name.
+const OPTIONAL_WORKERS: [(&str, &str); 3] = [
+    ("resync", "Block resync queue deferred worker"),
+    ("scrub", "Block scrub worker"),
+    ("snapshot", "Metadata snapshot worker"),
+];
+
 /// Whether a worker that is absent from this list does not exist.
 pub(crate) fn are_known_workers(workers: &[Worker]) -> bool {
     const RESYNC: &str = "Block resync worker #";
-    const DEFERRED: &str = "Block resync queue deferred worker";
-    let has = |is: fn(&str) -> bool| workers.iter().any(|worker| is(&worker.name));
-    // Only 2.5 has the deferred worker, so its absence is suspicious only beside an unknown resync queue.
-    let is_other_queue = |worker: &Worker| {
-        worker.queue_length.is_some()
-            && !worker.name.starts_with(RESYNC)
-            && worker.name.to_ascii_lowercase().contains("resync")
+    let has = |is: &dyn Fn(&str) -> bool| workers.iter().any(|worker| is(&worker.name));
+    let is_renamed = |(word, known): &(&str, &str)| {
+        !has(&|name| name == *known)
+            && has(&|name| {
+                !name.starts_with(RESYNC) && name.split(' ').any(|it| it.eq_ignore_ascii_case(word))
+            })
     };
-    has(|name| name.ends_with(" sync"))
-        && has(|name| name.ends_with(" Merkle"))
-        && has(|name| name.starts_with(RESYNC))
-        && (has(|name| name == DEFERRED) || !workers.iter().any(is_other_queue))
+    has(&|name| name.ends_with(" sync"))
+        && has(&|name| name.ends_with(" Merkle"))
+        && has(&|name| name.starts_with(RESYNC))
+        && !OPTIONAL_WORKERS.iter().any(is_renamed)
 }
 
 #[cfg(test)]
@@ -121,9 +127,12 @@ mod tests {
         for version in ["2.0.0", "2.5.0"] {
             let answer = recorded(version, "ListWorkers.json");
             assert!(is_known(&answer), "{version}");
-            for (old, new) in
-                [(" Merkle", " merkle"), (" sync", " syncer"), ("Block resync worker", "Resync")]
-            {
+            for (old, new) in [
+                (" Merkle", " merkle"),
+                (" sync", " syncer"),
+                ("Block resync worker", "Resync"),
+                ("Block scrub", "Scrub"),
+            ] {
                 assert!(!is_known(&answer.replace(old, new)), "{version}: {new}");
             }
         }
