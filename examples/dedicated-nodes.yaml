@@ -45,6 +45,7 @@ spec:
             - key: dedicated
               value: storage
               effect: NoSchedule
+          # Before you add a limit, see docs/src/resources.md.
           resources:
             requests:
               cpu: 250m
