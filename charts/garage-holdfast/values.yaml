@@ -102,9 +102,18 @@ metrics:
     labels: {}
     # Alert when the last proof is older than this many days. 0 disables the alert.
     notVerifiedDays: 30
+    # Alert when this share of a member's disk is used. 0 disables the alert.
+    diskUsedPercent: 80
+    # Alert when a disk will be full within this many days. 0 disables the alert.
+    diskFullDays: 14
+    # Alert when this share of a bucket's quota is used. 0 disables the alert.
+    quotaUsedPercent: 90
+    # The location of the manual, and the extension of its pages (.html for a built book), for each alert's runbook_url.
+    runbookBaseUrl: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src
+    runbookExtension: .md
     # Labels added to every alert.
     additionalLabels: {}
-  # A dashboard ConfigMap, which Grafana's sidecar discovers by its labels.
+  # A ConfigMap with two dashboards, which Grafana's sidecar discovers by its labels.
   dashboard:
     enabled: false
     labels:

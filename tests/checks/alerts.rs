@@ -1,19 +1,30 @@
-//! Tests the chart's alerts with promtool and `tests/prometheus/alerts.yaml`. Also checks that the operator writes every label
-//! value that the alerts and the dashboard select.
+//! Tests the chart's alerts and those for the standalone commands with promtool and the cases in `tests/prometheus`. Also checks
+//! their links, and that the operator writes every label value that the alerts select.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
 
-use holdfast_crds::conditions::{ConditionType, FullyReplicatedReason, PoolsReason, RemovalReason};
+use holdfast_crds::conditions::{
+    ConditionType, ContentReason, FullyReplicatedReason, PoolsReason, RemovalReason,
+};
 use holdfast_crds::status::{ServiceOperation, ServicePhase};
 use holdfast_tests::bed::{assets, tools::workspace};
 use holdfast_tests::chart::{EVERYTHING, SKIP_MISSING_TOOLS, built, of_kind, template};
+use holdfast_tests::markdown::anchors;
 use serde_json::Value;
 
-fn cases() -> String {
-    std::fs::read_to_string(workspace().join("tests/prometheus/alerts.yaml")).unwrap()
+/// The files with the cases of the chart's rules, and of [`standalone_rules`].
+const CASES: [&[&str]; 2] = [&["alerts.yaml", "storage.yaml"], &["standalone.yaml"]];
+const MANUAL: &str = concat!(env!("CARGO_PKG_REPOSITORY"), "/blob/main/docs/src/");
+
+fn read(path: &str) -> String {
+    std::fs::read_to_string(workspace().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
+}
+
+fn standalone_rules() -> Value {
+    serde_norway::from_str(&read("examples/prometheus/standalone-rules.yaml")).unwrap()
 }
 
 /// The rules as the Prometheus Operator extracts them from the PrometheusRule.
@@ -24,7 +35,14 @@ fn rules() -> Option<Value> {
 
 fn alerts(rules: &Value) -> Vec<&Value> {
     let groups = rules["groups"].as_array().unwrap().iter();
-    groups.flat_map(|group| group["rules"].as_array().unwrap()).collect()
+    groups
+        .flat_map(|group| group["rules"].as_array().unwrap())
+        .filter(|rule| rule["alert"].is_string())
+        .collect()
+}
+
+fn names(rules: &Value) -> BTreeSet<&str> {
+    alerts(rules).iter().map(|rule| rule["alert"].as_str().unwrap()).collect()
 }
 
 fn promtool(promtool: &Path, arguments: &[&str], folder: &Path) {
@@ -38,11 +56,15 @@ fn promtool(promtool: &Path, arguments: &[&str], folder: &Path) {
 fn every_alert_fires_when_it_should_and_not_when_it_should_not() {
     let Some(rules) = rules() else { return };
     let Some(tool) = built(assets::prometheus("promtool")).unwrap() else { return };
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("rules.yaml"), serde_norway::to_string(&rules).unwrap()).unwrap();
-    std::fs::write(folder.path().join("alerts.yaml"), cases()).unwrap();
-    promtool(&tool, &["check", "rules", "--lint=all", "--lint-fatal", "rules.yaml"], folder.path());
-    promtool(&tool, &["test", "rules", "alerts.yaml"], folder.path());
+    for (rules, files) in [rules, standalone_rules()].iter().zip(CASES) {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("rules.yaml"), serde_norway::to_string(rules).unwrap()).unwrap();
+        promtool(&tool, &["check", "rules", "--lint=all", "--lint-fatal", "rules.yaml"], folder.path());
+        for file in files {
+            std::fs::write(folder.path().join(file), read(&format!("tests/prometheus/{file}"))).unwrap();
+            promtool(&tool, &["test", "rules", file], folder.path());
+        }
+    }
 }
 
 /// Runs the test above again, as `tests/run.sh` does, with a cache that lacks a tool.
@@ -72,20 +94,82 @@ fn a_missing_helm_or_promtool_fails_a_test_unless_skipping_was_requested() {
 #[test]
 fn every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_does_not() {
     let Some(rules) = rules() else { return };
-    let named: BTreeSet<&str> = alerts(&rules).iter().map(|rule| rule["alert"].as_str().unwrap()).collect();
-    assert_eq!(named.len(), 20, "{named:?}");
-    let cases: Value = serde_norway::from_str(&cases()).unwrap();
-    let mut covered: BTreeMap<&str, [bool; 2]> = BTreeMap::new();
-    for case in cases["tests"].as_array().unwrap() {
-        for expectation in case["alert_rule_test"].as_array().unwrap() {
-            let fires = !expectation["exp_alerts"].as_array().unwrap().is_empty();
-            covered.entry(expectation["alertname"].as_str().unwrap()).or_default()[usize::from(fires)] = true;
+    for (rules, files) in [rules, standalone_rules()].iter().zip(CASES) {
+        let mut covered: BTreeMap<String, [bool; 2]> = BTreeMap::new();
+        for file in files {
+            let cases: Value = serde_norway::from_str(&read(&format!("tests/prometheus/{file}"))).unwrap();
+            let cases = cases["tests"].as_array().unwrap().iter();
+            for expectation in cases.flat_map(|case| case["alert_rule_test"].as_array().unwrap()) {
+                let fires = !expectation["exp_alerts"].as_array().unwrap().is_empty();
+                let alert = expectation["alertname"].as_str().unwrap().to_owned();
+                covered.entry(alert).or_default()[usize::from(fires)] = true;
+            }
+        }
+        assert_eq!(covered.keys().map(String::as_str).collect::<BTreeSet<&str>>(), names(rules));
+        for (alert, covered) in covered {
+            assert_eq!(covered, [true, true], "{alert}: [does not fire, fires]");
         }
     }
-    assert_eq!(covered.keys().copied().collect::<BTreeSet<&str>>(), named);
-    for (alert, covered) in covered {
-        assert_eq!(covered, [true, true], "{alert}: [does not fire, fires]");
+}
+
+#[test]
+fn every_alert_is_in_the_manual_and_links_to_a_section_that_exists() {
+    let Some(rules) = rules() else { return };
+    let listed = read("docs/src/metrics.md");
+    for rule in [alerts(&rules), alerts(&standalone_rules())].concat() {
+        let alert = rule["alert"].as_str().unwrap();
+        assert!(listed.contains(&format!("`{alert}`")), "metrics.md lacks {alert}");
+        let link = rule["annotations"]["runbook_url"].as_str().unwrap_or_default();
+        let section = link.strip_prefix(MANUAL).and_then(|link| link.split_once('#'));
+        let (page, anchor) =
+            section.unwrap_or_else(|| panic!("{alert}: {link:?} is no section of the manual"));
+        assert!(
+            anchors(&read(&format!("docs/src/{page}"))).contains(anchor),
+            "{alert}: {link} leads nowhere"
+        );
     }
+}
+
+#[test]
+fn the_standalone_alerts_select_only_documented_metrics() {
+    let (rules, manual) = (standalone_rules().to_string(), read("docs/src/standalone-reference.md"));
+    let selected = rules.split(|c: char| !c.is_ascii_alphanumeric() && !"_:".contains(c));
+    let selected: BTreeSet<&str> =
+        selected.filter_map(|it| it.strip_prefix("garage_holdfast_standalone_")).collect();
+    assert!(selected.len() > 10, "{selected:?}");
+    for name in selected {
+        assert!(manual.contains(&format!("`{name}`")), "{name}");
+    }
+}
+
+#[test]
+fn thresholds_and_links_follow_the_values_and_have_defaults_where_values_are_reused() {
+    let Some(defaults) = rules() else { return };
+    let with = |values: &[(&str, &str)]| {
+        let values: Vec<String> =
+            values.iter().map(|(key, to)| format!("metrics.prometheusRule.{key}={to}")).collect();
+        let values: Vec<&str> = values.iter().map(String::as_str).chain(EVERYTHING.iter().copied()).collect();
+        of_kind(&template(&values).unwrap().unwrap(), "PrometheusRule")[0]["spec"].clone()
+    };
+    let thresholds = ["diskUsedPercent", "diskFullDays", "quotaUsedPercent"];
+    // Null removes a key, as the values of an older release lack it.
+    let all = [&thresholds[..], &["runbookBaseUrl", "runbookExtension"]].concat();
+    assert_eq!(with(&all.iter().map(|key| (*key, "null")).collect::<Vec<_>>()), defaults);
+    for (key, alert) in
+        thresholds.into_iter().zip(["GarageDiskAlmostFull", "GarageDiskFillingUp", "GarageBucketNearQuota"])
+    {
+        assert_eq!(&names(&defaults) - &names(&with(&[(key, "0")])), [alert].into());
+        let changed = with(&[(key, "63")]);
+        let using =
+            alerts(&changed).into_iter().filter(|rule| rule["expr"].as_str().unwrap().contains(" 63 "));
+        assert_eq!(using.map(|rule| &rule["alert"]).collect::<Vec<_>>(), [alert]);
+    }
+    let own =
+        with(&[("runbookBaseUrl", "\"https://docs.example/a%20b/\""), ("runbookExtension", "\".html\"")]);
+    assert_eq!(
+        alerts(&own)[0]["annotations"]["runbook_url"],
+        "https://docs.example/a%20b/troubleshooting.html#the-proof"
+    );
 }
 
 /// The values of a label that an expression selects, with `a="b"` or `a=~"b|c"`.
@@ -114,6 +198,7 @@ fn alerts_select_only_label_values_that_the_operator_writes() {
         check("reason", &|w| {
             FullyReplicatedReason::ALL.iter().any(|r| r.as_str() == w)
                 || PoolsReason::ALL.iter().any(|r| r.as_str() == w)
+                || ContentReason::ALL.iter().any(|r| r.as_str() == w)
                 || RemovalReason::ALL.iter().any(|r| r.as_str() == w)
         });
         check("phase", &|w| serde_json::from_value::<ServicePhase>(word(w)).is_ok());

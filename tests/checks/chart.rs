@@ -359,6 +359,8 @@ fn alerts_have_what_an_administrator_needs_in_an_incident() {
 fn the_dashboard_is_one_that_grafana_reads() {
     let Some(rendered) = helm(EVERYTHING) else { return };
     let documents = rendered.unwrap();
+    let site = of_kind(&documents, "ConfigMap")[0]["data"]["garage-site.json"].as_str().unwrap();
+    assert_eq!(serde_json::from_str::<Value>(site).unwrap()["uid"], "garage-holdfast-site");
     let text =
         of_kind(&documents, "ConfigMap")[0]["data"]["garage-holdfast.json"].as_str().unwrap().to_owned();
     let dashboard: Value = serde_json::from_str(&text).unwrap();

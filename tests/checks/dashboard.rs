@@ -16,11 +16,22 @@ use holdfast_tests::webhook_client::WebhookClient;
 use serde_json::json;
 use tokio::task::JoinSet;
 
-/// Metrics that this site does not have, with the reasons.
+/// Metrics that this site does not have, with the reasons. The suite `operate` finds those of members and buckets.
 const LATER: &[(&str, &str)] = &[
     ("garage_holdfast_deferred_since_timestamp_seconds", "there only while a node is deferred"),
     ("garage_holdfast_member_rollout_since_timestamp_seconds", "there only during a roll"),
     ("garage_holdfast_member_snapshots_failing", "there only where the operator runs the members"),
+    ("garage_holdfast_member_corrupt_blocks", "there only for a local storage node"),
+    ("garage_holdfast_member_scrub_overdue", "there only for a local storage node"),
+    ("garage_holdfast_member_failing_workers", "there only for a local storage node"),
+    ("garage_holdfast_member_disk_size_bytes", "there only for a local storage node"),
+    ("garage_holdfast_member_disk_available_bytes", "there only for a local storage node"),
+    ("disk:garage_holdfast_used_bytes:max", "there only for a local storage node"),
+    ("disk:garage_holdfast_available_bytes:max", "there only for a local storage node"),
+    ("garage_holdfast_bucket_size_bytes", "there only with a GarageBucket"),
+    ("garage_holdfast_bucket_objects", "there only with a GarageBucket"),
+    ("garage_holdfast_bucket_quota_size_bytes", "there only with a GarageBucket"),
+    ("garage_holdfast_bucket_quota_objects", "there only with a GarageBucket"),
 ];
 
 /// Panels that are empty here although their metrics exist, with the reasons.

@@ -13,6 +13,7 @@ pub mod demo;
 pub mod error;
 pub mod idle;
 pub mod load;
+pub mod markdown;
 pub mod mock_cluster;
 pub mod network;
 pub mod operator;

@@ -1,6 +1,6 @@
 //! A real Prometheus that scrapes what it is told to: `start`, then `query`. It ends when it is dropped.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
@@ -29,12 +29,20 @@ pub struct Target {
     pub path: String,
     /// The bearer token that the page asks for, if any.
     pub token: Option<String>,
+    /// More labels for its series.
+    pub labels: BTreeMap<String, String>,
 }
 
 impl Target {
     /// `/metrics` at an address.
     pub fn new(job: &str, address: SocketAddr) -> Self {
-        Self { job: job.to_owned(), address, path: "/metrics".to_owned(), token: None }
+        Self {
+            job: job.to_owned(),
+            address,
+            path: "/metrics".to_owned(),
+            token: None,
+            labels: BTreeMap::new(),
+        }
     }
 }
 
@@ -205,11 +213,13 @@ impl Drop for Prometheus {
 }
 
 fn job(target: &Target) -> Value {
+    let mut labels = target.labels.clone();
+    labels.insert("job".to_owned(), target.job.clone());
     let mut job = json!({
         // Several targets of one job have configurations of their own, whose names must differ.
         "job_name": format!("{}-{}", target.job, target.address),
         "honor_labels": true, "metrics_path": target.path,
-        "static_configs": [{"targets": [target.address.to_string()], "labels": {"job": target.job}}],
+        "static_configs": [{"targets": [target.address.to_string()], "labels": labels}],
     });
     if let Some(token) = &target.token {
         job["authorization"] = json!({ "credentials": token });

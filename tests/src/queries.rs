@@ -1,4 +1,4 @@
-//! The queries that the chart's dashboard, the alerts and the documentation ask Prometheus.
+//! The queries that the chart's dashboards, the alerts and the documentation ask Prometheus.
 // These functions read files of this checkout, so a broken file should fail the test.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::missing_panics_doc)]
 
@@ -16,15 +16,26 @@ pub struct Query {
     pub finds: bool,
 }
 
-/// Those of the dashboard, with every variable at "All", as Grafana writes it.
+/// Those of the operator's dashboard, with every variable at "All", as Grafana writes it.
 pub fn of_dashboard() -> Vec<Query> {
-    let text =
-        std::fs::read_to_string(workspace().join("charts/garage-holdfast/files/dashboard.json")).unwrap();
+    of_file("dashboard.json", &[("namespace", ".*"), ("cluster", ".*")])
+}
+
+/// Those of the dashboard of a site, with these values of its variables.
+pub fn of_site_dashboard(namespace: &str, cluster: &str, bucket_namespace: &str) -> Vec<Query> {
+    let variables = [("namespace", namespace), ("cluster", cluster), ("bucket_namespace", bucket_namespace)];
+    of_file("site-dashboard.json", &variables)
+}
+
+fn of_file(name: &str, variables: &[(&str, &str)]) -> Vec<Query> {
+    let text = std::fs::read_to_string(workspace().join("charts/garage-holdfast/files").join(name)).unwrap();
     let dashboard: Value = serde_json::from_str(&text).unwrap();
     let substituted = |expression: &str| {
         let mut expression = expression.to_owned();
-        for variable in dashboard["templating"]["list"].as_array().unwrap() {
-            expression = expression.replace(&format!("${}", variable["name"].as_str().unwrap()), ".*");
+        for (name, value) in variables {
+            let mut declared = dashboard["templating"]["list"].as_array().unwrap().iter();
+            assert!(declared.any(|variable| variable["name"] == *name), "{name} is not declared");
+            expression = expression.replace(&format!("${name}"), value);
         }
         for (variable, value) in [("$__rate_interval", "5m"), ("$__interval", "1m"), ("$__range", "1h")] {
             expression = expression.replace(variable, value);
@@ -56,13 +67,13 @@ pub fn of_dashboard() -> Vec<Query> {
     queries
 }
 
-/// Those of the alerts, of the `spec` of a PrometheusRule.
+/// Those of the alerts and recording rules, of the `spec` of a PrometheusRule.
 pub fn of_alerts(rules: &Value) -> Vec<Query> {
     let groups = rules["groups"].as_array().unwrap().iter();
     let rules = groups.flat_map(|group| group["rules"].as_array().unwrap());
     rules
         .map(|rule| Query {
-            place: format!("alert {}", rule["alert"]),
+            place: format!("rule {}", rule.get("alert").unwrap_or(&rule["record"])),
             expression: rule["expr"].as_str().unwrap().to_owned(),
             finds: false,
         })

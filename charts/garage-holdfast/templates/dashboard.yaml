@@ -16,5 +16,7 @@ metadata:
 data:
   garage-holdfast.json: |-
     {{- $.Files.Get "files/dashboard.json" | nindent 4 }}
+  garage-site.json: |-
+    {{- $.Files.Get "files/site-dashboard.json" | nindent 4 }}
 {{- end }}
 {{- end }}

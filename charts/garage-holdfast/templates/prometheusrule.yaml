@@ -1,3 +1,9 @@
+{{- /* The link to a section of the manual, from the root context and "PAGE.md#ANCHOR". */}}
+{{- define "holdfast.runbook" }}
+{{- $values := (first .).Values.metrics.prometheusRule }}
+{{- $base := dig "runbookBaseUrl" "https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src" $values }}
+{{- printf "%s/%s" (trimSuffix "/" $base) (replace ".md#" (print (dig "runbookExtension" ".md" $values) "#") (last .)) | quote }}
+{{- end }}
 {{- with .Values.metrics.prometheusRule }}
 {{- if .enabled }}
 apiVersion: monitoring.coreos.com/v1
@@ -24,6 +30,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#the-proof") }}
             summary: >-
               The proof of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is not making progress.
             description: >-
@@ -38,6 +45,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#metadata-may-be-lost") }}
             summary: >-
               The metadata of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} may be lost.
             description: >-
@@ -52,6 +60,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "missing-block.md#1-list-the-blocks-and-their-objects") }}
             summary: >-
               Nodes of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} are missing {{ `{{ $value }}` }} blocks.
             description: >-
@@ -66,6 +75,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#the-proof") }}
             summary: >-
               A storage node of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has been deferred by the proof for more than an hour.
             description: >-
@@ -80,6 +90,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "replace-steps.md#4-release-the-hold") }}
             summary: >-
               A member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has been out of service for more than a day.
             description: >-
@@ -94,6 +105,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#disks-and-members") }}
             summary: >-
               The layout of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not settled after a replacement.
             description: >-
@@ -108,6 +120,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "runbook-remove-a-member.md#the-removal-does-not-progress") }}
             summary: >-
               The removal of a member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is not making progress.
             description: >-
@@ -122,6 +135,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "upgrade-garage.md#when-the-new-release-does-not-start") }}
             summary: >-
               The rollout of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not finished a member for two hours.
             description: >-
@@ -136,6 +150,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "snapshots.md#check-them") }}
             summary: >-
               The metadata snapshots of {{ `{{ $labels.member }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} fail.
             description: >-
@@ -151,6 +166,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "full-disk.md#1-find-the-disk") }}
             summary: >-
               {{ `{{ $value }}` }} storage nodes of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have no free space.
             description: >-
@@ -165,6 +181,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#disks-and-members") }}
             summary: >-
               A member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is running but returns errors to clients.
             description: >-
@@ -179,6 +196,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#disks-and-members") }}
             summary: >-
               The members of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have not been ready for 30 minutes.
             description: >-
@@ -193,6 +211,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#disks-and-members") }}
             summary: >-
               Partitions of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have lost their write quorum.
             description: >-
@@ -207,6 +226,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "wait.md#wait-for-full-redundancy") }}
             summary: >-
               The proof of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is no longer valid.
             description: >-
@@ -221,6 +241,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "certificates.md#webhook-certificates") }}
             summary: >-
               The webhook certificate expires within a day.
             description: >-
@@ -235,6 +256,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "operating.md#logs") }}
             summary: >-
               A replica of garage-holdfast is failing webhook requests from the API server.
             description: >-
@@ -249,6 +271,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "operating.md#logs") }}
             summary: >-
               garage-holdfast has no leader, so no proof, hold or replacement makes progress and no status is updated.
             description: >-
@@ -263,6 +286,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "buckets.md#when-garage-has-lost-buckets-or-keys") }}
             summary: >-
               A Garage has lost buckets or keys that it had, so garage-holdfast creates nothing in it.
             description: >-
@@ -277,6 +301,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#requests") }}
             summary: >-
               garage-holdfast has stopped acting on {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }}: {{ `{{ $labels.reason }}` }}.
             description: >-
@@ -292,10 +317,146 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "wait.md#wait-for-full-redundancy") }}
             summary: >-
               The redundancy of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not been verified recently.
             description: >-
               Request a proof with kubectl holdfast verify when traffic is low.
+        {{- end }}
+    {{- /* The defaults are repeated for helm upgrade --reuse-values, which does not load those of values.yaml. */}}
+    {{- $diskUsed := int (dig "diskUsedPercent" 80 .) }}
+    {{- $diskDays := int (dig "diskFullDays" 14 .) }}
+    {{- $quotaUsed := int (dig "quotaUsedPercent" 90 .) }}
+    - name: garage-holdfast-storage
+      rules:
+        # These series outlast a change of leader, which changes the scraped ones.
+        - record: disk:garage_holdfast_used_bytes:max
+          expr: >-
+            max by (namespace, cluster, member, disk) (garage_holdfast_member_disk_size_bytes - garage_holdfast_member_disk_available_bytes)
+        - record: disk:garage_holdfast_available_bytes:max
+          expr: >-
+            max by (namespace, cluster, member, disk) (garage_holdfast_member_disk_available_bytes)
+        # Compares with the lowest count of the last day, so a series that begins above zero or falls is no rise.
+        - alert: GarageBlocksCorrupted
+          expr: >-
+            min by (namespace, cluster, member) (garage_holdfast_member_corrupt_blocks)
+            - min by (namespace, cluster, member) (min_over_time(garage_holdfast_member_corrupt_blocks[1d])) > 0
+          for: 5m
+          labels:
+            severity: warning
+            {{- with .additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "scrub.md#corrupt-blocks") }}
+            summary: >-
+              Garage found {{ `{{ $value }}` }} corrupt blocks on {{ `{{ $labels.member }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} within a day.
+            description: >-
+              Garage fetches them again from the other nodes. Check the disk, and replace it if the count keeps rising.
+        - alert: GarageScrubOverdue
+          expr: >-
+            max by (namespace, cluster, member) (garage_holdfast_member_scrub_overdue) == 1
+          for: 1h
+          labels:
+            severity: warning
+            {{- with .additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "scrub.md#an-overdue-scrub") }}
+            summary: >-
+              The scrub of {{ `{{ $labels.member }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is overdue.
+            description: >-
+              Corruption on its disk can go unnoticed. Start a scrub, and check that it is not paused or disabled.
+        - alert: GarageWorkerFailing
+          expr: >-
+            max by (namespace, cluster, member) (garage_holdfast_member_failing_workers) > 0
+          for: 30m
+          labels:
+            severity: warning
+            {{- with .additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "scrub.md#a-failing-worker") }}
+            summary: >-
+              {{ `{{ $value }}` }} background workers of {{ `{{ $labels.member }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} keep failing.
+            description: >-
+              Run kubectl holdfast status to see the worker and its error.
+        - alert: GarageContentProofFailed
+          expr: >-
+            max by (namespace, cluster) (garage_holdfast_condition{type="ContentVerified",reason="ScrubFailed"}) == 1
+          for: 5m
+          labels:
+            severity: warning
+            {{- with .additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "scrub.md#verify-the-content") }}
+            summary: >-
+              The content of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} could not be verified, because a scrub failed.
+            description: >-
+              Do not wipe a working disk. The ContentVerified condition names the member and the next step.
+        {{- if $diskUsed }}
+        - alert: GarageDiskAlmostFull
+          expr: >-
+            disk:garage_holdfast_used_bytes:max / (disk:garage_holdfast_used_bytes:max + disk:garage_holdfast_available_bytes:max)
+            >= {{ $diskUsed }} / 100
+          for: 30m
+          labels:
+            severity: warning
+            {{- with .additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "full-disk.md#before-a-disk-is-full") }}
+            summary: >-
+              The {{ `{{ $labels.disk }}` }} disk of {{ `{{ $labels.member }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is {{ `{{ $value | humanizePercentage }}` }} full.
+            description: >-
+              Add or free space now. A full node misses writes, but Garage acknowledges them and reports no error.
+        {{- end }}
+        {{- if $diskDays }}
+        # Uses the growth of the used space, which a resize does not change. It must be fast enough on each of three days, which
+        # excludes a burst, and above the level of the days before, which excludes a refill. A week of history is required, which
+        # excludes the first filling of a new node.
+        - alert: GarageDiskFillingUp
+          expr: >-
+            disk:garage_holdfast_available_bytes:max < {{ $diskDays }} * (disk:garage_holdfast_used_bytes:max - last_over_time(disk:garage_holdfast_used_bytes:max[6h] offset 1d))
+            and disk:garage_holdfast_available_bytes:max < {{ $diskDays }} * (last_over_time(disk:garage_holdfast_used_bytes:max[6h] offset 1d) - last_over_time(disk:garage_holdfast_used_bytes:max[6h] offset 2d))
+            and disk:garage_holdfast_available_bytes:max < {{ $diskDays }} * (last_over_time(disk:garage_holdfast_used_bytes:max[6h] offset 2d) - last_over_time(disk:garage_holdfast_used_bytes:max[6h] offset 3d))
+            and disk:garage_holdfast_available_bytes:max < {{ $diskDays }} * (disk:garage_holdfast_used_bytes:max - max_over_time(disk:garage_holdfast_used_bytes:max[4d] offset 3d)) / 3
+            and last_over_time(disk:garage_holdfast_used_bytes:max[1d] offset 7d)
+          for: 2h
+          labels:
+            severity: warning
+            {{- with .additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "full-disk.md#before-a-disk-is-full") }}
+            summary: >-
+              The {{ `{{ $labels.disk }}` }} disk of {{ `{{ $labels.member }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} will be full within {{ $diskDays }} days.
+            description: >-
+              It has {{ `{{ $value | humanize1024 }}` }}B left, and its usage grew on each of the last three days. Add or free space.
+        {{- end }}
+        {{- if $quotaUsed }}
+        - alert: GarageBucketNearQuota
+          expr: >-
+            label_replace(max by (namespace, cluster, bucket) (garage_holdfast_bucket_size_bytes / garage_holdfast_bucket_quota_size_bytes), "quota", "size", "", "") >= {{ $quotaUsed }} / 100
+            or label_replace(max by (namespace, cluster, bucket) (garage_holdfast_bucket_objects / garage_holdfast_bucket_quota_objects), "quota", "objects", "", "") >= {{ $quotaUsed }} / 100
+          for: 15m
+          labels:
+            severity: warning
+            {{- with .additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "buckets.md#quotas") }}
+            summary: >-
+              GarageBucket {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.bucket }}` }} uses {{ `{{ $value | humanizePercentage }}` }} of its {{ `{{ $labels.quota }}` }} quota.
+            description: >-
+              Raise the quota or delete objects. At the quota, Garage refuses uploads.
         {{- end }}
 {{- end }}
 {{- end }}

@@ -7,12 +7,12 @@ mod procedures;
 mod reasons;
 mod rules;
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use holdfast_tests::bed::assets;
 use holdfast_tests::chart::built;
+use holdfast_tests::markdown::anchors;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
@@ -53,24 +53,6 @@ fn links(text: &str) -> Vec<String> {
         .match_indices("](")
         .filter_map(|(at, _)| prose[at + 2..].split(')').next().map(str::to_owned))
         .collect()
-}
-
-/// The anchors that mdBook gives to headings.
-fn anchors(text: &str) -> BTreeSet<String> {
-    let mut fenced = false;
-    let mut out = BTreeSet::new();
-    for line in text.lines() {
-        if line.starts_with("```") {
-            fenced = !fenced;
-        }
-        if fenced || !line.starts_with('#') {
-            continue;
-        }
-        let heading = line.trim_start_matches('#').trim().to_lowercase();
-        let id = heading.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
-        out.insert(id.map(|c| if c == ' ' { '-' } else { c }).collect());
-    }
-    out
 }
 
 #[test]

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::{STEP_TIMEOUT, site};
 
 /// Changes the site's spec, and returns the warnings.
-async fn patch(bed: &Bed, spec: Value) -> holdfast_tests::Result<String> {
+pub async fn patch(bed: &Bed, spec: Value) -> holdfast_tests::Result<String> {
     patch_with(bed, &spec, "--dry-run=none").await
 }
 
@@ -23,7 +23,7 @@ async fn patch_with(bed: &Bed, spec: &Value, flag: &str) -> holdfast_tests::Resu
 }
 
 /// Waits until a condition has this reason for the current spec, or is gone. Returns its message.
-async fn wait_for(bed: &Bed, kind: &str, reason: Option<&str>) -> holdfast_tests::Result<String> {
+pub async fn wait_for(bed: &Bed, kind: &str, reason: Option<&str>) -> holdfast_tests::Result<String> {
     let site = site();
     let generation = site.get(&bed.client).await?.metadata.generation;
     site.wait(bed, &format!("{kind} with the reason {reason:?}"), STEP_TIMEOUT, |object| {
@@ -74,7 +74,7 @@ fn service_monitor_crd() -> Value {
     })
 }
 
-async fn get(bed: &Bed, path: &str) -> Result<Value, Box<dyn std::error::Error + Send + Sync>> {
+pub async fn get(bed: &Bed, path: &str) -> Result<Value, Box<dyn std::error::Error + Send + Sync>> {
     Ok(serde_json::from_str(&bed.kubectl(&["get", "--raw", path]).await?)?)
 }
 

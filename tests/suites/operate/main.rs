@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod fields;
+mod monitoring;
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,15 +19,11 @@ use holdfast_tests::bed::tools::workspace;
 use holdfast_tests::bed::{self, Bed, assets};
 use holdfast_tests::load::Load;
 use holdfast_tests::operator::NAMESPACE;
-use holdfast_tests::prometheus::{Prometheus, Target};
-use holdfast_tests::queries::{Query, of_dashboard, of_documentation};
 use holdfast_tests::roles::Permission;
 use holdfast_tests::site::{Site, condition};
 use holdfast_tests::suite::{self, TestResult};
 use holdfast_tests::test;
-use k8s_openapi::api::core::v1::Pod;
-use kube::Api;
-use kube::api::ListParams;
+use monitoring::the_dashboards_and_the_alerts_find_their_metrics_on_a_real_site;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -45,10 +41,10 @@ fn main() -> ExitCode {
             test!(lint_validates_against_the_cluster_what_it_cannot_offline),
             test!(a_disk_is_swapped_with_nothing_but_the_plugin),
             test!(the_plugin_gives_no_answer_while_the_operator_is_stopped),
-            test!(the_dashboard_and_the_documentation_find_what_they_look_for_on_the_site),
             test!(an_upgrade_and_a_rollback_start_no_repair_and_void_nothing),
             test!(an_unsupported_field_gets_a_warning_and_a_condition),
             test!(a_service_monitor_follows_the_spec_once_its_crd_exists),
+            test!(the_dashboards_and_the_alerts_find_their_metrics_on_a_real_site),
             test!(every_permission_is_used_and_nothing_else_is_needed),
             test!(beside_another_operator_a_site_is_proven_and_a_member_is_held_and_returns),
             // Runs last, because the operator's roles are removed while it still runs.
@@ -309,46 +305,6 @@ async fn the_plugin_gives_no_answer_while_the_operator_is_stopped(bed: Arc<Bed>)
     assert_contains(&pipeline("wait --for next --timeout 5m", 0).await?, &["AllCaughtUp"]);
     bed.kubectl(&["-n", NAMESPACE, "rollout", "status", "deployment", NAMESPACE, "--timeout=2m"]).await?;
     Ok(())
-}
-
-async fn the_dashboard_and_the_documentation_find_what_they_look_for_on_the_site(
-    bed: Arc<Bed>,
-) -> TestResult {
-    let site = site();
-    let pods: Api<Pod> = Api::namespaced(bed.client.clone(), NAMESPACE);
-    let ours = ListParams::default().labels("app.kubernetes.io/name=garage-holdfast");
-    let addresses = pods.list(&ours).await?.into_iter().filter_map(|pod| pod.status?.pod_ip?.parse().ok());
-    let mut targets: Vec<Target> =
-        addresses.map(|ip| Target::new("garage-holdfast", SocketAddr::new(ip, 8080))).collect();
-    assert_eq!(targets.len(), 2);
-    for member in site.members(&bed).await? {
-        targets.push(Target { token: Some(site.token.clone()), ..Target::new("garage", member.admin()) });
-    }
-    let prometheus = Prometheus::start(&targets, None).await?.unwrap();
-    let deadline = Instant::now() + STEP_TIMEOUT;
-    loop {
-        let there = prometheus.names().await?;
-        let (mut asked, mut empty) = (0, Vec::new());
-        for Query { place, expression, finds } in of_dashboard().into_iter().chain(of_documentation()) {
-            let found = prometheus.query(&expression).await.map_err(|error| format!("{place}: {error}"))?;
-            // A counter for an event that has not occurred has no series yet.
-            if finds && prometheus.selected(&expression).await?.is_subset(&there) {
-                asked += 1;
-                if found.is_empty() {
-                    empty.push(place);
-                }
-            }
-        }
-        // The replica with these metrics is the leader and has reconciled the site.
-        if asked > 10 && empty.is_empty() {
-            return Ok(());
-        }
-        assert!(
-            Instant::now() < deadline,
-            "{asked} queries have all of their metrics, and {empty:?} find nothing: {there:?}"
-        );
-        holdfast_tests::times::sleep(Duration::from_secs(5)).await;
-    }
 }
 
 /// The state of the site that a change to the operator must not affect.

@@ -26,7 +26,8 @@ async fn apply(bed: &Bed, file: &str, name: &str) -> Result<Site, Box<dyn std::e
 pub async fn the_examples_are_accepted_and_the_first_one_comes_up(bed: Arc<Bed>) -> TestResult {
     bed.ensure_operator().await?;
     // The suite `buckets` applies the examples of buckets.
-    let files = std::fs::read_dir(workspace().join("examples"))?.flatten();
+    let files =
+        std::fs::read_dir(workspace().join("examples"))?.flatten().filter(|file| file.path().is_file());
     let sites = files.filter(|file| !file.file_name().to_string_lossy().starts_with("bucket"));
     assert_eq!(
         sites.count(),

@@ -6,8 +6,8 @@
 
 mod access;
 mod calls;
-mod due;
 mod content;
+mod due;
 #[path = "../../../standalone/src/bin/holdfast-try/garages.rs"]
 mod garages;
 mod growth;
