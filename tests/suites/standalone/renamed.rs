@@ -16,12 +16,12 @@ use crate::stopping::until;
 use crate::{Fixture, expect_output, program};
 
 /// Changes the body of the answer to a path.
-type Rename = fn(&str, String) -> String;
+type Rename = fn(&str, &str) -> String;
 
 const UNREAD: &str = "could not read the counters";
 const UNTESTED: &str = "Garage 3.0.0, a major version that garage-holdfast is not tested with";
 
-fn every_metric(path: &str, body: String) -> String {
+fn every_metric(path: &str, body: &str) -> String {
     if path == "/metrics" {
         body.replace('\n', "\ngarage_").replace("\ngarage_garage_", "\ngarage_").replace("garage_#", "#")
     } else {
@@ -30,18 +30,18 @@ fn every_metric(path: &str, body: String) -> String {
 }
 
 /// The mark of the process stays readable, so nothing else stops a proof.
-fn only_the_calls(_: &str, body: String) -> String {
+fn only_the_calls(_: &str, body: &str) -> String {
     body.replace("\nrpc_", "\ngarage_rpc_")
 }
 
-fn the_workers(_: &str, body: String) -> String {
+fn the_workers(_: &str, body: &str) -> String {
     body.replace(" Merkle\"", " tree\"")
 }
 
 pub async fn renamed_metrics_and_workers_are_unread_and_another_major_version_gets_a_warning()
 -> Result<(), Error> {
     let fixture = Fixture::new(assets::GARAGE, 3).await?;
-    let rename: Arc<Mutex<Rename>> = Arc::new(Mutex::new(|_, body| body));
+    let rename: Arc<Mutex<Rename>> = Arc::new(Mutex::new(|_, body| body.to_owned()));
     let mut endpoints = Vec::new();
     for node in &fixture.garages.nodes {
         let address = proxy(node.admin, rename.clone()).await?;
@@ -90,7 +90,7 @@ async fn proxy(garage: SocketAddr, rename: Arc<Mutex<Rename>>) -> Result<SocketA
         let answer = call.headers(head.headers).body(body).send().await?;
         let (status, text) = (answer.status(), answer.text().await?);
         let rename = *rename.lock().unwrap();
-        Ok::<_, Error>((status, rename(head.uri.path(), text)))
+        Ok::<_, Error>((status, rename(head.uri.path(), &text)))
     };
     let router = Router::new().fallback(async move |request: Request| match forward(request).await {
         Ok(answer) => answer.into_response(),
