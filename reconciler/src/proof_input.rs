@@ -106,7 +106,7 @@ fn maintenance(view: &KubernetesView) -> Option<Maintenance> {
     if cluster.annotation(annotation::cluster::OUT_OF_SERVICE).is_some_and(|it| !spent.is_spent_hold(it)) {
         return found("a hold is requested".to_owned(), true);
     }
-    if cluster.annotation(annotation::cluster::REPLACE_DISK).is_some() {
+    if cluster.is_replacing_disk() {
         return found("`kubectl holdfast replace-disk` has not finished".to_owned(), true);
     }
     let nodes = view.garage_nodes.iter().flat_map(|nodes| nodes.values()).map(AsRef::as_ref);
@@ -261,6 +261,7 @@ mod tests {
             (json!({}), hold("Restoring"), Some(false)),
             (json!({}), hold("InService"), None),
             (json!({REPLACE_DISK: "{}"}), json!({}), Some(true)),
+            (json!({REPLACE_DISK: r#"{"step":"Done"}"#}), json!({}), None),
             (json!({REPLACE_IDENTITY: replace}), json!({}), Some(false)),
             (
                 json!({REPLACE_IDENTITY: replace}),

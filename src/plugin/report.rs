@@ -107,6 +107,9 @@ pub struct Proof {
     /// Last time remaining work decreased.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_progress_at: Option<Time>,
+    /// When the next automatic proof starts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<holdfast_crds::status::Schedule>,
     /// A request that the leader has not seen yet.
     pub request_pending: bool,
 }
@@ -307,6 +310,7 @@ fn proof(cluster: &GarageCluster, redundancy: &Redundancy) -> Option<Proof> {
         phase_started_at: v.phase_started_at,
         verified_at: v.verified_at,
         last_progress_at: redundancy.last_progress_at,
+        schedule: redundancy.schedule.clone(),
         request_pending: proof_is_pending(cluster),
     })
 }

@@ -118,6 +118,9 @@ pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
             let _ = write!(line, "  last verified {} ago ({t})", ago(t));
         }
         let _ = writeln!(out, "{line}");
+        if let Some(schedule) = &p.schedule {
+            let _ = writeln!(out, "         {schedule}");
+        }
         if p.request_pending {
             let _ = writeln!(out, "         a new proof is requested; the operator has not seen it yet");
         }

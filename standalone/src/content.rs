@@ -160,6 +160,7 @@ async fn advance(
         token: Some(token),
         facts: facts.as_ref().map_err(String::as_str),
         health: &health.records,
+        databases: session.record.redundancy.as_ref().map_or(&[], |status| &status.databases),
         timings: &session.settings.timings,
         now,
     };

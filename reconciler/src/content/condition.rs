@@ -60,12 +60,14 @@ pub fn conclude(input: &Input<'_>, step: &mut Step, redundant: Redundant<'_>) ->
     }
     let since = record.nodes.iter().filter_map(|node| node.started_at).min().unwrap_or(record.started_at);
     let read = format!("between {since} and {scrubbed_at}");
+    let has_other_sites = input.facts.is_ok_and(|facts| facts.remote().next().is_some());
+    let scope = if has_other_sites { ". The copies on other sites were not read" } else { "" };
     Some(match outdated(input, record, redundant) {
         Some(why) => Condition::no(Reason::Outdated, format!("the content was read {read}, but {why}")),
         None => Condition::yes(
             Reason::Verified,
             format!(
-                "the content of every block was read and checked on {} {read}{}; after that, redundancy was verified",
+                "the content of every block was read and checked on {} {read}{}; after that, redundancy was verified{scope}",
                 count(record.nodes.len(), "storage node"),
                 found(record)
             ),
@@ -77,7 +79,7 @@ pub fn conclude(input: &Input<'_>, step: &mut Step, redundant: Redundant<'_>) ->
 fn outdated(input: &Input<'_>, record: &ContentProof, redundant: Redundant<'_>) -> Option<String> {
     let is_read = |id| record.nodes.iter().any(|node| node.node_id == id);
     if let Some(node) = input.health.iter().find(|node| !is_read(node.node_id)) {
-        return Some(format!("node {} was not part of that proof", node.node_id.short()));
+        return Some(format!("node {} has joined or was out of service since", node.node_id.short()));
     }
     if let Some(node) = input.health.iter().find(|node| node.last_corruption_at > record.completed_at) {
         return Some(format!("node {} has found a corrupt block since", node.node_id.short()));

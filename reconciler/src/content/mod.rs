@@ -1,14 +1,17 @@
 //! The proof of content: a scrub of each local storage node, one at a time, and then a proof of redundancy (W4 to W8). Pure.
 //!
-//! In each reconciliation, the caller runs [`step`], passes [`Step::due`] to the proof of redundancy, and gives that proof's result
-//! to [`conclude`]. It stores the record before it performs the action.
+//! In each reconciliation, the caller first evaluates the proof of redundancy, with [`due`]. It then runs [`step`] and
+//! [`conclude`]. It stores the record before it performs the action.
 
 mod condition;
 mod scrub;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
 use holdfast_crds::content::{ContentProof, NodeContent};
+use holdfast_crds::databases::DatabaseRecord;
 use holdfast_crds::health::MemberHealth;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::{Time, Trigger};
@@ -27,6 +30,8 @@ pub struct Input<'a> {
     pub facts: Result<&'a Facts<'a>, &'a str>,
     /// The health records of this observation.
     pub health: &'a [MemberHealth],
+    /// The records of the metadata databases, after this observation.
+    pub databases: &'a [DatabaseRecord],
     /// Waiting times.
     pub timings: &'a Timings,
     /// The time of this reconciliation.
@@ -45,16 +50,16 @@ pub struct Step {
 }
 
 impl Step {
-    /// The proof of redundancy that must follow the scrubs. It finds the corrupt blocks that no other node could replace.
-    pub fn due(&self) -> Option<Due> {
-        let record = self.record.as_ref().filter(|record| record.completed_at.is_none())?;
-        Some(Due { since: record.scrubbed_at?, trigger: Trigger::Content })
+    /// Whether the next reconciliation should follow soon: a node has yet to finish its scrub, or the last one just did.
+    pub fn is_active(&self, now: Time) -> bool {
+        self.record.as_ref().is_some_and(|record| record.scrubbed_at.is_none_or(|at| at == now))
     }
+}
 
-    /// Whether a node has yet to finish its scrub.
-    pub fn is_scrubbing(&self) -> bool {
-        self.record.as_ref().is_some_and(|record| record.scrubbed_at.is_none())
-    }
+/// The proof of redundancy that must follow the scrubs. It finds the corrupt blocks that no other node could replace.
+pub fn due(token: Option<&str>, record: Option<&ContentProof>, now: Time) -> Option<Due> {
+    let record = record.filter(|it| it.completed_at.is_none() && Some(it.request_token.as_str()) == token)?;
+    Some(Due { since: record.scrubbed_at.filter(|at| *at <= now)?, trigger: Trigger::Content })
 }
 
 /// Advances the scrubs. `previous` is the stored record.
@@ -88,13 +93,12 @@ pub fn step(input: &Input<'_>, previous: Option<&ContentProof>) -> Step {
         }
     };
     if record.completed_at.is_some() {
-        record
-            .nodes
-            .retain(|node| facts.local.contains(&node.node_id) || facts.without == Some(node.node_id));
+        // A member that is out of service may return with another disk.
+        record.nodes.retain(|node| facts.local.contains(&node.node_id));
         return Step { record: Some(record), ..Step::default() };
     }
     follow_nodes(&mut record, facts, input.health);
-    let (action, waits_for) = scrub::advance(&mut record, facts, input.timings);
+    let (action, waits_for) = scrub::advance(&mut record, facts, input);
     let is_scrubbed = !record.nodes.is_empty() && record.nodes.iter().all(|node| node.ended_at.is_some());
     // A time in the future would restart the proof of redundancy until the clock has reached it.
     let at = record.scrubbed_at.filter(|at| *at <= input.now).unwrap_or(input.now);
@@ -108,6 +112,7 @@ fn follow_nodes(record: &mut ContentProof, facts: &Facts<'_>, health: &[MemberHe
     record.current.take_if(|scrub| !facts.local.contains(&scrub.node_id));
     let entry = |&node_id: &NodeId| {
         let known = record.nodes.iter().find(|node| node.node_id == node_id).cloned();
+        let known = known.filter(|_| facts.without != Some(node_id));
         let mut node = known.unwrap_or(NodeContent {
             node_id,
             corrupt_before: None,
@@ -122,7 +127,8 @@ fn follow_nodes(record: &mut ContentProof, facts: &Facts<'_>, health: &[MemberHe
         }
         node
     };
-    record.nodes = facts.local.iter().map(entry).collect();
+    let all: BTreeSet<NodeId> = facts.local.iter().copied().chain(facts.without).collect();
+    record.nodes = all.iter().map(entry).collect();
 }
 
 /// Why a requested proof of content keeps a disk from being wiped.

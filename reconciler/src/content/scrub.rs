@@ -1,9 +1,11 @@
 //! Starts one scrub at a time, and decides when it has read every block (W4 to W6).
 
 use holdfast_crds::content::{ContentProof, Scrub};
+use holdfast_crds::databases::DatabaseRecord;
 use holdfast_crds::ids::NodeId;
 use holdfast_crds::status::Time;
 
+use super::Input;
 use crate::act::Action;
 use crate::garage::{Activity, ScrubCommand, ScrubWorker};
 use crate::health::{process, workers};
@@ -30,8 +32,9 @@ enum Next {
 pub(super) fn advance(
     record: &mut ContentProof,
     facts: &Facts<'_>,
-    timings: &Timings,
+    input: &Input<'_>,
 ) -> (Option<Action>, Option<String>) {
+    let (timings, obstacle) = (input.timings, || obstacle(facts, input.databases));
     if let Some(mut scrub) = record.current.take() {
         let node = scrub.node_id;
         match follow(&mut scrub, facts, timings) {
@@ -41,14 +44,14 @@ pub(super) fn advance(
                 // The rest of a failing disk could take days, and would not change the result.
                 return (Some(Action::Scrub { node, command: ScrubCommand::Cancel }), None);
             }
-            Next::Start(previous) if obstacle(facts).is_none() => {
+            Next::Start(previous) if obstacle().is_none() => {
                 return (Some(start(record, facts, node, previous, scrub.launches)), None);
             }
             next => {
                 record.current = Some(scrub);
                 let waits_for = match next {
                     Next::Wait(what) => Some(what),
-                    Next::Start(_) => obstacle(facts),
+                    Next::Start(_) => obstacle(),
                     _ => None,
                 };
                 return (None, waits_for);
@@ -60,7 +63,7 @@ pub(super) fn advance(
     if record.nodes.is_empty() {
         return (None, Some("a storage node of this site in the layout".to_owned()));
     }
-    if let Some(what) = obstacle(facts).filter(|_| !open.is_empty()) {
+    if let Some(what) = obstacle().filter(|_| !open.is_empty()) {
         return (None, Some(what));
     }
     let mut waits_for = None;
@@ -76,8 +79,19 @@ pub(super) fn advance(
 }
 
 /// What keeps any scrub from starting. One that is running continues.
-fn obstacle(facts: &Facts<'_>) -> Option<String> {
-    let why = facts.site.busy.as_ref().map(|busy| busy.what.as_str()).or(facts.site.clock)?;
+fn obstacle(facts: &Facts<'_>, databases: &[DatabaseRecord]) -> Option<String> {
+    // The date of the last scrub is evidence of lost metadata (P36), and a new scrub replaces it.
+    let why = if databases.iter().any(|record| record.suspected_loss.is_some()) {
+        "metadata may be lost (see FullyReplicated)"
+    } else if databases.iter().all(|record| record.intact.is_none()) {
+        "its metadata databases were not checked yet"
+    } else if let Some(busy) = &facts.site.busy {
+        &busy.what
+    } else if facts.site.serviced.is_some() {
+        "a member is out of service"
+    } else {
+        facts.site.clock?
+    };
     Some(format!("the site, because {why}"))
 }
 
@@ -171,7 +185,7 @@ fn follow(scrub: &mut Scrub, facts: &Facts<'_>, timings: &Timings) -> Next {
         let error = worker.0.last_error.as_deref().unwrap_or("Garage does not name the error");
         return Next::Failed(format!("its scrub could not read a block ({error})"));
     }
-    scrub.has_unseen_errors |= new_errors > 1;
+    scrub.has_unseen_errors |= new_errors > 1 || new_errors > 0 && worker.was_overloaded();
     if percent != scrub.percent || !(0..timings.progress_step).contains(&unobserved) {
         (scrub.percent, scrub.observed_at) = (percent, facts.now);
     }
@@ -180,7 +194,7 @@ fn follow(scrub: &mut Scrub, facts: &Facts<'_>, timings: &Timings) -> Next {
     };
     let why = match (last > scrub.previous_scrub_at, scrub.has_unseen_errors) {
         (true, false) => return Next::Completed,
-        (true, true) => "had errors that could not be observed; its log shows them",
+        (true, true) => "may have skipped a block; its log shows why",
         (false, _) if (0..timings.lost_launch).contains(&facts.now.seconds_since(scrub.started_at)) => {
             return Next::Running;
         }

@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use holdfast_crds::conditions::{ContentReason as Reason, FullyReplicatedReason};
+use holdfast_crds::databases::{LossSign, SuspectedLoss};
 use holdfast_crds::status::{Phase, Verification};
 
 use super::*;
@@ -17,6 +18,7 @@ struct Run {
     proof: Verification,
     condition: Option<Condition>,
     due: Option<Due>,
+    databases: Vec<DatabaseRecord>,
     /// The nodes in the order of their turns.
     order: Vec<usize>,
 }
@@ -26,6 +28,9 @@ impl Run {
         let scene = Scene::new();
         let proof =
             Verification { phase: Phase::Verified, started_at: Some(scene.now), ..Verification::default() };
+        let Scene { site, view, now, .. } = &scene;
+        let databases =
+            proof::step(site, view, None, *now, &Settings::default()).redundancy.unwrap().databases;
         let mut order = vec![0, 1, 2];
         order.sort_by_key(|n| identity(*n));
         Self {
@@ -35,6 +40,7 @@ impl Run {
             proof,
             condition: None,
             due: None,
+            databases,
             order,
         }
     }
@@ -57,9 +63,16 @@ impl Run {
         let (Scene { site, view, now, health }, settings) = (&self.scene, Settings::default());
         let facts = Facts::read(site, view, *now, &settings);
         let facts = facts.as_ref().map_err(String::as_str);
-        let input = Input { token: self.token, facts, health, timings: &settings.timings, now: *now };
+        let input = Input {
+            token: self.token,
+            facts,
+            health,
+            databases: &self.databases,
+            timings: &settings.timings,
+            now: *now,
+        };
         let mut step = step(&input, self.record().as_ref());
-        self.due = step.due();
+        self.due = due(self.token, step.record.as_ref(), *now);
         let condition = match self.proof.phase {
             Phase::Verified => proof::Condition::yes(FullyReplicatedReason::Verified, String::new()),
             _ => proof::Condition::no(FullyReplicatedReason::Verifying, String::new()),
@@ -215,9 +228,46 @@ fn a_member_that_was_out_of_service_is_scrubbed_again() {
     let (mut run, first) = Run::started();
     let (second, _) = run.complete(first).unwrap();
     (run.scene.site.serviced, run.scene.site.is_out) = (Some(identity(first)), true);
+    assert_eq!(run.complete(second), None);
+    run.says(Reason::Waiting, "out of service");
+    (run.scene.site.serviced, run.scene.site.is_out) = (None, false);
+    assert_eq!(run.step(5), Some((first, START)));
+}
+
+#[test]
+fn a_read_error_does_not_outlive_the_disk_that_had_it() {
+    let (mut run, node) = Run::started();
+    run.scene.fail(node, READ_ERROR);
+    run.step(5);
+    let (next, _) = run.step(5).unwrap();
+    run.finish(next);
+    (run.scene.site.serviced, run.scene.site.is_out) = (Some(identity(node)), true);
     run.step(5);
     (run.scene.site.serviced, run.scene.site.is_out) = (None, false);
-    assert_eq!(run.complete(second), Some((first, START)));
+    assert_eq!((run.step(5), run.obstacle(next)), (None, None));
+    run.says(Reason::Outdated, "was out of service");
+}
+
+#[test]
+fn no_scrub_replaces_a_date_that_may_show_lost_metadata() {
+    let mut run = Run::new();
+    let intact = std::mem::take(&mut run.databases);
+    assert_eq!(run.step(5), None);
+    run.databases.clone_from(&intact);
+    let (seen, since) = (intact[0].intact.clone().unwrap(), run.scene.now);
+    run.databases[0].suspected_loss = Some(SuspectedLoss { sign: LossSign::UnaccountedData, since, seen });
+    assert_eq!(run.step(5), None);
+    run.says(Reason::Waiting, "metadata may be lost");
+    run.databases = intact;
+    assert!(run.step(5).is_some());
+}
+
+#[test]
+fn a_block_that_was_skipped_under_load_repeats_the_scrub_and_is_no_fault_of_the_disk() {
+    let (mut run, node) = Run::started();
+    run.scene.fail(node, "read block: read_semaphore acquire timeout");
+    assert_eq!(run.complete(node), Some((node, START)));
+    assert!(run.scene.health.iter().all(|record| record.failing_workers.is_empty()));
 }
 
 #[test]
@@ -247,7 +297,7 @@ fn a_result_is_outdated_by_corruption_a_lost_proof_a_new_node_and_age() {
         (|run| run.proof.phase = Phase::Idle, "no longer verified"),
         (
             |run| run.stored = run.stored.replace(&identity(1).to_string(), &identity(9).to_string()),
-            "was not part",
+            "has joined",
         ),
         (|run| run.scene.now = run.scene.now.plus_seconds(46 * 86_400), "45 days ago"),
     ];

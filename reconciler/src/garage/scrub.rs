@@ -48,11 +48,16 @@ impl<'a> ScrubWorker<'a> {
         })
     }
 
-    /// Whether its last error left a block unread. It also fails for a block that was deleted after its directory was listed, and
+    /// Whether its last error is one of the disk. It also fails for a block that was deleted after its directory was listed, and
     /// for a `.corrupted` file whose block no longer exists.
     pub(crate) fn has_read_error(self) -> bool {
         let is_gone = |error: &str| error.starts_with("block ") && error.ends_with(" not found on node");
-        self.0.errors > 0 && !self.0.last_error.as_deref().is_some_and(is_gone)
+        self.0.errors > 0 && !self.0.last_error.as_deref().is_some_and(is_gone) && !self.was_overloaded()
+    }
+
+    /// Whether it last skipped a block because too many reads were waiting. That is no fault of the disk.
+    pub(crate) fn was_overloaded(self) -> bool {
+        self.0.last_error.as_deref().is_some_and(|error| error.ends_with("read_semaphore acquire timeout"))
     }
 }
 

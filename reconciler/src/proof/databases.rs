@@ -12,7 +12,8 @@ use sha2::{Digest, Sha256};
 
 use super::facts::Facts;
 use super::rollback::{self, Trend};
-use crate::observe::databases::{is_completed, may_share_file_system};
+use crate::garage::{ScrubWorker, Worker};
+use crate::observe::databases::{is_completed, last_scrub, may_share_file_system};
 use crate::observe::{Database, Partition};
 
 /// Bytes that one block is allowed to account for. Garage's default block size is 1 MiB.
@@ -289,6 +290,15 @@ fn scrubs<'a>(f: &'a Facts<'_>) -> impl Iterator<Item = Time> + 'a {
     f.nodes.values().filter_map(|node| node.last_scrub).filter(|at| is_completed(*at))
 }
 
+/// A node reports no date while it scrubs or is silent, and that date may be the one that is older than the buckets.
+fn has_all_scrub_dates(f: &Facts<'_>) -> bool {
+    let is_dated =
+        |workers: &Vec<Worker>| ScrubWorker::find(workers).is_none() || last_scrub(workers).is_some();
+    f.local
+        .iter()
+        .all(|id| f.garage.workers.get(id).is_some_and(|answer| answer.as_ref().is_ok_and(is_dated)))
+}
+
 /// Whether a bucket shows that this database existed before every node's last scrub. Garage stores the date of a scrub outside the
 /// database, so a database that was emptied since has only younger buckets. The exception is one that has synced them from an intact
 /// node: a much fuller one, a gateway, one of another site, or one that is silent and does not store everything.
@@ -373,8 +383,10 @@ fn follow_suspect(
     // A node that restarts may also have synced those writes from a peer, and what other sites hold is not known.
     let restored = |regrown| restarted && is_far_below(regrown, now.blocks) && f.remote().next().is_none();
     // The date of the oldest bucket was not known at first. A scrub that ended after the suspicion began proves nothing.
-    let was_mistaken =
-        loss.sign == LossSign::UnaccountedData && seen.is_explained && scrubs(f).all(|at| at < loss.since);
+    let was_mistaken = loss.sign == LossSign::UnaccountedData
+        && seen.is_explained
+        && has_all_scrub_dates(f)
+        && scrubs(f).all(|at| at < loss.since);
     if sign.is_none() && (switched_back || was_mistaken || regrown.is_none_or(restored)) {
         record_intact(f, record, seen);
         return;

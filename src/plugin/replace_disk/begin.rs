@@ -305,11 +305,14 @@ pub fn first_write(site: &Site, record: &Record, now: Time) -> Result<Plan, Fail
 /// W9: the write of an invocation with `--content`, which also stores the record. `None` if the copies are already being read, or
 /// were read during this replacement. The proof of content ends with a proof of redundancy, so no other is requested.
 pub fn content_write(site: &Site, record: &Record) -> Result<Option<Plan>, Failure> {
-    let is_done = match record.step {
-        Step::Verify => site.cluster.content_token() == Some(&content::token(record.started_at.timestamp())),
-        _ => record.first == Step::Verify && site.cluster.content_token().is_some(),
-    };
-    if is_done || content::is_running(&site.cluster) || record.is_over(&site.cluster) {
+    let cluster = &site.cluster;
+    let scrubbed_at =
+        cluster.content_proof().filter(|_| !content::is_pending(cluster)).and_then(|it| it.scrubbed_at);
+    let is_done = cluster.content_token().is_some_and(|token| {
+        token == content::token(record.started_at.timestamp())
+            || scrubbed_at.map_or(record.step == Step::Verify, |at| at >= record.started_at)
+    });
+    if is_done || record.is_over(cluster) {
         return Ok(None);
     }
     if record.step != Step::Verify {

@@ -45,7 +45,7 @@ pub fn verify(site: &Site, record: &Record, restart: bool, now: Time) -> Result<
 /// Requests a proof of content, with a token by which the replacement recognizes it.
 pub fn content(site: &Site, record: &Record) -> Result<Plan, Failure> {
     let record = Record { verified_before: verified_at(&site.cluster), ..record.clone() };
-    Ok(with(crate::content::request(site, false, record.started_at.timestamp())?, Some(&record)))
+    Ok(with(crate::content::request(site, true, record.started_at.timestamp())?, Some(&record)))
 }
 
 pub fn hold(site: &Site, record: &Record) -> Result<Plan, Failure> {

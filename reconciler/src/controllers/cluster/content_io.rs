@@ -17,11 +17,13 @@ use crate::{content, health, proof};
 /// What one reconcile decided.
 pub(super) struct Decision {
     pub health: Vec<MemberHealth>,
-    pub step: content::Step,
+    /// The next reconcile should follow soon.
+    pub is_active: bool,
+    step: content::Step,
     condition: Option<content::Condition>,
 }
 
-/// Decides the scrubs, and then the proof of redundancy that follows them.
+/// Decides the proof of redundancy, and then the scrubs, which depend on what it knows of the metadata.
 pub(super) fn decide(
     observation: &Observation,
     site: &proof::Site,
@@ -32,29 +34,36 @@ pub(super) fn decide(
     let status = cluster.status.as_ref();
     let previous = status.and_then(|status| status.redundancy.as_ref());
     if !site.storage_tier {
-        let nothing = Decision { health: Vec::new(), step: content::Step::default(), condition: None };
+        let nothing = Decision {
+            health: Vec::new(),
+            is_active: false,
+            step: content::Step::default(),
+            condition: None,
+        };
         return (nothing, proof::step(site, garage, previous, now, settings));
     }
-    let facts = proof::Facts::read(site, garage, now, settings);
-    let health = health::follow(facts.as_ref().ok(), status.map_or(&[], |status| &status.member_health));
-    let input = content::Input {
-        token: cluster.content_token(),
-        facts: facts.as_ref().map_err(String::as_str),
-        health: &health,
-        timings: &settings.timings,
-        now,
-    };
-    let mut step = content::step(&input, cluster.content_proof());
-    let proof = match step.due() {
+    let (token, record) = (cluster.content_token(), cluster.content_proof());
+    let proof = match content::due(token, record, now) {
         Some(due) => {
             proof::step(&proof::Site { due: Some(due), ..site.clone() }, garage, previous, now, settings)
         }
         None => proof::step(site, garage, previous, now, settings),
     };
+    let facts = proof::Facts::read(site, garage, now, settings);
+    let health = health::follow(facts.as_ref().ok(), status.map_or(&[], |status| &status.member_health));
+    let input = content::Input {
+        token,
+        facts: facts.as_ref().map_err(String::as_str),
+        health: &health,
+        databases: proof.redundancy.as_ref().map_or(&[], |redundancy| &redundancy.databases),
+        timings: &settings.timings,
+        now,
+    };
+    let mut step = content::step(&input, record);
     let verification = proof.redundancy.as_ref().and_then(|redundancy| redundancy.verification.as_ref());
     let redundant = content::Redundant { verification, condition: proof.condition.as_ref() };
     let condition = content::conclude(&input, &mut step, redundant);
-    (Decision { health, step, condition }, proof)
+    (Decision { health, is_active: step.is_active(now), step, condition }, proof)
 }
 
 /// Adds the decision to this reconcile's status write.

@@ -336,7 +336,7 @@ impl Decided {
         } else if let Some(after) = self.service.wake_after {
             within(after)
         } else if proving
-            || self.content.step.is_scrubbing()
+            || self.content.is_active
             || self.removal.is_open()
             || !pools_ready.is_none_or(Condition::is_true)
         {

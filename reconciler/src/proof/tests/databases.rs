@@ -147,12 +147,14 @@ struct Edited {
     shared: bool,
     /// When the oldest bucket was created, if Garage reports it.
     oldest_bucket: Option<i64>,
+    /// The node whose scrub is running.
+    scrubbing: Option<usize>,
     message: String,
 }
 
 impl Edited {
     fn new(shared: bool) -> Self {
-        Self { w: world(), shared, oldest_bucket: None, message: String::new() }
+        Self { w: world(), shared, oldest_bucket: None, scrubbing: None, message: String::new() }
     }
 
     /// One reconcile in which every node has these blocks, references and GiB in use of 1,000.
@@ -177,6 +179,10 @@ impl Edited {
         w.garage.advance(60);
         let mut view = observe(&mut w.garage, true, ReadFault::None);
         view.oldest_bucket = self.oldest_bucket.map(time);
+        let workers = self.scrubbing.and_then(|x| view.workers.get_mut(&identity(x))?.as_mut().ok());
+        for worker in workers.into_iter().flatten().filter(|worker| worker.name == "Block scrub worker") {
+            (worker.progress, worker.freeform) = (Some("1.00%".to_owned()), Vec::new());
+        }
         edit(&mut view);
         let step = step(&w.site, &view, w.stored.as_ref(), time(w.garage.now), &w.settings);
         w.stored = step.redundancy;
@@ -380,6 +386,16 @@ fn a_suspicion_for_lack_of_a_bucket_date_ends_with_that_date_but_not_with_a_late
     assert!(site.sees(150, 150, 400).is_some());
     site.w.garage.advance(600);
     (0..3).for_each(|x| site.w.garage.scrub(x));
+    assert_eq!(site.sees(150, 150, 400), Some(LossSign::UnaccountedData));
+}
+
+#[test]
+fn a_running_scrub_does_not_end_a_suspicion_that_rests_on_its_last_date() {
+    let mut site = scrubbed(true, -30);
+    site.w.garage.advance(60);
+    site.w.garage.scrub(1);
+    assert!(site.sees(150, 150, 400).is_some());
+    site.scrubbing = Some(0);
     assert_eq!(site.sees(150, 150, 400), Some(LossSign::UnaccountedData));
 }
 

@@ -57,3 +57,29 @@ fn the_proof_is_offered_for_a_working_disk_and_refused_for_a_dead_one() {
     let refused = begin::content_write(&dead.site(), &dead.plan("--content").unwrap()).unwrap_err();
     assert!(refused.what.contains("keep the old disks"), "{}", refused.what);
 }
+
+#[test]
+fn scrubs_from_before_the_replacement_do_not_answer_its_request() {
+    for completed_at in [Some(at(-90)), None] {
+        let mut world = World::new(CLAIMS);
+        world.annotations[key::VERIFY_CONTENT] = json!("old");
+        world.status["contentProof"] = json!({"requestToken": "old", "startedAt": at(-200), "scrubbedAt": at(-100), "completedAt": completed_at});
+        let record = world.plan("").unwrap();
+        assert!(begin::content_write(&world.site(), &record).unwrap().is_some());
+        assert!(begin::content_write(&world.site(), &record.at(Step::NewDisks, at(9))).is_err());
+    }
+}
+
+#[test]
+fn the_operator_sees_a_replacement_until_its_last_proof() {
+    let is_seen = |step| World::new(CLAIMS).replacing("", step).site().cluster.is_replacing_disk();
+    assert!([Step::Verify, Step::NewDisks, Step::Replace, Step::Cancel].into_iter().all(is_seen));
+    assert!(
+        !is_seen(Step::Refill)
+            && !is_seen(Step::Done)
+            && !World::new(CLAIMS).site().cluster.is_replacing_disk()
+    );
+    let mut restored = World::new(CLAIMS).replacing("", Step::Hold).site().cluster;
+    restored.metadata.uid = Some("another".to_owned());
+    assert!(!restored.is_replacing_disk());
+}
