@@ -21,13 +21,13 @@ use crate::verdict::{self, Verdict, condition, not_yet, words};
 use crate::{Failure, code};
 
 /// The disks of a site's storage nodes. `nodes` are its GarageNodes.
-pub fn disks<'a>(cluster: &GarageCluster, nodes: impl Iterator<Item = &'a GarageNode> + Clone) -> Vec<Disks> {
+pub fn disks(cluster: &GarageCluster, nodes: &[&GarageNode]) -> Vec<Disks> {
     let space = |disk: &PartitionStatus| {
         let (total, available) = (disk.total.as_ref()?, disk.available.as_ref()?);
         Some(Space { total_bytes: total.bytes().ok()?, available_bytes: available.bytes().ok()? })
     };
     let of = |health: &MemberHealth| {
-        let node = nodes.clone().find(|node| node.node_id() == Some(health.node_id));
+        let node = nodes.iter().copied().find(|node| node.node_id() == Some(health.node_id));
         let status = node.and_then(|node| node.status.as_ref()).filter(|_| health.observed);
         Disks {
             name: node
@@ -131,11 +131,8 @@ pub fn verdict(site: &Site) -> Verdict {
 
 /// W9: what is known of the copies that remain when the disk of `identity` is wiped. `how` says how to have them read.
 pub fn offer(site: &Site, identity: NodeId, how: &str, now: Time) -> String {
-    let last_read = disks::last_read(
-        &disks(&site.cluster, site.members().collect::<Vec<_>>().into_iter()),
-        identity,
-        now,
-    );
+    let last_read =
+        disks::last_read(&disks(&site.cluster, &site.members().collect::<Vec<_>>()), identity, now);
     match condition(&site.cluster, ConditionType::ContentVerified) {
         _ if is_running(&site.cluster) => {
             format!("{last_read} The member keeps running until the proof of content has read them again.")

@@ -149,7 +149,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         .iter()
         .filter(|n| n.metadata.namespace.as_deref().unwrap_or_default() == namespace && n.belongs_to(&name));
     let members: Vec<Member> = own.clone().map(member).collect();
-    let disks = crate::content::disks(cluster, own.clone());
+    let disks = crate::content::disks(cluster, &own.clone().collect::<Vec<_>>());
     let snapshots =
         own.filter_map(|n| Some((n.member()?.to_string(), n.status.as_ref()?.snapshots.clone()?))).collect();
     let pending = pending(cluster);

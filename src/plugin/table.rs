@@ -119,7 +119,8 @@ pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
         }
         let _ = writeln!(out, "{line}");
         if let Some(schedule) = &p.schedule {
-            let _ = writeln!(out, "         {schedule}");
+            let urgency = schedule.error.as_ref().map(|_| Urgency::Act);
+            let _ = writeln!(out, "         {}", style.paint(urgency, &schedule.to_string()));
         }
         if p.request_pending {
             let _ = writeln!(out, "         a new proof is requested; the operator has not seen it yet");

@@ -20,6 +20,7 @@ use crate::access::Flags;
   garage-holdfast verify --nodes 10.0.0.1
   garage-holdfast verify --nodes a,b,c --admin-token-file token --timeout 12h -o json
   garage-holdfast verify --nodes 10.0.0.1 --interval 7d --after-outage")]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Verify {
     /// Where, and with which token.
     #[command(flatten)]
@@ -81,6 +82,7 @@ pub struct Status {
 #[command(after_help = "Examples:
   garage-holdfast replace 10.0.0.2 --nodes 10.0.0.1
   garage-holdfast replace b --nodes a --old-identity 3f2a9c1e5b7d4086 --yes --timeout 2d")]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Replace {
     /// Admin API of the node whose disk is replaced, as HOST, HOST:PORT or an https:// URL
     pub address: String,

@@ -216,7 +216,7 @@ mod tests {
         let full = Some(Space { total_bytes: 1000, available_bytes: 200 });
         assert_eq!(found(100, |it| it.metadata = full), [("capacity", false)]);
         let corrupt = |it: &mut Disks| {
-            (it.health.corrupt_blocks, it.health.last_corruption_at) = (Some(2), Some(at(93)))
+            (it.health.corrupt_blocks, it.health.last_corruption_at) = (Some(2), Some(at(93)));
         };
         assert_eq!(found(100, corrupt), [("content", true)]);
         assert_eq!(found(101, corrupt), []);

@@ -50,7 +50,9 @@ async fn write(admin: &Admin, bucket: &str, size: usize) -> Result<(Load, Vec<Ve
     load.write(OBJECTS as u64, size).await?;
     let files = eventually("each member has each block", async || {
         let mut all = NODES.into_iter().map(blocks).collect::<std::result::Result<Vec<_>, _>>()?;
-        all.iter_mut().for_each(|files| files.retain(|file| !before.contains(file)));
+        for files in &mut all {
+            files.retain(|file| !before.contains(file));
+        }
         if all.iter().all(|files| files.len() == OBJECTS) { Ok(all) } else { Err(format!("{all:?}").into()) }
     });
     Ok((load, files.await?))
@@ -164,7 +166,7 @@ async fn corrupt_blocks_of_one_member_are_found_across_restarts_and_stay_visible
     );
     assert_eq!(status(&admin).await?["redundancy"]["verification"]["trigger"], "Content");
     for (repaired, intact) in files[1].iter().zip(&files[0]) {
-        assert!(fs::read(repaired)? == fs::read(intact)?, "{repaired:?}");
+        assert!(fs::read(repaired)? == fs::read(intact)?, "{}", repaired.display());
     }
 
     counts(12).await?;
@@ -210,7 +212,7 @@ async fn the_last_intact_copy_is_passed_on_before_its_disk_is_replaced(bed: Arc<
     let mut refilled = bed.disks.blocks("kn-3", &claims::path("second", "data"))?;
     refilled.retain(|file| file.file_name() == name);
     for copy in [&files[0][0], &files[1][0], &refilled[0]] {
-        assert!(fs::read(copy)? == intact, "{copy:?}");
+        assert!(fs::read(copy)? == intact, "{}", copy.display());
     }
     load.store().set_endpoints(&admin.site.members(&bed).await?.iter().map(Member::s3).collect::<Vec<_>>());
     admin.read_back(&load).await

@@ -101,17 +101,15 @@ fn follow_scrub(record: &mut MemberHealth, facts: &Facts<'_>, workers: &[Worker]
 fn failing(facts: &Facts<'_>, workers: &[Worker], previous: &[FailingWorker]) -> Vec<FailingWorker> {
     let scrub = ScrubWorker::find(workers);
     let is_whole = facts.without.is_none() && facts.core.layout.roles.keys().all(|id| is_up(facts, *id));
-    let is_failing = |worker: &&Worker| match scrub.filter(|scrub| scrub.0.id == worker.id) {
-        Some(scrub) => {
+    let is_failing = |worker: &&Worker| {
+        if let Some(scrub) = scrub.filter(|scrub| scrub.0.id == worker.id) {
             let is_known = worker.errors > 0 && previous.iter().any(|known| known.name == worker.name);
-            (scrub.has_read_error() || is_known)
-                && worker.last_error_secs_ago.is_none_or(|ago| ago < READ_ERROR_SHOWN)
+            let is_recent = worker.last_error_secs_ago.is_none_or(|ago| ago < READ_ERROR_SHOWN);
+            return (scrub.has_read_error() || is_known) && is_recent;
         }
         // The others call their peers, and also fail because of those.
-        None => {
-            let is_local = worker.name.ends_with(" Merkle") || worker.name.starts_with("Block resync worker");
-            worker.consecutive_errors > 1 && worker.state != WorkerState::Done && (is_local || is_whole)
-        }
+        let is_local = worker.name.ends_with(" Merkle") || worker.name.starts_with("Block resync worker");
+        worker.consecutive_errors > 1 && worker.state != WorkerState::Done && (is_local || is_whole)
     };
     let describe = |worker: &Worker| {
         let known = previous.iter().find(|known| known.name == worker.name).cloned();

@@ -25,10 +25,10 @@ use crate::{Failure, code};
 #[derive(Debug, Clone, Default, Args)]
 pub struct DueFlags {
     /// Run a proof only if none has completed within this time, such as 7d. Otherwise exit with code 5
-    #[arg(long, value_name = "TIME", value_parser = interval, conflicts_with_all = ["again", "accept_metadata_loss"])]
+    #[arg(long, value_name = "TIME", value_parser = interval, conflicts_with_all = ["again", "content", "accept_metadata_loss"])]
     pub interval: Option<Cadence>,
     /// Run a proof only if an outage has invalidated the last one, or if --interval has passed. Otherwise exit with code 5
-    #[arg(long, conflicts_with_all = ["again", "accept_metadata_loss"])]
+    #[arg(long, conflicts_with_all = ["again", "content", "accept_metadata_loss"])]
     pub after_outage: bool,
 }
 

@@ -117,7 +117,7 @@ async fn one_node(version: &str) -> Result<(), Error> {
     assert_eq!(of_each(&fixture, &content["nodes"], "corruptBlocks"), json!([0, 10, 0]));
     assert_eq!(content["requestToken"], token);
     for (repaired, intact) in files[1].iter().zip(&files[0]) {
-        assert!(fs::read(repaired)? == fs::read(intact)?, "{repaired:?}");
+        assert!(fs::read(repaired)? == fs::read(intact)?, "{}", repaired.display());
     }
 
     fixture.garages.nodes[1].kill()?;

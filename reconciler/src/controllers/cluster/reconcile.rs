@@ -187,7 +187,7 @@ async fn decide(
     let mut site = proof_input::for_proof(&observation.kubernetes, &memory.pool);
     site.busy = memory.barred(now).or(site.busy);
     let settings = proof::Settings { timings: shared.timings() };
-    let (content, proof) = content_io::decide(observation, &site, &settings, Time::new(now));
+    let (scrubs, proof) = content_io::decide(observation, &site, &settings, Time::new(now));
     let proof_due = proof::next_look(previous, proof.redundancy.as_ref(), Time::new(now), &settings.timings);
 
     let maintained = maintenance::Input {
@@ -257,7 +257,7 @@ async fn decide(
     parts.pools(&pools);
     parts.set_or_remove(ConditionType::FullyReplicated, proof.condition.clone());
     parts.remember("redundancy", proof.redundancy.as_ref()).map_err(Error::Status)?;
-    content_io::add_to_status(&content, &mut parts)?;
+    content_io::add_to_status(&scrubs, &mut parts)?;
     if is_evaluated {
         maintenance_io::add_to_status(&service, &mut parts)?;
     }
@@ -273,7 +273,7 @@ async fn decide(
     Ok(Decided {
         pools,
         proof,
-        content,
+        content: scrubs,
         proof_due,
         service,
         is_evaluated,

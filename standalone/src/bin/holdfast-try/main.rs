@@ -155,6 +155,7 @@ async fn overview(flags: &Flags) -> Result<status::Overview, Error> {
 
 async fn prove(flags: &Flags, timings: &Timings) -> Result<(), Error> {
     let args = cli::Verify {
+        content: false,
         flags: flags.clone(),
         again: false,
         due: verify::DueFlags::default(),
@@ -174,6 +175,7 @@ async fn prove(flags: &Flags, timings: &Timings) -> Result<(), Error> {
 
 async fn replace_node(address: String, flags: Flags, timings: &Timings) -> Result<(), Error> {
     let args = cli::Replace {
+        content: false,
         address,
         flags,
         yes: true,
