@@ -443,15 +443,17 @@ mod tests {
         for folder in ["charts/garage-holdfast/templates", "docs/src"] {
             files(&root.join(folder), &mut sources);
         }
-        sources.push(root.join("charts/garage-holdfast/files/dashboard.json"));
+        for dashboard in ["dashboard.json", "site-dashboard.json"] {
+            sources.push(root.join("charts/garage-holdfast/files").join(dashboard));
+        }
         let mut seen = 0;
         for file in sources {
             let Ok(text) = std::fs::read_to_string(&file) else { continue };
             for (at, prefix) in text.match_indices("garage_holdfast_") {
                 let rest = &text[at + prefix.len()..];
                 let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(rest.len());
-                // The standalone `status` prints its own metrics.
-                if end == 0 || rest.starts_with("standalone_") {
+                // The standalone `status` prints its own metrics, and a name with colons is that of a recording rule.
+                if end == 0 || rest.starts_with("standalone_") || text[..at].ends_with(':') {
                     continue;
                 }
                 seen += 1;

@@ -97,6 +97,7 @@ groups:
       - alert: GarageBucketNearQuota
         expr: >-
           label_replace(max by (job, instance, bucket) (garage_holdfast_standalone_bucket_size_bytes / garage_holdfast_standalone_bucket_quota_size_bytes), "quota", "size", "", "") >= 90 / 100
+          or label_replace(max by (job, instance, bucket) (garage_holdfast_standalone_bucket_size_bytes / garage_holdfast_standalone_bucket_quota_size_bytes and garage_holdfast_standalone_bucket_quota_size_bytes - garage_holdfast_standalone_bucket_size_bytes < garage_holdfast_standalone_bucket_size_bytes / (garage_holdfast_standalone_bucket_objects > 0)), "quota", "size", "", "")
           or label_replace(max by (job, instance, bucket) (garage_holdfast_standalone_bucket_objects / garage_holdfast_standalone_bucket_quota_objects), "quota", "objects", "", "") >= 90 / 100
         for: 15m
         labels:

@@ -73,6 +73,12 @@ fn reporting(name: &str, kind: &str, reason: &str, message: &str) -> Site {
             status["nodeLocalService"] = service(name, "ReplaceIdentity", "Waiting");
             annotations[key::REPLACE_IDENTITY] = json!(format!("{name}/{}", id(2)));
         }
+        "ContentVerified" => {
+            let (at, is_over) = ("2026-01-02T03:00:00Z", ["ScrubFailed", "Outdated"].contains(&reason));
+            status["contentProof"] =
+                json!({"requestToken": "one", "startedAt": at, "completedAt": is_over.then_some(at)});
+            annotations[key::VERIFY_CONTENT] = json!("one");
+        }
         "MemberRemoved" => {
             let current = json!({"member": name, "garageNode": "n2", "phase": "Waiting", "since": "2026-01-02T03:00:00Z"});
             status["memberRemoval"] = json!({"acceptsRequests": true, "current": current});
@@ -114,6 +120,9 @@ fn plan(site: &Site, command: &str) -> Option<Result<Plan, Failure>> {
         Command::Replace { of, withdraw: true, .. } => withdraw::replacement(site, of.member()),
         Command::Replace { of, .. } => request::replace(site, of.member()),
         Command::Withdraw { of, .. } => withdraw::any(site, of.request().unwrap()),
+        Command::Verify { content: true, again, .. } => {
+            crate::content::request(site, again, jiff::Timestamp::UNIX_EPOCH)
+        }
         Command::Verify { again, .. } => request::verify(site, again, jiff::Timestamp::UNIX_EPOCH),
         _ => return None,
     })

@@ -211,6 +211,12 @@ tests:
         values: 89x9
       - series: garage_holdfast_standalone_bucket_quota_size_bytes{job="node",instance="admin:9100",bucket="below"}
         values: 100x9
+      - series: garage_holdfast_standalone_bucket_size_bytes{job="node",instance="admin:9100",bucket="backups"}
+        values: 78x9
+      - series: garage_holdfast_standalone_bucket_objects{job="node",instance="admin:9100",bucket="backups"}
+        values: 3x9
+      - series: garage_holdfast_standalone_bucket_quota_size_bytes{job="node",instance="admin:9100",bucket="backups"}
+        values: 100x3 200x5
       - series: garage_holdfast_standalone_bucket_size_bytes{job="node",instance="admin:9100",bucket="unlimited"}
         values: 5000x9
     alert_rule_test:
@@ -221,6 +227,11 @@ tests:
             exp_annotations:
               runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/buckets.md#quotas
               summary: Bucket large uses 90% of its size quota.
+              description: Raise the quota or delete objects. At the quota, Garage refuses uploads.
+          - exp_labels: { severity: warning, job: node, instance: "admin:9100", bucket: backups, quota: size }
+            exp_annotations:
+              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/buckets.md#quotas
+              summary: Bucket backups uses 78% of its size quota.
               description: Raise the quota or delete objects. At the quota, Garage refuses uploads.
           - exp_labels: { severity: warning, job: node, instance: "admin:9100", bucket: many, quota: objects }
             exp_annotations:

@@ -224,6 +224,12 @@ tests:
         values: 89x9
       - series: garage_holdfast_bucket_quota_size_bytes{namespace="objects",cluster="site-a",bucket="below"}
         values: 100x9
+      - series: garage_holdfast_bucket_size_bytes{namespace="objects",cluster="site-a",bucket="backups"}
+        values: 78x9
+      - series: garage_holdfast_bucket_objects{namespace="objects",cluster="site-a",bucket="backups"}
+        values: 3x9
+      - series: garage_holdfast_bucket_quota_size_bytes{namespace="objects",cluster="site-a",bucket="backups"}
+        values: 100x3 200x5
       - series: garage_holdfast_bucket_size_bytes{namespace="objects",cluster="site-a",bucket="unlimited"}
         values: 5000x9
     alert_rule_test:
@@ -234,6 +240,11 @@ tests:
             exp_annotations:
               runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/buckets.md#quotas
               summary: GarageBucket objects/large uses 90% of its size quota.
+              description: Raise the quota or delete objects. At the quota, Garage refuses uploads.
+          - exp_labels: { severity: warning, namespace: objects, cluster: site-a, bucket: backups, quota: size }
+            exp_annotations:
+              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/buckets.md#quotas
+              summary: GarageBucket objects/backups uses 78% of its size quota.
               description: Raise the quota or delete objects. At the quota, Garage refuses uploads.
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, bucket: many, quota: objects }
             exp_annotations:

@@ -444,6 +444,7 @@ spec:
         - alert: GarageBucketNearQuota
           expr: >-
             label_replace(max by (namespace, cluster, bucket) (garage_holdfast_bucket_size_bytes / garage_holdfast_bucket_quota_size_bytes), "quota", "size", "", "") >= {{ $quotaUsed }} / 100
+            or label_replace(max by (namespace, cluster, bucket) (garage_holdfast_bucket_size_bytes / garage_holdfast_bucket_quota_size_bytes and garage_holdfast_bucket_quota_size_bytes - garage_holdfast_bucket_size_bytes < garage_holdfast_bucket_size_bytes / (garage_holdfast_bucket_objects > 0)), "quota", "size", "", "")
             or label_replace(max by (namespace, cluster, bucket) (garage_holdfast_bucket_objects / garage_holdfast_bucket_quota_objects), "quota", "objects", "", "") >= {{ $quotaUsed }} / 100
           for: 15m
           labels:
