@@ -24,7 +24,7 @@ pub struct MemberHealth {
     pub node_id: NodeId,
     /// Whether the node responded to the last poll. If not, the other fields keep their previous values.
     pub observed: bool,
-    /// The number of corrupt blocks that reads and scrubs have found on this identity. It is a lower bound, and never falls.
+    /// The number of corrupt blocks that reads and scrubs have found on this identity. It is approximate, and never falls.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub corrupt_blocks: Option<i64>,

@@ -74,9 +74,13 @@ fn reporting(name: &str, kind: &str, reason: &str, message: &str) -> Site {
             annotations[key::REPLACE_IDENTITY] = json!(format!("{name}/{}", id(2)));
         }
         "ContentVerified" => {
-            let (at, is_over) = ("2026-01-02T03:00:00Z", ["ScrubFailed", "Outdated"].contains(&reason));
+            let (at, is_over) = ("2026-01-02T03:00:00Z", reason == "Outdated");
             status["contentProof"] =
                 json!({"requestToken": "one", "startedAt": at, "completedAt": is_over.then_some(at)});
+            if reason == "ScrubFailed" {
+                status["contentProof"]["scrubbedAt"] = json!(at);
+                status["contentProof"]["nodes"] = json!([{"nodeId": id(2), "failure": "IO error"}]);
+            }
             annotations[key::VERIFY_CONTENT] = json!("one");
         }
         "MemberRemoved" => {

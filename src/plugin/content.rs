@@ -1,6 +1,7 @@
 //! The members' disks and the proof of content: its request, its verdict, and what is said before a working disk is wiped.
 
 use holdfast_crds::conditions::{ConditionType, ContentReason};
+use holdfast_crds::content::ContentProof;
 use holdfast_crds::explain::Urgency;
 use holdfast_crds::health::MemberHealth;
 use holdfast_crds::ids::NodeId;
@@ -59,10 +60,12 @@ pub fn text(report: &Report, style: Style, now: Timestamp) -> String {
     format!("\n{table}{}", findings.map(line).collect::<String>())
 }
 
-/// Whether the requested proof of content has yet to complete.
+/// Whether the requested proof of content may still succeed. One with a failed scrub cannot.
 pub fn is_running(cluster: &GarageCluster) -> bool {
-    cluster.content_token().is_some()
-        && (is_pending(cluster) || cluster.content_proof().is_some_and(|proof| proof.completed_at.is_none()))
+    let is_open = |proof: &ContentProof| {
+        proof.completed_at.is_none() && (proof.scrubbed_at.is_none() || proof.failures().next().is_none())
+    };
+    cluster.content_token().is_some() && (is_pending(cluster) || cluster.content_proof().is_some_and(is_open))
 }
 
 /// Whether the operator has yet to see the request.

@@ -71,8 +71,8 @@ impl Disks {
         let mut add = |name, is_fault, what| all.push(Finding { name, is_fault, what });
         if let Some((at, blocks)) = health.recent_corruption(now).zip(health.corrupt_blocks) {
             let what = format!(
-                "{name} has found {} (last noticed {} ago), so its disk may be failing. Garage fetches them again from other nodes: \
-                 run `{verify}` to look for more, and replace the disk if the count keeps rising",
+                "{name} has found {} (last noticed {} ago), so its disk may be failing. Garage fetches them again from other nodes, \
+                 and `{verify}` finds any others. Replace the disk if the count keeps rising",
                 count(blocks, "corrupt block"),
                 ago(at)
             );

@@ -194,7 +194,9 @@ fn follow(scrub: &mut Scrub, facts: &Facts<'_>, timings: &Timings) -> Next {
     };
     let why = match (last > scrub.previous_scrub_at, scrub.has_unseen_errors) {
         (true, false) => return Next::Completed,
-        (true, true) => "may have skipped a block; its log shows why",
+        (true, true) => {
+            "may have skipped a block. This need not be a fault of the disk: see 'A scrub that may have skipped a block' in the manual"
+        }
         (false, _) if (0..timings.lost_launch).contains(&facts.now.seconds_since(scrub.started_at)) => {
             return Next::Running;
         }

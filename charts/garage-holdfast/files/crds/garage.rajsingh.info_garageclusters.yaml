@@ -2415,7 +2415,7 @@ spec:
                   description: The signs of a failing disk on one storage node. A value that was never observed is unset, not 0.
                   properties:
                     corruptBlocks:
-                      description: The number of corrupt blocks that reads and scrubs have found on this identity. It is a lower bound, and never falls.
+                      description: The number of corrupt blocks that reads and scrubs have found on this identity. It is approximate, and never falls.
                       format: int64
                       minimum: 0.0
                       type: integer
@@ -8022,7 +8022,7 @@ spec:
                   description: The signs of a failing disk on one storage node. A value that was never observed is unset, not 0.
                   properties:
                     corruptBlocks:
-                      description: The number of corrupt blocks that reads and scrubs have found on this identity. It is a lower bound, and never falls.
+                      description: The number of corrupt blocks that reads and scrubs have found on this identity. It is approximate, and never falls.
                       format: int64
                       minimum: 0.0
                       type: integer
