@@ -13,7 +13,15 @@ use crate::{Fixture, end, program};
 
 /// One line on standard error that names what is wrong, and this exit code.
 async fn refused(mut command: Command, code: i32, words: &[&str]) -> Result<(), Error> {
-    let (ended, output, log) = end(command.spawn()?).await?;
+    let mut tries = 5;
+    let (ended, output, log) = loop {
+        let (ended, output, log) = end(command.spawn()?).await?;
+        tries -= 1;
+        // On an overloaded machine, Garage answers late and the command refuses for that reason instead.
+        if tries == 0 || words.iter().all(|word| log.contains(word)) || !crate::is_late(&log) {
+            break (ended, output, log);
+        }
+    };
     assert_eq!((ended, output.as_str()), (Some(code), ""), "{words:?}: {log}");
     assert_eq!(log.lines().count(), 1, "{log}");
     assert!(words.iter().all(|word| log.contains(word)), "{words:?}: {log}");
