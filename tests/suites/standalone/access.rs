@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::garages::{Error, TOKEN};
-use crate::stopping::until;
+use crate::stopping::{eventually, until};
 use crate::{Fixture, expect_output, program};
 
 const ALL_QUERIED: &str = "ok  every storage node was queried directly";
@@ -51,13 +51,16 @@ async fn reconfigure(
 
 /// Repeats `status` until its output has these words. Nodes need some time to reconnect after a restart.
 pub async fn status_shows(command: impl Fn() -> Command, words: &[&str]) -> Result<(), Error> {
-    let last = std::cell::RefCell::new(String::new());
-    let shown = until("status shows it", async || {
+    eventually(async || {
         let (_, output, log) = crate::end(command().spawn()?).await?;
-        last.replace(output + &log);
-        Ok(words.iter().all(|word| last.borrow().contains(word)))
-    });
-    shown.await.map_err(|error| format!("{error}: {words:?}\n{}", last.borrow()).into())
+        let all = output + &log;
+        if words.iter().all(|word| all.contains(word)) {
+            Ok(())
+        } else {
+            Err(format!("status does not show {words:?}:\n{all}").into())
+        }
+    })
+    .await
 }
 
 pub async fn one_address_is_enough_and_each_access_problem_names_its_cause() -> Result<(), Error> {

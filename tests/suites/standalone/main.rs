@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 
 use clap::Parser as _;
 use holdfast_reconciler::garage::Nodes;
-use holdfast_reconciler::proof::Timings;
+use holdfast_reconciler::proof::{Timings, Workers};
 use holdfast_tests::bed::assets;
 use holdfast_tests::load::{Load, Store, content};
 use holdfast_tests::times::{Times, sleep};
@@ -156,11 +156,30 @@ impl Fixture {
     pub async fn new(version: &str, count: usize) -> Result<Self, Error> {
         let folder = tempfile::tempdir()?;
         let garages = Garages::start(&assets::garage(version)?, folder.path(), count).await?;
-        let endpoints: Vec<_> = garages.nodes.iter().map(|node| node.s3).collect();
+        let fixture = Self::empty(garages, folder, count).await?;
+        fixture.load.write(OBJECTS, OBJECT).await?;
+        Ok(fixture)
+    }
+
+    /// Adds a bucket to a new cluster, whose clients use the first `endpoints` nodes.
+    ///
+    /// It waits for two things that `status` would rightly report. Nodes exchange their free space only every ten seconds, and writes
+    /// that overlap the table sync of the first layout look like a refill.
+    pub async fn empty(garages: Garages, folder: TempDir, endpoints: usize) -> Result<Self, Error> {
+        let endpoints: Vec<_> = garages.nodes.iter().take(endpoints).map(|node| node.s3).collect();
         let store = Store::create(garages.nodes[0].admin, TOKEN, "alone", &endpoints).await?;
-        let load = Load::new(store.into());
-        load.write(OBJECTS, OBJECT).await?;
-        Ok(Self { garages, load, folder })
+        for (n, node) in garages.nodes.iter().enumerate() {
+            let client = garages.client(n);
+            stopping::until("the new cluster has settled", async || {
+                let (_, peers) = client.status().await?;
+                let workers = client.list_workers(Nodes::Itself).await?.into_one(node.id)?;
+                let tables = Workers::read(&workers).and_then(|workers| workers.tables);
+                Ok(peers.values().all(|peer| peer.data_partition.is_some())
+                    && tables.is_some_and(|tables| tables.idle_and_empty))
+            })
+            .await?;
+        }
+        Ok(Self { garages, load: Load::new(store.into()), folder })
     }
 
     pub fn state(&self, name: &str) -> PathBuf {
@@ -228,17 +247,24 @@ pub async fn expect_output(mut command: Command, code: i32, words: &[&str]) -> R
         tries -= 1;
         let is_late = is_late(&all);
         if ended == Some(0) || tries == 0 || !is_late {
-            return Err(
-                format!("{command:?} ended with {ended:?}, not with {code} and {words:?}:\n{all}").into()
-            );
+            return Err(unexpected(&command, ended, code, words, &all));
         }
     }
 }
 
+/// The command's own reasons come first, because the summary of a run keeps only the first lines of a failure.
+pub fn unexpected(command: &Command, ended: Option<i32>, code: i32, words: &[&str], output: &str) -> Error {
+    let reasons = reasons(output).collect::<Vec<_>>().join("\n");
+    format!("ended with {ended:?}, not with {code} and {words:?}\n{reasons}\n{command:?}:\n{output}").into()
+}
+
+fn reasons(output: &str) -> impl Iterator<Item = &str> {
+    output.lines().filter(|line| line.starts_with("error: ") || line.starts_with("NO  "))
+}
+
 /// Whether a command ended because Garage answered late.
 pub fn is_late(output: &str) -> bool {
-    let mut errors = output.lines().filter(|line| line.starts_with("error: ") || line.starts_with("NO  "));
-    errors.any(|line| stopping::LATE.iter().any(|late| line.contains(late)))
+    reasons(output).any(|line| stopping::LATE.iter().any(|late| line.contains(late)))
 }
 
 pub fn evidence(path: &Path) -> Value {

@@ -11,10 +11,10 @@ use holdfast_reconciler::garage::{Nodes, RepairKind};
 use holdfast_reconciler::observe::{Role, StagedChange};
 use holdfast_reconciler::proof::Workers;
 use holdfast_tests::bed::assets;
-use holdfast_tests::load::{Load, Pace, Store};
+use holdfast_tests::load::Pace;
 use holdfast_tests::times::sleep;
 
-use crate::garages::{Error, Garage, Garages, TOKEN};
+use crate::garages::{Error, Garage, Garages};
 use crate::{Fixture, OBJECT, OBJECTS, end, program};
 
 /// Garage notices a missing block after two of these. A whole check must fit before that, as it does with Garage's default.
@@ -38,9 +38,7 @@ async fn cluster(count: usize) -> Result<Fixture, Error> {
     let folder = tempfile::tempdir()?;
     let garages =
         Garages::start_with(&assets::garage(assets::GARAGE)?, folder.path(), count, RPC_TIMEOUT).await?;
-    let endpoints: Vec<_> = garages.nodes.iter().take(2).map(|node| node.s3).collect();
-    let store = Store::create(garages.nodes[0].admin, TOKEN, "alone", &endpoints).await?;
-    Ok(Fixture { garages, load: Load::new(store.into()), folder })
+    Fixture::empty(garages, folder, 2).await
 }
 
 /// Runs a command, and checks its exit code and that its output has these words. On an overbusy machine Garage answers late and the
@@ -57,9 +55,7 @@ async fn expect_output(fixture: &Fixture, args: &[&str], code: i32, words: &[&st
         let all = output + &log;
         tries -= 1;
         if ended == Some(0) || tries == 0 || !LATE.iter().any(|late| all.contains(late)) {
-            return Err(
-                format!("{args:?} ended with {ended:?}, not with {code} and {words:?}:\n{all}").into()
-            );
+            return Err(crate::unexpected(&command, ended, code, words, &all));
         }
     }
 }
@@ -73,6 +69,17 @@ pub async fn until(what: &str, holds: impl AsyncFn() -> Result<bool, Error>) -> 
         sleep(Duration::from_millis(300)).await;
     }
     Ok(())
+}
+
+/// Repeats a check until it passes, and otherwise returns its last error.
+pub async fn eventually(check: impl AsyncFn() -> Result<(), Error>) -> Result<(), Error> {
+    let begun = Instant::now();
+    loop {
+        match check().await {
+            Err(_) if begun.elapsed() < WITHIN => sleep(Duration::from_millis(300)).await,
+            result => return result,
+        }
+    }
 }
 
 async fn settled(fixture: &Fixture) -> Result<bool, Error> {
