@@ -102,7 +102,14 @@ async fn corrupt_blocks_of_one_member_are_found_across_restarts_and_stay_visible
     bed: Arc<Bed>,
 ) -> TestResult {
     let admin = admin(&bed).await?;
-    let (member, (load, files)) = (admin.member_on("kn-2").await?, write(&admin, "one", 40_000).await?);
+    // The smallest identity is scrubbed first, so the damaged member is also the one that restarts.
+    let mut identities = Vec::new();
+    for node in NODES {
+        identities.push(admin.site.identity(&bed, &admin.member_on(node).await?).await?);
+    }
+    let damaged = (0..3).min_by_key(|n| &identities[*n]).ok_or("no member")?;
+    let node = NODES[damaged];
+    let (member, (load, files)) = (admin.member_on(node).await?, write(&admin, "one", 40_000).await?);
     let of_member = format!("member=\"{member}\"");
     let counts = async |blocks: i64| {
         eventually("the metric counts the corrupt blocks", async || {
@@ -123,8 +130,8 @@ async fn corrupt_blocks_of_one_member_are_found_across_restarts_and_stay_visible
     admin.run("wait --for content", 5).await?;
 
     // A client finds two corrupt blocks, which Garage counts only until it restarts.
-    files[1][..2].iter().try_for_each(|file| Disks::corrupt_block(file))?;
-    load.store().set_endpoints(&[admin.site.member(&bed, "kn-2").await?.s3()]);
+    files[damaged][..2].iter().try_for_each(|file| Disks::corrupt_block(file))?;
+    load.store().set_endpoints(&[admin.site.member(&bed, node).await?.s3()]);
     load.verify().await?;
 
     // At this tranquility, the first scrub sleeps after one block until its member restarts.
@@ -156,7 +163,7 @@ async fn corrupt_blocks_of_one_member_are_found_across_restarts_and_stay_visible
         eventually("the scrub continues", async || Ok(scrubbing(&admin).await?.pop().ok_or("none")?)).await?;
 
     // A restart takes that scrub back to its checkpoint, which is its beginning.
-    files[1][2..12].iter().try_for_each(|file| Disks::corrupt_block(file))?;
+    files[damaged][2..12].iter().try_for_each(|file| Disks::corrupt_block(file))?;
     set_tranquility(&admin, "0").await?;
     bed.signal(&admin.site.namespace, &stuck, Signal::SIGKILL)?;
     let result = admin.wait_for("content").await?;
@@ -165,7 +172,7 @@ async fn corrupt_blocks_of_one_member_are_found_across_restarts_and_stay_visible
             && result.contains(&format!("10 corrupt blocks on node {member}"))
     );
     assert_eq!(status(&admin).await?["redundancy"]["verification"]["trigger"], "Content");
-    for (repaired, intact) in files[1].iter().zip(&files[0]) {
+    for (repaired, intact) in files[damaged].iter().zip(&files[(damaged + 1) % 3]) {
         assert!(fs::read(repaired)? == fs::read(intact)?, "{}", repaired.display());
     }
 
@@ -183,7 +190,7 @@ async fn corrupt_blocks_of_one_member_are_found_across_restarts_and_stay_visible
     let data = claims::path(FIRST, "data");
     let of_disk = format!("{of_member},disk=\"data\"");
     let size = metric(&bed, "member_disk_size_bytes", &of_disk).await?[0];
-    bed.disks.fill("kn-2", &data, u64::try_from(size)? / 100 * 19)?;
+    bed.disks.fill(node, &data, u64::try_from(size)? / 100 * 19)?;
     let seen = eventually("the disk is nearly full", async || {
         let (free, text) =
             (metric(&bed, "member_disk_available_bytes", &of_disk).await?, admin.run("status", 0).await?);
@@ -191,7 +198,7 @@ async fn corrupt_blocks_of_one_member_are_found_across_restarts_and_stay_visible
         if is_shown && free.first().is_some_and(|free| *free < size / 5) { Ok(()) } else { Err(text.into()) }
     });
     let seen = seen.await;
-    bed.disks.free("kn-2", &data)?;
+    bed.disks.free(node, &data)?;
     seen
 }
 

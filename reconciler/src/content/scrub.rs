@@ -204,9 +204,20 @@ fn follow(scrub: &mut Scrub, facts: &Facts<'_>, timings: &Timings) -> Next {
             "did not start or was cancelled; check its log, and that the admin token may launch repairs"
         }
     };
-    if scrub.launches < MAX_LAUNCHES {
-        Next::Start(last)
-    } else {
-        Next::Failed(format!("its scrub was started {MAX_LAUNCHES} times, and the last one {why}"))
+    if scrub.launches >= MAX_LAUNCHES {
+        return Next::Failed(format!("its scrub was started {MAX_LAUNCHES} times, and the last one {why}"));
     }
+    // W5: until a corrupt block is fetched again, its `.corrupted` file is an error of the next scrub. A lost block never returns.
+    if is_fetching(facts, scrub.node_id) && facts.now.seconds_since(last).abs() < timings.stalled {
+        let node = scrub.node_id.short();
+        return Next::Wait(format!("node {node} to fetch its missing blocks, before its scrub is repeated"));
+    }
+    Next::Start(last)
+}
+
+/// Whether a node may have a block left to fetch.
+fn is_fetching(facts: &Facts<'_>, id: NodeId) -> bool {
+    facts.node(id).is_none_or(|node| {
+        node.block_errors != Some(0) || !node.workers.as_ref().is_some_and(|it| it.resync.nothing_due())
+    })
 }

@@ -6,6 +6,7 @@ use holdfast_crds::status::{Phase, Verification};
 
 use super::*;
 use crate::health::tests::{GONE, READ_ERROR, Scene};
+use crate::observe::WorkerState;
 use crate::proof::{self, Busy, Settings};
 use crate::testing::sim::garage::identity;
 
@@ -194,6 +195,32 @@ fn an_old_error_is_not_counted_and_one_that_another_may_hide_repeats_the_scrub()
     assert_eq!(run.complete(node), Some((node, START)));
     run.finish(node);
     run.says(Reason::Verified, "");
+}
+
+#[test]
+fn a_scrub_is_repeated_once_its_corrupt_blocks_are_fetched_again_or_have_had_time_for_it() {
+    type Fetching = fn(&mut Scene, usize, bool);
+    let has_failed: Fetching = |scene, node, is_so| {
+        scene.view.block_errors.get_mut(&identity(node)).unwrap().as_mut().unwrap().missing = is_so.into();
+    };
+    let is_queued: Fetching = |scene, node, is_so| {
+        let resync = scene.workers(node).iter_mut().find(|it| it.name == "Block resync worker #1");
+        resync.unwrap().state = if is_so { WorkerState::Busy } else { WorkerState::Idle };
+    };
+    for (fetching, seconds, stays) in
+        [(has_failed, 60, false), (is_queued, 60, false), (has_failed, 1800, true)]
+    {
+        let (mut run, node) = Run::started();
+        fetching(&mut run.scene, node, true);
+        run.scene.fail(node, GONE);
+        run.scene.fail(node, GONE);
+        assert_eq!((run.complete(node), run.step(600)), (None, None));
+        run.says(Reason::Waiting, "to fetch its missing blocks");
+        fetching(&mut run.scene, node, stays);
+        assert_eq!(run.step(seconds), Some((node, START)));
+        run.finish(node);
+        run.says(Reason::Verified, "");
+    }
 }
 
 #[test]

@@ -3,14 +3,18 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use holdfast_reconciler::garage::Nodes;
+use holdfast_reconciler::proof::Timings;
 use holdfast_tests::bed::assets;
 use holdfast_tests::bed::disks::Disks;
+use holdfast_tests::times::sleep;
 use serde_json::{Value, json};
 
-use crate::garages::{Error, RPC_TIMEOUT};
-use crate::stopping::until;
+use crate::access::status_shows;
+use crate::garages::{Error, Garage, RPC_TIMEOUT};
+use crate::stopping::{eventually, until};
 use crate::{Fixture, OBJECTS, end, evidence, expect_output, program};
 
 const STATE: &str = "state.json";
@@ -84,14 +88,19 @@ pub async fn the_last_intact_copy_is_passed_on_before_its_node_is_wiped() -> Res
 async fn one_node(version: &str) -> Result<(), Error> {
     let mut fixture = Fixture::new(version, 3).await?;
     let files = files(&fixture).await?;
-    expect_output(command(&fixture, "status", &[]), 0, &["LAST SCRUB", "never"]).await?;
+    // The smallest identity is scrubbed first, so the damaged node is also the one that restarts.
+    let damaged = (0..3).min_by_key(|n| fixture.garages.nodes[*n].id).ok_or("no node")?;
+    let only_damaged = |blocks: u64| json!([0, 1, 2].map(|n| if n == damaged { blocks } else { 0 }));
+    let intact = ["LAST SCRUB", "never", "ok  no storage node has recently reported a corrupt"];
+    status_shows(|| command(&fixture, "status", &[]), &intact).await?;
 
     // A client finds two corrupt blocks, which Garage counts only until it restarts.
-    files[1][..2].iter().try_for_each(|file| corrupt(file))?;
-    fixture.load.store().set_endpoints(&[fixture.garages.nodes[1].s3]);
+    files[damaged][..2].iter().try_for_each(|file| corrupt(file))?;
+    fixture.load.store().set_endpoints(&[fixture.garages.nodes[damaged].s3]);
     fixture.load.verify().await?;
     expect_output(command(&fixture, "status", &[]), 3, &["has found 2 corrupt blocks", "verify --content"])
         .await?;
+    self::files(&fixture).await?;
 
     // At this tranquility, the first scrub sleeps after one block until its node restarts.
     set_tranquility(&fixture, "100000000").await?;
@@ -99,14 +108,25 @@ async fn one_node(version: &str) -> Result<(), Error> {
     until("a scrub runs", async || Ok(!scrubbing(&fixture).await?.is_empty())).await?;
     first.kill()?;
     first.wait()?;
-    let [stuck] = scrubbing(&fixture).await?[..] else { return Err("more than one scrub runs".into()) };
+    assert_eq!(scrubbing(&fixture).await?, [damaged]);
     let token = evidence(&fixture.state(STATE))["content"]["requestToken"].clone();
     set_tranquility(&fixture, "0").await?;
     // The restart takes that scrub back to its checkpoint, which is its beginning.
-    files[1][2..12].iter().try_for_each(|file| corrupt(file))?;
-    fixture.garages.nodes[stuck].kill()?;
-    fixture.garages.begin(stuck).await?;
+    files[damaged][2..12].iter().try_for_each(|file| corrupt(file))?;
+    // The node restarts without its peers, so it can fetch those blocks only at its retry, a minute later.
+    fixture.garages.nodes.iter_mut().try_for_each(Garage::kill)?;
+    fixture.garages.begin(damaged).await?;
+    until("the node has failed to fetch its corrupt blocks", async || {
+        let lists = fixture.garages.client(damaged).list_block_errors(Nodes::Itself).await?;
+        Ok(lists.into_one(fixture.garages.nodes[damaged].id)?.missing >= 10)
+    })
+    .await?;
+    for n in (0..3).filter(|n| *n != damaged) {
+        fixture.garages.begin(n).await?;
+    }
     fixture.garages.connect().await?;
+    // A scrub that nobody observed for this long is repeated.
+    sleep(Duration::from_secs(Timings::short().silence.unsigned_abs())).await;
 
     let (code, output, log) = end(command(&fixture, "verify", &["--content", "-o", "json"]).spawn()?).await?;
     assert!(code == Some(0) && log.contains("Resuming the unfinished proof of content"), "{output}{log}");
@@ -114,34 +134,35 @@ async fn one_node(version: &str) -> Result<(), Error> {
     let content = &outcome["content"];
     assert_eq!(json!([outcome["proven"], content["verified"]]), json!([true, true]), "{output}");
     assert!(content["message"].as_str().unwrap().contains("content of every block was read"), "{output}");
-    assert_eq!(of_each(&fixture, &content["nodes"], "corruptBlocks"), json!([0, 10, 0]));
+    assert_eq!(of_each(&fixture, &content["nodes"], "corruptBlocks"), only_damaged(10));
     assert_eq!(content["requestToken"], token);
-    for (repaired, intact) in files[1].iter().zip(&files[0]) {
+    for (repaired, intact) in files[damaged].iter().zip(&files[(damaged + 1) % 3]) {
         assert!(fs::read(repaired)? == fs::read(intact)?, "{}", repaired.display());
     }
 
-    fixture.garages.nodes[1].kill()?;
-    fixture.garages.begin(1).await?;
+    fixture.garages.nodes[damaged].kill()?;
+    fixture.garages.begin(damaged).await?;
     fixture.garages.connect().await?;
-    let (code, output, _) = end(command(&fixture, "status", &["-o", "json"]).spawn()?).await?;
-    let disks = &serde_json::from_str::<Value>(&output)?["disks"];
-    assert_eq!((code, of_each(&fixture, disks, "corruptBlocks")), (Some(3), json!([0, 12, 0])), "{output}");
-    let page =
-        expect_output(command(&fixture, "status", &["-o", "prometheus"]), 3, &["node_data_size_bytes{"])
-            .await?;
-    let value = |metric: &str| {
-        let series = format!(
-            "garage_holdfast_standalone_{metric}{{node_id=\"{}\"",
-            fixture.garages.nodes[1].id.short()
-        );
-        page.lines().find(|line| line.starts_with(&series))?.rsplit(' ').next()?.parse::<i64>().ok()
-    };
-    let gauges = ["node_corrupt_blocks", "node_scrub_overdue", "node_failing_workers"].map(value);
-    assert!(
-        gauges == [Some(12), Some(0), Some(0)] && value("node_scrub_timestamp_seconds") > Some(0),
-        "{page}"
-    );
-    Ok(())
+    // Until the nodes have reconnected, one may be unread or have a failing sync worker.
+    let node = fixture.garages.nodes[damaged].id.short();
+    eventually(async || {
+        let (code, output, _) = end(command(&fixture, "status", &["-o", "json"]).spawn()?).await?;
+        let disks = &serde_json::from_str::<Value>(&output)?["disks"];
+        let is_counted = code == Some(3) && of_each(&fixture, disks, "corruptBlocks") == only_damaged(12);
+        let (_, page, _) = end(command(&fixture, "status", &["-o", "prometheus"]).spawn()?).await?;
+        let value = |metric: &str| {
+            let series = format!("garage_holdfast_standalone_node_{metric}{{node_id=\"{node}\"");
+            page.lines().find(|line| line.starts_with(&series))?.rsplit(' ').next()?.parse::<i64>().ok()
+        };
+        let gauges = ["corrupt_blocks", "scrub_overdue", "failing_workers"].map(value);
+        let are_set = ["scrub_timestamp_seconds", "data_size_bytes"].iter().all(|it| value(it) > Some(0));
+        if is_counted && gauges == [Some(12), Some(0), Some(0)] && are_set {
+            Ok(())
+        } else {
+            Err((output + &page).into())
+        }
+    })
+    .await
 }
 
 async fn two_nodes(version: &str) -> Result<(), Error> {
