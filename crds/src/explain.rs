@@ -224,8 +224,8 @@ table! {
             "At least one node reports the site as unhealthy: a node is down, a node cannot reach another, or a partition lacks a replica."
             "Fix what the message names. Stopping another member now could stop writes.";
         WaitingForLayout False Waiting
-            "The layout is not settled: a version is still draining, or changes are staged."
-            "Wait for the layout to settle. Apply staged changes with `garage layout apply`, or revert them with `garage layout revert --yes`.";
+            "A layout version is still draining, changes are staged, the site or a member is suspended, or another operation is in progress."
+            "End the suspension that the message names, or wait for the operation or the layout. Only if it names staged changes, apply them with `garage layout apply`, or revert them with `garage layout revert --yes`.";
         WaitingForMembers False Waiting
             "This member or another one is inactive or down."
             "Follow the message, which names the member.";

@@ -202,6 +202,7 @@ fn each_next_step_says_how_to_continue() {
         ("NodeLocalOutOfService", "Stopped", new_claims, true),
         ("NodeLocalOutOfService", "TerminationUnconfirmed", new_claims, true),
         ("NodeLocalOutOfService", "SafeToService", "DifferentIdentity", true),
+        ("NodeLocalOutOfService", "WaitingForLayout", "End the suspension", true),
         ("NodeLocalIdentityReplaced", "WaitingForNewProcess", "hold -n objects site-a n2 --unverified", true),
         (
             "NodeLocalIdentityReplaced",
