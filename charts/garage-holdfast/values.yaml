@@ -135,7 +135,7 @@ serviceAccount:
 resources:
   requests:
     cpu: 20m
-    memory: 32Mi
+    memory: 64Mi
   limits:
     memory: 256Mi
 
