@@ -80,10 +80,20 @@ pub fn requests(page: &str) -> Requests {
     Requests { answered, millis, failed }
 }
 
-/// The blocks that a node's resync has fetched since its start, including each one that it then failed to write. The counter has no
-/// line until it first rises, so call this only for a known page.
+/// The blocks that a node's resync has fetched since its start, including each one that it then failed to write. Call this only
+/// for a known page.
 pub fn fetched_blocks(page: &str) -> Option<u64> {
-    let value = page.lines().find_map(|line| line.strip_prefix("block_resync_recv_counter "));
+    counter(page, "block_resync_recv_counter")
+}
+
+/// The corrupt blocks that reads and scrubs have found since the node's start. Call this only for a known page.
+pub(crate) fn corrupt_blocks(page: &str) -> Option<u64> {
+    counter(page, "block_corruption_counter")
+}
+
+/// A counter without labels. It has no line until it first rises.
+fn counter(page: &str, name: &str) -> Option<u64> {
+    let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     value.map_or(Some(0), |value| value.trim().parse().ok())
 }
 

@@ -60,10 +60,3 @@ impl<'a> ScrubWorker<'a> {
         self.0.last_error.as_deref().is_some_and(|error| error.ends_with("read_semaphore acquire timeout"))
     }
 }
-
-/// The corrupt blocks that reads and scrubs have found since the process started, from a metrics page that is known to be Garage's.
-/// The counter has no line until it first rises.
-pub(crate) fn corrupt_blocks(page: &str) -> Option<u64> {
-    let value = page.lines().find_map(|line| line.strip_prefix("block_corruption_counter "));
-    value.map_or(Some(0), |value| value.trim().parse().ok())
-}
