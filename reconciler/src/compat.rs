@@ -64,8 +64,8 @@ pub(crate) mod items {
     use crate::garage::{Client, Error, FailedCalls, Layout, Secret, Silence, wire};
     pub use crate::load::{admin_address, admin_token, endpoints, load, read_identities};
     pub use crate::maintenance::live_member as looked_at;
-    use crate::observe::GarageView;
     pub use crate::observe::evaluate as judge;
+    use crate::observe::{GarageView, KubernetesView};
     pub use crate::site::desired::toml;
     pub use crate::site::render::config::MemberConfig as PoolConfig;
 
@@ -83,6 +83,13 @@ pub(crate) mod items {
 
     pub(crate) mod rollout {
         pub use crate::rollout::RolloutDecision as Step;
+    }
+
+    /// Whether a member is being refilled.
+    #[deprecated(note = "read `status.refill` of the GarageNodes")]
+    pub fn is_refilling(kubernetes: &KubernetesView) -> bool {
+        let mut nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
+        nodes.any(|node| node.status.as_ref().is_some_and(|status| status.refill.is_some()))
     }
 
     /// The shortest time between two rewrites of `status.redundancy.nodes` when nothing else changes.

@@ -16,6 +16,8 @@ use holdfast_crds::status::Time;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::act::Action;
+#[allow(deprecated)]
+pub use crate::compat::items::is_refilling;
 use crate::observe::{BlockErrors, Core, GarageView, KubernetesView, Requests, evaluate};
 use crate::site::desired::model::Site;
 use crate::site::members::member::Roster;
@@ -143,12 +145,6 @@ impl<'a> Checks<'a> {
             Backlog::Between
         })
     }
-}
-
-/// Whether a member is refilled, so that its clients are watched.
-pub fn is_refilling(kubernetes: &KubernetesView) -> bool {
-    let mut nodes = kubernetes.garage_nodes.iter().flat_map(|nodes| nodes.values());
-    nodes.any(|node| node.status.as_ref().is_some_and(|status| status.refill.is_some()))
 }
 
 /// Whose worker variables are needed: those of members that are refilled or lack many blocks.
