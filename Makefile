@@ -177,7 +177,7 @@ soak-waits:
 	HOLDFAST_REAL_TIMES=1 $(SUITES) --test proof
 
 soak-rebuilds:
-	$(SUITES) --test rebuild
+	$(SUITES) --test rebuild --test rolling_rebuild
 
 soak-kubelets:
 	$(MAKE) suite NAME=kubelet_claims

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::commands::{convert, lint, postpone};
+use crate::commands::{choose_engine, convert, lint, postpone};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 /// A Kubernetes operator and command-line tool that make it safe to replace the disks of a Garage cluster
@@ -46,6 +46,9 @@ pub enum Command {
     /// Delay Garage's lifecycle worker so that it does not act on outdated tables. Runs as an init container.
     #[command(hide = true)]
     PostponeLifecycle(postpone::Args),
+    /// Write garage.toml with the database engine that is on the metadata disk. Runs as an init container.
+    #[command(hide = true)]
+    ChooseEngine(choose_engine::Args),
 }
 
 /// Where the serving certificate comes from.

@@ -10,6 +10,7 @@ use crate::claims::GroupMember;
 use crate::content::{self, ContentProof};
 use crate::disruption::{self, Disruption};
 use crate::health::{self, MemberHealth};
+use crate::rebuild::{self, MemberRebuild};
 use crate::removal::{self, MemberRemoval};
 use crate::rollout::{self, MemberRollout};
 use crate::running::RunningConfig;
@@ -124,6 +125,9 @@ pub struct GarageClusterStatus {
     /// The progress of a rollout to the pool members.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rollout::read")]
     pub member_rollout: Option<MemberRollout>,
+    /// The current or last rolling rebuild of the members.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "rebuild::read")]
+    pub member_rebuild: Option<MemberRebuild>,
     /// The removal of storage members.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "removal::read")]
     pub member_removal: Option<MemberRemoval>,

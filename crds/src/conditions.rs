@@ -188,6 +188,8 @@ reasons! {
         StorageRolloutReady,
         /// A member was removed; True: its disk is free.
         MemberRemoved,
+        /// The rolling rebuild of the members is complete.
+        MembersRebuilt,
         /// A Pod still accepts an admin or metrics token that was changed (True = bad).
         OldTokenAccepted,
         /// A GarageBucket is near a quota, or has reached it (True = bad).
@@ -652,6 +654,30 @@ reasons! {
         ManualActionNeeded,
         /// Unknown: an old token was in use, and the current tokens cannot be read.
         NotObserved,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::MembersRebuilt`].
+    RebuildReason {
+        /// True: every member is rebuilt, and redundancy was verified after that.
+        Completed,
+        /// False: a member has its turn, or the last proof is running.
+        Rebuilding,
+        /// False: the next step needs the plugin.
+        Waiting,
+        /// False: a member is down, or another operation has the site.
+        Blocked,
+        /// False: the administrator has paused it.
+        Paused,
+        /// False: it has made no progress for a long time.
+        Stalled,
+        /// False: this site cannot be rebuilt as the spec asks.
+        Refused,
+        /// False: members differ from the spec, and no rebuild is requested.
+        Incomplete,
+        /// False: the token has no effect.
+        Spent,
     }
 }
 

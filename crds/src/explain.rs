@@ -139,6 +139,9 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::MemberRemoved => {
             "The state of the current or last removal of a member. Keep the member's disk unless this condition is True and its message names that member."
         }
+        ConditionType::MembersRebuilt => {
+            "The state of the rolling rebuild that `rebuild` requests. The condition is present while that annotation is set, or while the site is partly rebuilt. It never affects `Ready`."
+        }
         ConditionType::StorageRolloutReady => {
             "Every member runs the image and the configuration in the spec. The operator rolls out a change to one member at a time."
         }
@@ -614,6 +617,35 @@ table! {
             "Garage's Admin API or the API server did not respond, so it is unknown whether a node can be stopped."
             "Do not reboot or drain any machine. Check the Garage Pods and the component that the message names.";
     }
+    MembersRebuilt {
+        Completed True Good
+            "Every member has the engine and the volumes of the spec, and a proof verified the site after the last one was rebuilt."
+            "Nothing.";
+        Rebuilding False Working
+            "A member has its turn, or the last proof is running."
+            "Keep the other members running. If the command is not running, resume it with `kubectl holdfast rebuild`.";
+        Waiting False Waiting
+            "The next step may begin. The plugin takes it, because the operator has no rights on volumes."
+            "Unless it is already running, run `kubectl holdfast rebuild`.";
+        Blocked False Waiting
+            "No member may begin its turn now, because a member is down or another operation has not ended."
+            "Resolve what the message names. The running command then continues.";
+        Paused False Waiting
+            "The annotation `rebuild-paused` is set. The site is partly rebuilt, works normally, and allows other operations."
+            "To continue, run `kubectl holdfast rebuild --resume`, or remove the annotation in Git and run the command without that flag.";
+        Stalled False Act
+            "The rebuild has made no progress for an hour. A member may be out of service."
+            "Run `kubectl holdfast rebuild`, which resumes it or says what it is waiting for. To stop between two members, run `kubectl holdfast rebuild --pause`.";
+        Refused False Act
+            "The site cannot be rebuilt as the spec asks. The message has the reason and the numbers."
+            "Follow the message, or revert the spec and run `kubectl holdfast withdraw CLUSTER rebuild`.";
+        Incomplete False Act
+            "Some members do not have the engine, the storage class or the size of the spec, and no rebuild is requested. They keep running with what they have."
+            "To rebuild them, run `kubectl holdfast rebuild`. To go back, revert the spec first.";
+        Spent False Good
+            "The token was used before, or was in the manifest that created the cluster, so it has no effect. No member differs from the spec."
+            "Nothing.";
+    }
     MemberRemoved {
         Removed True Good
             "The member was stopped after a proof found all data on the remaining nodes, and its records are gone."
@@ -734,8 +766,8 @@ mod tests {
     use crate::conditions::{
         AnotherControllerReason, ContentReason, DisruptionReason, FullyReplicatedReason,
         IdentityReplacedReason, MonitoringReason, NodeReadyReason, OldTokenReason, OutOfServiceReason,
-        PoolsReason, QuorumReason, ReadyReason, RemovalReason, RolloutReason, StatusPrunedReason,
-        UnsupportedReason,
+        PoolsReason, QuorumReason, ReadyReason, RebuildReason, RemovalReason, RolloutReason,
+        StatusPrunedReason, UnsupportedReason,
     };
 
     fn all() -> Vec<(ConditionType, &'static str)> {
@@ -768,6 +800,7 @@ mod tests {
             DisruptionAllowed: DisruptionReason;
             StorageRolloutReady: RolloutReason;
             MemberRemoved: RemovalReason;
+            MembersRebuilt: RebuildReason;
             OldTokenAccepted: OldTokenReason;
             ContentVerified: ContentReason;
         }
@@ -837,7 +870,7 @@ mod tests {
 
     #[test]
     fn a_word_finds_a_reason_in_every_condition_that_has_it_or_all_of_a_condition() {
-        assert_eq!(find("refused").len(), 4);
+        assert_eq!(find("refused").len(), 5);
         assert!(find("fullyreplicated").len() > 10);
         assert!(find("nonsense").is_empty());
     }

@@ -24,6 +24,7 @@ pub mod manifest;
 pub mod merge;
 pub mod names;
 pub mod node;
+pub mod rebuild;
 pub mod reference;
 pub mod removal;
 pub mod requests;

@@ -18,7 +18,7 @@ const ANNOTATIONS: &[(&str, &str, &str)] = &[
     (
         cluster::REPLACE_DISK,
         "JSON",
-        "GarageCluster. The plan and the current step of `kubectl holdfast replace-disk`. The operator does not read it. Do not edit it, or add it to Git.",
+        "GarageCluster. The plan and the current step of `kubectl holdfast replace-disk`. The operator only reads its progress. Do not edit it, or add it to Git.",
     ),
     (
         cluster::RUN_CLAIM_MEMBERS,

@@ -64,6 +64,12 @@ pub enum InvalidRequest {
         /// Characters that it has.
         length: usize,
     },
+    /// Neither `true` nor `false`.
+    #[error("{} is not \"true\" or \"false\": write one of them, or remove the annotation", Quoted(.value))]
+    NotASwitch {
+        /// The value as written.
+        value: String,
+    },
     /// Not an RFC 3339 time.
     #[error("{} is not a time with a zone: write one such as 2030-01-31T22:00:00Z", Quoted(.value))]
     NotATime {

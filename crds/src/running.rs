@@ -12,7 +12,7 @@ use crate::spec::ReplicationSpec;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RunningConfig {
-    /// The database engine of the member that has run longest.
+    /// The database engine of the member that has run longest. On a partly rebuilt site, the one that differs from the spec.
     pub database_engine: String,
     /// The replication factor of the member that has run longest.
     pub replication_factor: i64,

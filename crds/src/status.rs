@@ -209,6 +209,9 @@ pub struct SpentRequests {
     /// automatically.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaced_identities: Vec<NodeId>,
+    /// The last tokens of `rebuild` that are complete, or that the cluster was created with.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rebuilds: Vec<String>,
 }
 
 impl SpentRequests {
@@ -222,6 +225,11 @@ impl SpentRequests {
         [&self.replace_identity, &self.completed_replacement]
             .into_iter()
             .any(|spent| spent.as_deref().is_some_and(|spent| spent.eq_ignore_ascii_case(value)))
+    }
+
+    /// Whether this value of `rebuild` rebuilds nothing.
+    pub fn is_spent_rebuild(&self, value: &str) -> bool {
+        self.rebuilds.iter().any(|spent| spent == value.trim())
     }
 
     /// Whether nothing is remembered.

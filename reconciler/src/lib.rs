@@ -22,6 +22,7 @@
 //!          whose disk may be touched                              maintenance  one operation at a time
 //!          whether one more node may go down                      disruption   `DisruptionAllowed`
 //!          which Pod restarts after a change of spec or token     rollout      one member at a time
+//!          which member is rebuilt next                           rebuild      `MembersRebuilt`
 //!            |
 //! write    one status write, before any action                    status       conditions and their messages
 //!            |
@@ -62,6 +63,7 @@ pub mod operate;
 mod operations;
 pub mod proof;
 mod proof_input;
+mod rebuild;
 pub mod requeue;
 pub mod rollout;
 pub mod site;
@@ -71,6 +73,6 @@ mod status_merge;
 #[cfg(any(test, feature = "simulation"))]
 pub mod testing;
 
-pub use backend::empty_claim;
+pub use backend::{awaits_new_templates, empty_claim};
 pub use compat::*;
 pub use spans::SPANS;

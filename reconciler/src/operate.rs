@@ -11,7 +11,7 @@ use holdfast_crds::v1beta2::GarageCluster;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 
-use crate::act::Action;
+use crate::act::{Action, Kind};
 pub use crate::backend::keep;
 use crate::backend::{self, Declared, Members, restart};
 use crate::observe::KubernetesView;
@@ -215,7 +215,11 @@ impl<'a> Planner<'a> {
     fn layout(&self, step: &mut SitePlan, problems: &mut Vec<Problem>) {
         let (site, roster, input) = (&self.declared.site, &self.members.roster, self.input);
         let doubt = self.recovery.doubt(input);
-        let may_assign = self.may_change() && doubt.is_none();
+        // U5: smaller capacities enter the layout together, or data would move to the members that still have the old one.
+        let edits_member = |action: &Action| matches!(action, Action::Patch { target, status: false, .. } if target.kind == Kind::GarageNode);
+        let is_resizing = input.observation.kubernetes.cluster.rebuild().allows_changes()
+            && step.actions.iter().any(edits_member);
+        let may_assign = self.may_change() && doubt.is_none() && !is_resizing;
         problems.extend(doubt);
         layout::plan(site, roster, input, self.cluster, may_assign, &mut step.actions, problems);
         self.recovery.plan(roster, input, step);

@@ -33,8 +33,9 @@ pub struct Parts {
 }
 
 /// The `status` fields that carry state between reconciles. Actions depend on them.
-const RECORDS: [&str; 8] = [
+const RECORDS: [&str; 9] = [
     "contentProof",
+    "memberRebuild",
     "memberRemoval",
     "redundancy",
     "nodeLocalService",

@@ -13,7 +13,7 @@ use holdfast_reconciler::site::lifecycle::{FILE, LONGEST, Note, put_off};
 use jiff::Timestamp;
 
 /// The file from which a kubelet reads the termination message.
-const TERMINATION_LOG: &str = "/dev/termination-log";
+pub(super) const TERMINATION_LOG: &str = "/dev/termination-log";
 
 /// Flags of `postpone-lifecycle`.
 #[derive(Debug, clap::Args)]

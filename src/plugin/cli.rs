@@ -49,7 +49,7 @@ pub struct Target {
 }
 
 /// How the operator is found, to check that it is running.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct Operator {
     /// The operator's Lease [default: found through the operator's Deployment]
     #[arg(long = "operator-lease", env = "HOLDFAST_OPERATOR_LEASE", value_name = "NAMESPACE/NAME")]
@@ -105,6 +105,22 @@ pub enum Command {
   kubectl holdfast replace-disk -n objects site-a site-a-storage-1 --to-node kn-4")]
     #[command(override_usage = "kubectl holdfast replace-disk [OPTIONS] [CLUSTER] <MEMBER>")]
     ReplaceDisk(crate::replace_disk::Arguments),
+    /// Rebuild the members one at a time, for another database engine, another storage class, a smaller size, or compact metadata
+    ///
+    /// Sets the annotation rebuild together with the spec. If a Git tool applies the GarageCluster, it prints the lines to commit instead.
+    /// Then it takes each member through the steps of replace-disk. It erases nothing, and ends by saying what may be deleted. After an
+    /// interruption, the same command resumes.
+    ///
+    /// Exit codes: 0 rebuilt and verified; 3 paused, or an administrator must act; 4 timeout; 5 nothing to pause or resume; 130 interrupted.
+    #[command(after_help = "Examples:
+  kubectl holdfast rebuild -n objects site-a --engine sqlite --storage-class fast
+
+  # Carry out a rebuild that was requested in Git
+  kubectl holdfast rebuild -n objects site-a
+
+  # Stop after the member whose turn it is
+  kubectl holdfast rebuild -n objects site-a --pause")]
+    Rebuild(crate::rebuild::Arguments),
     /// Wait for an outcome and show progress
     ///
     /// Exit codes: 0 reached; 3 an administrator must act; 4 timeout; 5 the outcome was not requested.
@@ -390,6 +406,8 @@ pub enum Goal {
     Replacement,
     /// The member is removed, and its disk is free
     Removal,
+    /// The rolling rebuild of the members is complete
+    Rebuild,
     /// Every member has restarted, as `restart` requested
     Restart,
     /// The next machine may be stopped, for example to reboot. Do not wipe a disk based on this

@@ -4,6 +4,7 @@ mod buckets;
 mod claims;
 mod diagnose;
 mod inventory;
+mod rebuild;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! `kubectl holdfast`: inspects and operates sites. The rules and explanations come from `holdfast-crds`. The plugin changes
-//! annotations, which the webhook validates like any other change. Only `replace-disk`, `replace-claims` and `restore-snapshot` change
-//! other objects.
+//! annotations, which the webhook validates like any other change. Only `replace-disk`, `rebuild`, `replace-claims` and
+//! `restore-snapshot` change other objects.
 
 #[cfg(test)]
 mod advice_tests;
@@ -22,6 +22,7 @@ mod operator;
 mod pending;
 #[path = "../proxy.rs"]
 mod proxy;
+mod rebuild;
 mod refill;
 mod remove;
 mod replace_disk;
@@ -183,6 +184,7 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
             api.perform(&cluster, |site| withdraw::any(site, request), false, Mode::of(dry_run, false)).await
         }
         Command::ReplaceDisk(arguments) => Box::pin(replace_disk::run(&api, &arguments)).await,
+        Command::Rebuild(arguments) => Box::pin(rebuild::run(&api, &arguments)).await,
         Command::Remove(arguments) => Box::pin(remove::run(&api, &arguments)).await,
         Command::Verify { of, content: true, again, dry_run, wait } => {
             let (cluster, now) = (of.site(&api).await?, jiff::Timestamp::now());

@@ -16,7 +16,7 @@ pub struct OfSite {
 }
 
 /// `[CLUSTER] MEMBER`.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[group(required = true, multiple = true)]
 pub struct OfMember {
     /// Name of the GarageCluster [default: the only one in the namespace]

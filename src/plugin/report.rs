@@ -62,6 +62,9 @@ pub struct Report {
     /// The current or last removal of a member, as in status.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub removal: Option<holdfast_crds::removal::Removal>,
+    /// The current or last rolling rebuild, as in status.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rebuild: Option<holdfast_crds::rebuild::MemberRebuild>,
     /// Storage nodes and members.
     pub nodes: Vec<Node>,
     /// The automatic metadata snapshots of each member that has reported them.
@@ -198,6 +201,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
         pending,
         service,
         removal: cluster.removal().cloned(),
+        rebuild: cluster.member_rebuild().cloned(),
         conditions,
         kept_volumes: Vec::new(),
         kept_volumes_error: None,

@@ -84,6 +84,9 @@ fn service_cell(r: &Report) -> Cell {
     if let Some(removal) = r.removal.as_ref().filter(|removal| removal.phase.is_under_way()) {
         return format!("Removing {}", removal.member).into();
     }
+    if let Some(rebuild) = r.rebuild.as_ref().filter(|rebuild| !rebuild.remaining.is_empty()) {
+        return format!("{} to rebuild", rebuild.remaining.len()).into();
+    }
     r.service.as_ref().map_or_else(|| Cell::from("-"), |s| format!("{:?} {}", s.phase, s.member()).into())
 }
 
@@ -140,6 +143,10 @@ pub fn details(r: &Report, style: Style, now: Timestamp) -> String {
             let new = x.new_node_id.map_or_else(|| "not known yet".to_owned(), |id| id.short());
             let _ = writeln!(out, "         old identity {}  new identity {new}", x.old_node_id.short());
         }
+    }
+    if let Some(rebuild) = r.rebuild.as_ref().filter(|rebuild| !rebuild.remaining.is_empty()) {
+        let _ =
+            writeln!(out, "rebuild  engine {}  remaining: {}", rebuild.engine, rebuild.remaining.join(", "));
     }
     if let Some(it) = &r.disk_replacement {
         let _ = writeln!(out, "replace  {}: {}", it.member, it.message);

@@ -51,6 +51,7 @@ pub fn evaluate(site: &Site, goal: Goal) -> Verdict {
         Goal::Release => release(site),
         Goal::Replacement => replacement(site),
         Goal::Removal => crate::remove::verdict(site),
+        Goal::Rebuild => crate::rebuild::verdict(site),
         Goal::Restart => crate::diagnose::restart::verdict(site),
         Goal::Next => next(site),
     }

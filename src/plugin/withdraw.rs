@@ -38,6 +38,9 @@ pub fn any(site: &Site, kind: RequestKind) -> Result<Plan, Failure> {
     let stays = match kind {
         RequestKind::Verify => "; a proof that has begun continues",
         RequestKind::VerifyContent => "; the proof is cancelled, or its result is removed",
+        RequestKind::Rebuild => {
+            "; no member begins another turn, and each keeps the engine and the volumes that it has"
+        }
         RequestKind::AcceptMetadataLoss => "; a loss that the operator has already accepted stays accepted",
         RequestKind::AcknowledgeUnverified => {
             "; a member that is already stopped stays stopped until its release"

@@ -18,6 +18,20 @@ pub fn applied_by<'c>(cluster: &'c GarageCluster, key: &str) -> Option<&'c str> 
         .find(|name| ![FIELD_MANAGER, HAND_FIELD_MANAGER].contains(name) && !is_taken_over_by_flux(name))
 }
 
+/// The field manager of a tool that keeps the spec as a manifest has it. Helm and Argo CD may write without server-side apply.
+pub fn manages_spec(cluster: &GarageCluster) -> Option<&str> {
+    let mut entries = cluster.metadata.managed_fields.iter().flatten();
+    entries.find_map(|entry| {
+        let name = entry
+            .manager
+            .as_deref()
+            .filter(|_| entry.fields_v1.as_ref().is_some_and(|it| it.0.get("f:spec").is_some()))?;
+        let is_tool = ["helm", "argocd"].iter().any(|tool| name.starts_with(tool));
+        let is_manual = [FIELD_MANAGER, HAND_FIELD_MANAGER].contains(&name) || is_taken_over_by_flux(name);
+        (is_tool || entry.operation.as_deref() == Some("Apply") && !is_manual).then_some(name)
+    })
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::Command;
 
 use holdfast_crds::conditions::{
-    ConditionType, ContentReason, FullyReplicatedReason, PoolsReason, RemovalReason,
+    ConditionType, ContentReason, FullyReplicatedReason, PoolsReason, RebuildReason, RemovalReason,
 };
 use holdfast_crds::status::{ServiceOperation, ServicePhase};
 use holdfast_tests::bed::{assets, tools::workspace};
@@ -199,6 +199,7 @@ fn alerts_select_only_label_values_that_the_operator_writes() {
             FullyReplicatedReason::ALL.iter().any(|r| r.as_str() == w)
                 || PoolsReason::ALL.iter().any(|r| r.as_str() == w)
                 || ContentReason::ALL.iter().any(|r| r.as_str() == w)
+                || RebuildReason::ALL.iter().any(|r| r.as_str() == w)
                 || RemovalReason::ALL.iter().any(|r| r.as_str() == w)
         });
         check("phase", &|w| serde_json::from_value::<ServicePhase>(word(w)).is_ok());

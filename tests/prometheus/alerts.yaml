@@ -461,6 +461,24 @@ tests:
               summary: The removal of a member of objects/site-a is not making progress.
               description: Keep the member's disk. The MemberRemoved condition shows what the removal is waiting for.
 
+  - name: a rolling rebuild that stalls, and one that is paused
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="MembersRebuilt",status="False",reason="Stalled"}
+        values: 1x20
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-b",type="MembersRebuilt",status="False",reason="Paused"}
+        values: 1x20
+    alert_rule_test:
+      - { eval_time: 9m, alertname: GarageRebuildStalled, exp_alerts: [] }
+      - eval_time: 11m
+        alertname: GarageRebuildStalled
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: objects, cluster: site-a, type: MembersRebuilt, status: "False", reason: Stalled }
+            exp_annotations:
+              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/runbook-rebuild-members.md#the-rebuild-does-not-progress
+              summary: The rolling rebuild of objects/site-a is not making progress.
+              description: A member may be out of service. Run kubectl holdfast rebuild, which resumes the rebuild or says what it is waiting for.
+
   - name: redundancy that was not proven for 30 days, or never
     interval: 1m
     start_timestamp: 2026-03-31T00:00:00Z

@@ -25,18 +25,22 @@ pub fn disks(set: &str) -> Vec<(String, u64)> {
 
 /// The StorageClass, and the PersistentVolumes `NODE-SET-metadata` and `NODE-SET-data`.
 pub fn manifest(node: &str, set: &str) -> Result<String> {
+    manifest_of(node, set, CLASS, VOLUMES)
+}
+
+fn manifest_of(node: &str, set: &str, name: &str, volumes: [(&str, u64); 2]) -> Result<String> {
     let class = json!({
-        "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": CLASS},
+        "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": name},
         "provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer",
         "allowVolumeExpansion": true,
     });
     let on_node =
         json!({"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [node]}]});
-    let [metadata, data] = VOLUMES.map(|(volume, size)| {
+    let [metadata, data] = volumes.map(|(volume, size)| {
         json!({
             "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": format!("{node}-{set}-{volume}")},
             "spec": {
-                "storageClassName": CLASS,
+                "storageClassName": name,
                 "capacity": {"storage": format!("{size}Gi")},
                 "accessModes": ["ReadWriteOnce"],
                 "local": {"path": path(set, volume)},
@@ -49,11 +53,22 @@ pub fn manifest(node: &str, set: &str) -> Result<String> {
 
 /// Gives a Node of the simulated kubelet an empty set of volumes. The Node is added if it does not exist.
 pub async fn add_volumes(bed: &Bed, node: &str, set: &str) -> Result<()> {
-    for (path, size) in disks(set) {
-        bed.disks.mount(node, &path, size)?;
+    add_volumes_of(bed, node, set, CLASS, VOLUMES).await
+}
+
+/// The same with another StorageClass and other sizes.
+pub async fn add_volumes_of(
+    bed: &Bed,
+    node: &str,
+    set: &str,
+    class: &str,
+    volumes: [(&str, u64); 2],
+) -> Result<()> {
+    for (volume, size) in volumes {
+        bed.disks.mount(node, &path(set, volume), size << 30)?;
     }
     bed.add_node(node, &[]).await?;
-    bed.apply(&manifest(node, set)?).await.map(drop)
+    bed.apply(&manifest_of(node, set, class, volumes)?).await.map(drop)
 }
 
 /// Whether a disruption budget refuses to evict the member with this GarageNode now. Nothing is evicted.

@@ -171,6 +171,24 @@ pub struct Interrupted {
 /// Runs a command again and again. Each run is killed when the API server has stored a write that no earlier run made in the same
 /// step, before the command learns of it.
 pub async fn killed_after_each_write(bed: &Bed, args: &[&str]) -> Result<Interrupted> {
+    killed_and_then(bed, args, |_| std::future::ready(Then::RunAgain)).await
+}
+
+/// What follows when a run has been killed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Then {
+    /// The command is started again.
+    RunAgain,
+    /// It is not.
+    Stop,
+}
+
+/// The same, with an action after each kill. It gets the step that the write has recorded, or else its method and path.
+pub async fn killed_and_then<F: Future<Output = Then>>(
+    bed: &Bed,
+    args: &[&str],
+    after: impl Fn(String) -> F,
+) -> Result<Interrupted> {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.doing(|| "listening for the plugin")?;
     let address = listener.local_addr().doing(|| "listening for the plugin")?;
     let (sender, mut writes) = mpsc::channel(1);
@@ -190,11 +208,13 @@ pub async fn killed_after_each_write(bed: &Bed, args: &[&str]) -> Result<Interru
         let mut command = bed.plugin_command()?;
         command.args(args).env("KUBECONFIG", &kubeconfig).env("NO_PROXY", "127.0.0.1").stdin(Stdio::null());
         let mut run = Running::spawn(bed, command)?;
+        let mut last = String::new();
         let ended = loop {
             let write = tokio::select! {
                 status = waiting(run.child.wait()) => break Some(status.doing(|| "waiting for kubectl holdfast")?),
                 Some(write) = writes.recv() => write,
             };
+            last.clone_from(write.step.as_ref().unwrap_or(&write.call));
             if let Some(step) = write.step {
                 result.steps.push(step);
                 seen.clear();
@@ -213,6 +233,9 @@ pub async fn killed_after_each_write(bed: &Bed, args: &[&str]) -> Result<Interru
         result.output += &run.output()?;
         if let Some(status) = ended {
             return Ok(Interrupted { code: status.code(), ..result });
+        }
+        if after(last).await == Then::Stop {
+            return Ok(result);
         }
     }
 }

@@ -3,6 +3,8 @@
 - garage.rajsingh.info/node-local-out-of-service
 - garage.rajsingh.info/node-local-out-of-service-acknowledge-unverified
 - garage.rajsingh.info/node-local-replace-identity
+- garage.rajsingh.info/rebuild
+- garage.rajsingh.info/rebuild-paused
 - garage.rajsingh.info/restart-at
 - garage.rajsingh.info/verify-content
 - garage.rajsingh.info/v1beta2-node-local-pools

@@ -125,6 +125,21 @@ spec:
               The removal of a member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is not making progress.
             description: >-
               Keep the member's disk. The MemberRemoved condition shows what the removal is waiting for.
+        - alert: GarageRebuildStalled
+          expr: >-
+            garage_holdfast_condition{type="MembersRebuilt",reason=~"Stalled|Refused"} == 1
+          for: 10m
+          labels:
+            severity: warning
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "runbook-rebuild-members.md#the-rebuild-does-not-progress") }}
+            summary: >-
+              The rolling rebuild of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is not making progress.
+            description: >-
+              A member may be out of service. Run kubectl holdfast rebuild, which resumes the rebuild or says what it is waiting for.
         - alert: GarageRolloutStands
           expr: >-
             time() - garage_holdfast_member_rollout_since_timestamp_seconds > 7200

@@ -70,12 +70,16 @@ pub mod annotation {
             ACKNOWLEDGE_UNVERIFIED = "node-local-out-of-service-acknowledge-unverified";
             /// `pool/kubernetes-node/old-64-hex-id`: authorizes replacing exactly that identity, once.
             REPLACE_IDENTITY = "node-local-replace-identity";
-            /// JSON: the plan and the current step of `kubectl holdfast replace-disk`. The operator does not read it.
+            /// JSON: the plan and the current step of `kubectl holdfast replace-disk`. The operator only reads its progress.
             REPLACE_DISK = "replace-disk";
             /// The exact image that may start on members without a metadata snapshot.
             UPGRADE_WITHOUT_SNAPSHOT = "upgrade-without-snapshot";
             /// An RFC 3339 time: a rollout restarts each member whose Pod was created before it.
             RESTART_AT = "restart-at";
+            /// Any token of at most 253 characters. A new token requests a rolling rebuild of the members.
+            REBUILD = "rebuild";
+            /// `"true"`: the rolling rebuild stops after the member whose turn it is.
+            REBUILD_PAUSED = "rebuild-paused";
             /// `"true"`: a site that so far ran only node-local pools also runs its members on claims.
             RUN_CLAIM_MEMBERS = "run-claim-members";
             /// Conversion: JSON array of `spec.storage.nodeLocalPools` in a v1beta1 view.

@@ -186,6 +186,35 @@ requests! {
         "the exact image",
         "GarageCluster. Allows this image to start on members whose metadata snapshot cannot be taken. It has no effect on any other image.",
     ),
+    /// `rebuild`.
+    Rebuild => RequestSpec {
+        check: Some(|value| RequestToken::parse(value).map(drop)),
+        protect_from_flux: true,
+        ignored_on_create: Some("no member is rebuilt"),
+        is_spent: SpentRequests::is_spent_rebuild,
+        reread_before: &[Disruptive::Rollout],
+        unchecked_offline: Some(("V35", "whether the site can spare a member, and whether its data fits the new volumes")),
+        ..RequestSpec::new(
+            key::REBUILD,
+            "any token of at most 253 characters",
+            "GarageCluster. A new value requests a rolling rebuild, and permits another database engine, storage class or a smaller size. `kubectl holdfast rebuild` carries it out. Afterwards the value has no effect. An empty value is ignored.",
+        )
+    },
+    /// `rebuild-paused`.
+    RebuildPaused => RequestSpec {
+        check: Some(|value| match value.trim() {
+            "" | "true" | "false" => Ok(()),
+            _ => Err(InvalidRequest::NotASwitch { value: value.to_owned() }),
+        }),
+        requires: Some(RequestKind::Rebuild),
+        protect_from_flux: true,
+        reread_before: &[Disruptive::Rollout],
+        ..RequestSpec::new(
+            key::REBUILD_PAUSED,
+            "`true`",
+            "GarageCluster. Pauses the rolling rebuild after the member whose turn it is, so that other operations can run.",
+        )
+    },
     /// `restart-at`.
     Restart => RequestSpec {
         check: Some(|value| RestartRequest::parse(value).map(drop)),

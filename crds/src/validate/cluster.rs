@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use super::about::{About, Findings, Refused, Warning};
 use super::view::{Annotations, ClusterView, Service};
 use super::{
-    Change, Fact, Lookup, Member, Rule, acknowledge, claim_members, disks, flux, image, removal, schedule,
-    settings, transport, volumes,
+    Change, Fact, Lookup, Member, Rule, acknowledge, claim_members, disks, flux, image, rebuild, removal,
+    schedule, settings, transport, volumes,
 };
 use crate::convert::Version;
 use crate::ids::{MemberName, MemberRef, Quoted, Whole};
@@ -101,6 +101,7 @@ pub(super) fn validate(addressed: Version, change: &Change<ClusterView<'_>>, loo
     transport::validate(addressed, change.old.as_ref(), new)?;
     if let Some(old) = &change.old {
         warnings.extend(disks::validate(old, new, lookup)?);
+        warnings.extend(rebuild::of_cluster(old, new, lookup)?);
         warnings.extend(settings::validate(old, new, lookup)?);
         removal::of_cluster(old, new, lookup)?;
     }

@@ -17,6 +17,7 @@ mod disks;
 mod flux;
 mod image;
 mod node;
+mod rebuild;
 mod removal;
 mod resources;
 mod schedule;
@@ -33,6 +34,7 @@ use std::fmt;
 
 pub(crate) use about::{About, Findings, Refused, ascii};
 pub use flux::takes_back;
+pub use rebuild::Progress as RebuildProgress;
 pub use removal::StoredSite;
 pub(crate) use resources::unit_slips;
 pub use sent::{Sent, SentCluster, SentNode};
@@ -95,11 +97,13 @@ pub enum Rule {
     V32,
     /// The interval or the schedule of proofs.
     V33,
+    /// A rolling rebuild.
+    V35,
 }
 
 impl Rule {
     /// Every rule that can refuse.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::V1,
         Self::V2,
         Self::V4,
@@ -122,6 +126,7 @@ impl Rule {
         Self::V31,
         Self::V32,
         Self::V33,
+        Self::V35,
     ];
 
     /// The code of the rule, such as `V1`.
@@ -149,6 +154,7 @@ impl Rule {
             Self::V31 => "V31",
             Self::V32 => "V32",
             Self::V33 => "V33",
+            Self::V35 => "V35",
         }
     }
 
@@ -177,6 +183,7 @@ impl Rule {
             Self::V31 => "a removal runs alone",
             Self::V32 => "a dead member is removed only by its exact identity, and never with missing data",
             Self::V33 => "proofs need one valid interval or schedule",
+            Self::V35 => "a rolling rebuild needs a site that can spare a member, and enough space",
         }
     }
 }
@@ -518,11 +525,13 @@ pub fn needs<'r>(request: &'r Request<'_>) -> Needs<'r> {
     }
 }
 
-/// The namespace and name of the cluster for which [`Lookup::site`] must be filled: only for a request to remove a member.
+/// The namespace and name of the cluster for which [`Lookup::site`] must be filled: only to remove or to rebuild members.
 pub fn needs_site<'r>(request: &'r Request<'_>) -> Option<(&'r str, &'r str)> {
     match &request.subject {
-        Subject::Cluster(change) => removal::needs_site_of_cluster(change),
-        Subject::Node(change) => removal::needs_site(change),
+        Subject::Cluster(change) => {
+            removal::needs_site_of_cluster(change).or_else(|| rebuild::needs_site(change))
+        }
+        Subject::Node(change) => removal::needs_site(change).or_else(|| volumes::needs_site(change)),
         Subject::Nothing => None,
     }
 }

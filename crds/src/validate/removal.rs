@@ -225,6 +225,11 @@ fn request(site: &StoredSite, node: &GarageNode) -> Result<(), Refusal> {
             ));
         }
     }
+    if cluster.rebuild_under_way() {
+        let why =
+            "a rolling rebuild is under way; finish it, or pause it with `kubectl holdfast rebuild --pause`";
+        return Err(refuse(Rule::V31, why));
+    }
     let Some(leaving) = holder(cluster, node) else { return Ok(()) };
     let rest: Vec<fit::Holder> = others().filter_map(|other| holder(cluster, other)).collect();
     let min_zones = cluster.member_removal().and_then(|record| record.min_zones);

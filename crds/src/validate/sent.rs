@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde::de::{self, IgnoredAny, MapAccess, Visitor};
 
 use super::view::{Annotations, ClusterView, NodeView, RawCluster, Service, Unreadable};
-use super::{Change, Subject};
+use super::{Change, RebuildProgress, Subject};
 use crate::convert::Version;
 use crate::json::{self, Ahead, Raw, Text};
 use crate::removal::RemovalPhase;
@@ -217,6 +217,26 @@ struct ClusterStatus {
     redundancy: Option<RedundancyStatus>,
     running_config: Option<RunningConfig>,
     member_removal: Option<RemovalStatus>,
+    member_rebuild: Option<RebuildStatus>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct RebuildStatus {
+    request_token: Option<String>,
+    completed_at: Option<IgnoredAny>,
+    current: Option<IgnoredAny>,
+    remaining: Option<Vec<IgnoredAny>>,
+}
+
+impl From<RebuildStatus> for RebuildProgress {
+    fn from(status: RebuildStatus) -> Self {
+        Self {
+            completed_token: status.completed_at.and(status.request_token),
+            has_turn: status.current.is_some(),
+            is_partial: status.remaining.is_some_and(|members| !members.is_empty()),
+        }
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -405,6 +425,7 @@ impl<'a> SentCluster<'a> {
             spent: status.spent_requests.unwrap_or_default(),
             accepts_removals: removal.is_some(),
             removing: removal.and_then(|removal| removal.current?.exclusive()),
+            rebuild_progress: status.member_rebuild.map(RebuildProgress::from).unwrap_or_default(),
             proven_token: redundancy.verification.and_then(|v| v.request_token),
             raw: Some(RawCluster {
                 object: json,

@@ -2,7 +2,7 @@
 
 use super::about::{About, Findings};
 use super::view::ClusterView;
-use super::{Fact, Lookup, Rule};
+use super::{Fact, Lookup, Rule, rebuild};
 use crate::running::{Difference, RunningConfig, Setting};
 
 /// The settings that this update newly requests and that differ from the running ones. A difference that the stored object
@@ -10,7 +10,9 @@ use crate::running::{Difference, RunningConfig, Setting};
 fn requested(old: &ClusterView<'_>, new: &ClusterView<'_>) -> Vec<Difference> {
     let unguarded = old.on_delete && !new.on_delete;
     let touches = |setting: Setting| match setting {
-        Setting::Engine => unguarded || old.engine != new.engine,
+        Setting::Engine => {
+            (unguarded || old.engine != new.engine) && !rebuild::state(old, new).allows_changes()
+        }
         // garage-operator changes the factor itself when that annotation requests it.
         Setting::Factor => (unguarded || old.factor != new.factor) && !new.annotations.purge_layout,
     };
@@ -50,6 +52,9 @@ pub(super) fn validate(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &Lo
     match (has_members, new.on_delete) {
         (false, _) => Ok(Vec::new()),
         (true, true) => Ok(differences.iter().map(|d| about(d).warn(d.warning())).collect()),
-        (true, false) => Err(about(first).refuse(Rule::V24, format_args!("{}", first.refusal()))),
+        (true, false) => {
+            let rebuild = if first.setting == Setting::Engine { rebuild::advice(new) } else { "" };
+            Err(about(first).refuse(Rule::V24, format_args!("{}{rebuild}", first.refusal())))
+        }
     }
 }

@@ -275,6 +275,8 @@ pub struct ClusterView<'a> {
     pub accepts_removals: bool,
     /// The member whose removal keeps every other operation waiting.
     pub removing: Option<String>,
+    /// `status.memberRebuild`.
+    pub rebuild_progress: super::RebuildProgress,
     /// The token of the last proof: `status.redundancy.verification.requestToken`.
     pub proven_token: Option<String>,
     /// The texts that some rules compare; absent when the view was not read from JSON.
@@ -317,6 +319,7 @@ impl Default for ClusterView<'_> {
             spent: SpentRequests::default(),
             accepts_removals: false,
             removing: None,
+            rebuild_progress: super::RebuildProgress::default(),
             proven_token: None,
             raw: None,
         }

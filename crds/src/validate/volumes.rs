@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::about::{About, Findings, Refused, Warning};
 use super::view::{ClusterView, NodeView};
-use super::{Change, Fact, Lookup, Member, Rule};
+use super::{Change, Fact, Lookup, Member, Rule, rebuild};
 use crate::claims::{Claim, Volumes, slot_name};
 use crate::convert::Version;
 use crate::ids::Quoted;
@@ -18,11 +18,11 @@ const fn group_size(cluster: &ClusterView<'_>) -> i64 {
 }
 
 /// The texts of `spec.storage.metadata` and `spec.storage.data`, if there is a default group.
-fn group_texts<'v>(cluster: &ClusterView<'v>) -> Option<[Option<&'v str>; 2]> {
+pub(super) fn group_texts<'v>(cluster: &ClusterView<'v>) -> Option<[Option<&'v str>; 2]> {
     cluster.raw.filter(|_| group_size(cluster) > 0).map(|raw| raw.volumes)
 }
 
-fn group_volumes([metadata, data]: [Option<&str>; 2]) -> Result<Volumes, String> {
+pub(super) fn group_volumes([metadata, data]: [Option<&str>; 2]) -> Result<Volumes, String> {
     let read = |field: &str, text: Option<&str>| {
         text.map(serde_json::from_str)
             .transpose()
@@ -78,22 +78,23 @@ pub(super) fn of_cluster(old: Option<&ClusterView<'_>>, new: &ClusterView<'_>, l
     };
     let before = old_texts.map(group_volumes);
     let Some(after) = usable(before.as_ref(), group_volumes(texts))? else { return Ok(Vec::new()) };
-    if old.is_none() {
-        return Ok(unintended_group(new, texts).into_iter().collect());
-    }
+    let Some(old) = old else { return Ok(unintended_group(new, texts).into_iter().collect()) };
+    let is_rebuilt = rebuild::state(old, new).allows_changes();
     // The members show what runs. The stored spec may not, if it was changed while the webhook was down.
     for (_, member) in group_members(new, members(STORAGE, Rule::V26, lookup)?) {
         let Ok(running) = Volumes::of_node(member.storage.as_ref()) else { continue };
         let running = running.as_bound(&member.bound_volumes);
         let stored = before.iter().flatten().flat_map(|before| running.forbidden_changes(before, false));
         let stored: Vec<String> = stored.collect();
-        if let Some(change) =
-            running.forbidden_changes(&after, false).into_iter().find(|it| !stored.contains(it))
-        {
-            return Err(
-                STORAGE.refuse(Rule::V26, format_args!("{}: {change}", Quoted(&member.kubernetes_node)))
-            );
-        }
+        let first = |volumes: &Volumes| {
+            volumes.forbidden_changes(&after, false).into_iter().find(|it| !stored.contains(it))
+        };
+        let refused = match (first(&running.clone().as_rebuilt(&after)), first(&running)) {
+            (Some(change), _) => change,
+            (None, Some(change)) if !is_rebuilt => change + rebuild::advice(new),
+            _ => continue,
+        };
+        return Err(STORAGE.refuse(Rule::V26, format_args!("{}: {refused}", Quoted(&member.kubernetes_node))));
     }
     Ok(Vec::new())
 }
@@ -163,6 +164,18 @@ pub(super) fn needs_cluster<'r>(change: &'r Change<NodeView<'_>>) -> Option<(&'r
     with_new_volumes(change).map(|new| (&*new.namespace, &*new.cluster))
 }
 
+/// The site, if only a rolling rebuild can give this GarageNode its new volumes.
+pub(super) fn needs_site<'r>(change: &'r Change<NodeView<'_>>) -> Option<(&'r str, &'r str)> {
+    let (new, old) = (with_new_volumes(change)?, change.old.as_ref().filter(|old| old.node_id.is_some())?);
+    let before = Volumes::of_node(storage(old).as_ref()).ok()?.as_bound(&old.bound_volumes);
+    needs_rebuild(&before, &Volumes::of_node(storage(new).as_ref()).ok()?)
+        .then_some((&*new.namespace, &*new.cluster))
+}
+
+fn needs_rebuild(before: &Volumes, after: &Volumes) -> bool {
+    before.forbidden_changes(after, false) != before.clone().as_rebuilt(after).forbidden_changes(after, false)
+}
+
 /// V25 to V27 for a GarageNode.
 pub(super) fn of_node(change: &Change<NodeView<'_>>, lookup: &Lookup) -> Findings {
     let Some(new) = with_new_volumes(change).filter(|_| !lookup.unmanaged) else { return Ok(Vec::new()) };
@@ -187,6 +200,10 @@ fn keeps_volumes(
     after: &Volumes,
     lookup: &Lookup,
 ) -> Result<Option<Warning>, Refused> {
+    let needs_rebuild = needs_rebuild(before, after);
+    let rebuilt = (needs_rebuild && rebuild::permits_volumes(&new.name, after, lookup)?)
+        .then(|| before.clone().as_rebuilt(after));
+    let before = rebuilt.as_ref().unwrap_or(before);
     if before.forbidden_changes(after, false).is_empty() {
         return Ok(None);
     }
@@ -201,7 +218,12 @@ fn keeps_volumes(
             "spec.storage: unless this reverts an earlier edit, the operator ignores it: {change}"
         ))));
     }
-    Err(STORAGE.refuse(Rule::V26, format_args!("{}: {change}", Quoted(&new.name))))
+    let advice = if needs_rebuild && rebuilt.is_none() {
+        "; or first request a rolling rebuild, with a new token in the annotation rebuild of the GarageCluster"
+    } else {
+        ""
+    };
+    Err(STORAGE.refuse(Rule::V26, format_args!("{}: {change}{advice}", Quoted(&new.name))))
 }
 
 /// V27.

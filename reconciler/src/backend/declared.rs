@@ -1,8 +1,12 @@
 //! Reads what the spec and the GarageNodes declare for each backend, and applies the guards.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use holdfast_crds::ids::MemberName;
+use holdfast_crds::names::HostPathClaim;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::ResourceExt as _;
 use serde_json::{Map, Value, json};
 
 use super::{claims, images, node_local};
@@ -15,7 +19,7 @@ use crate::site::members::removed;
 use crate::site::problem::Problem;
 use crate::site::resources::secrets::{self, Ready};
 use crate::site::updates::snapshot_default::{self, Disks};
-use crate::site::updates::{adoption, running_config};
+use crate::site::updates::{adoption, engine, running_config};
 
 /// Whether the site asks for members of any backend.
 pub(crate) fn has_members(view: &KubernetesView) -> bool {
@@ -85,11 +89,29 @@ pub fn keep(
     adoption::keep_config(site, kubernetes);
     images::keep(site, kubernetes, records, problems);
     node_local::disks::keep(site, kubernetes, records, problems);
+    engine::keep(site, kubernetes, running_config::observe(kubernetes), || has_earlier_disks(kubernetes));
     running_config::keep(site, kubernetes, records, problems);
     running_config::keep_logging(site, kubernetes, problems);
     node_local::placement::keep(site, kubernetes, records, problems);
     images::withhold_unprepared(site, kubernetes, records);
     snapshot_default::keep(site, kubernetes, &snapshot_default::Workloads { configuration_names, disks });
+}
+
+/// Whether disks on which Garage may have run are left from an earlier GarageCluster.
+fn has_earlier_disks(view: &KubernetesView) -> bool {
+    let cluster = &view.cluster;
+    let is_older =
+        |claim: &Arc<PersistentVolumeClaim>| claim.creation_timestamp() < cluster.creation_timestamp();
+    let has_identity = |key: String| {
+        let mut claims =
+            view.nodes.values().filter_map(|node| HostPathClaim::parse(node.annotations().get(&key)?).ok());
+        claims.any(|claim| claim.garage_node_id.is_some())
+    };
+    let pools = cluster.spec.node_local_pools().iter();
+    view.claims.values().any(is_older)
+        || pools
+            .filter_map(|pool| Some(cluster.id()?.host_path_claim_annotation(&pool.name)))
+            .any(has_identity)
 }
 
 fn configuration_names(site: &Site, ready: &Ready) -> Vec<String> {

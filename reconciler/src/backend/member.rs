@@ -74,6 +74,12 @@ pub(crate) trait MemberBackend: Send + Sync {
     /// How another member takes over its role; `None` if it keeps its name on a new machine.
     fn succession(&self) -> Option<&dyn Succession>;
 
+    /// U4: which of its disks only a rolling rebuild can bring to the spec. `own` is its GarageNode.
+    fn outdated_disks(&self, view: &KubernetesView, own: &GarageNode) -> OutdatedDisks;
+
+    /// Checks that its role can move to the disks that a rolling rebuild gives it.
+    fn check_rebuild(&self, own: &GarageNode) -> Result<(), String>;
+
     /// Whether the GarageCluster's spec asks for it now.
     fn is_selected(&self, view: &KubernetesView) -> bool;
 
@@ -97,6 +103,16 @@ pub(crate) trait MemberBackend: Send + Sync {
 
     /// N122: stops it after it was removed and started again. Its disks stay.
     fn stop_again(&self, view: &KubernetesView, id: &ClusterId, own: Option<&GarageNode>) -> Vec<Action>;
+}
+
+/// The disks of a member that have another storage class or a larger size than the spec.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OutdatedDisks {
+    None,
+    /// Only the metadata disk.
+    Metadata,
+    /// At least one data disk.
+    Data,
 }
 
 /// R12: the replacement of a member that is named after its machine, by one with another name.

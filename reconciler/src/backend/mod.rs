@@ -27,11 +27,12 @@ mod switch;
 
 use holdfast_crds::ids::{MemberName, MemberRef};
 
+pub use claims::rebuild::awaits_new_templates;
 pub use claims::render::empty_claim;
 pub use declared::keep;
 pub(crate) use declared::{Declared, has_members};
 pub(crate) use live::{LiveObjects, LiveState, Machine};
-pub(crate) use member::{MemberBackend, Retirement, Succession, Words};
+pub(crate) use member::{MemberBackend, OutdatedDisks, Retirement, Succession, Words};
 pub(crate) use members::{Members, SiteState, with_site};
 pub use pins::{Pins, Write};
 pub(crate) use switch::{Start, Switch};

@@ -2,7 +2,8 @@
 
 use holdfast_crds::conditions::{Condition, ConditionType, IdentityReplacedReason, OutOfServiceReason};
 use holdfast_crds::ids::{MemberName, NodeId};
-use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REPLACE_IDENTITY};
+use holdfast_crds::names::annotation::cluster::{OUT_OF_SERVICE, REBUILD, REPLACE_IDENTITY};
+use holdfast_crds::rebuild::{self, MemberRebuild};
 use holdfast_crds::requests::{HoldRequest, ReplaceRequest};
 use holdfast_crds::status::{NodeLocalService, ServicePhase, SpentRequests};
 use holdfast_crds::v1beta2::GarageCluster;
@@ -76,7 +77,19 @@ pub fn spent(kubernetes: &KubernetesView) -> SpentRequests {
         })
     };
     spent.completed_replacement.take_if(runs_again);
+    spend_rebuild(cluster, &mut spent);
     spent
+}
+
+/// U1: records the token of a rebuild that is complete, or that the cluster was created with.
+fn spend_rebuild(cluster: &GarageCluster, spent: &mut SpentRequests) {
+    const REMEMBERED: usize = 8;
+    let created_with = rebuild::token(cluster.annotation(REBUILD)).filter(|_| is_new(cluster));
+    let token = created_with.or_else(|| cluster.member_rebuild().and_then(MemberRebuild::completed_token));
+    if let Some(token) = token.filter(|token| !spent.is_spent_rebuild(token)) {
+        spent.rebuilds.push(token.to_owned());
+        spent.rebuilds.drain(..spent.rebuilds.len().saturating_sub(REMEMBERED));
+    }
 }
 
 /// The request that a record answered.
@@ -148,4 +161,33 @@ fn is_known(kubernetes: &KubernetesView, member: &MemberName) -> bool {
     let Some(nodes) = &kubernetes.garage_nodes else { return true };
     nodes.values().any(|node| node.member().as_ref() == Some(member))
         || backend::of(member).has_disks(kubernetes)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::act::Kind;
+    use crate::testing::sim::pools::{NAME, World};
+
+    #[test]
+    fn a_token_is_spent_by_its_completion_or_by_the_creation_of_the_site() {
+        let mut world = World::on_claims(&[]);
+        world.edit(Kind::GarageCluster, NAME, |cluster| {
+            cluster["metadata"]["annotations"] = json!({REBUILD: "created"})
+        });
+        assert_eq!(spent(&world.kubernetes()).rebuilds, ["created"]);
+
+        let earlier: Vec<String> = (0..8).map(|n| format!("t{n}")).collect();
+        let mut record = json!({"requestToken": "created", "engine": "lmdb", "generation": 1});
+        let mut spent_with = |record: &Value| {
+            let status = json!({"spentRequests": {"rebuilds": earlier}, "memberRebuild": record});
+            world.edit(Kind::GarageCluster, NAME, |cluster| cluster["status"] = status);
+            spent(&world.kubernetes()).rebuilds.join(" ")
+        };
+        assert_eq!(spent_with(&record), earlier.join(" "));
+        record["completedAt"] = json!("2026-01-02T03:00:00Z");
+        assert_eq!(spent_with(&record), "t1 t2 t3 t4 t5 t6 t7 created");
+    }
 }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_crds::ids::{MemberName, MemberRef};
+use holdfast_crds::ids::{MemberName, MemberRef, NodeId};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use serde_json::Value;
 
 use super::claims::{self, Selection};
-use super::disk;
+use super::disk::{self, aside};
 use crate::Failure;
 use crate::cluster::{Cluster, Site};
 use crate::machines::Machine;
@@ -23,6 +23,8 @@ pub struct Swap<'a> {
     pub to_node: Option<&'a str>,
     /// The directories of a pool that need no disk of their own.
     pub on_system_disk: &'a [String],
+    /// U10: no disk of a pool is swapped. The metadata of this identity moves into a subdirectory instead.
+    pub in_place: Option<NodeId>,
 }
 
 /// The PersistentVolume of each claim.
@@ -126,6 +128,9 @@ impl Swap<'_> {
 
     /// H46: the spec of the Pod that checks that the new disks are empty, and prepares them.
     pub async fn check(&self, api: &Cluster, site: &Site, image: &str) -> Result<Value, Failure> {
+        if let Some(identity) = self.in_place {
+            return aside::pod(site, self.member, identity, aside::Direction::Aside, image);
+        }
         match self.member.typed() {
             MemberRef::Pool { .. } => disk::swap::check(site, self, image),
             MemberRef::Claims { .. } => Box::pin(claims::fresh::check(api, site, self, image)).await,

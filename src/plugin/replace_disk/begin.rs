@@ -99,6 +99,12 @@ pub fn amended(site: &Site, stored: &Record, arguments: &Arguments, now: Time) -
             stored.new
         ));
     }
+    if let Some(flag) = changed_flag(stored, arguments).filter(|_| stored.is_rebuild) {
+        return refuse(format!(
+            "{flag} does not apply, because this is the turn of {} in a rolling rebuild. End the turn with `{command} --cancel` first",
+            stored.member
+        ));
+    }
     let mut record = stored.clone();
     record.new = arguments.new.clone().unwrap_or(record.new);
     record.to_node = arguments.to_node.clone().or(record.to_node);
@@ -152,6 +158,7 @@ pub fn plan(
         proof_seconds: proof.and_then(|proof| Some(proof.verified_at?.seconds_since(proof.started_at?))),
         hold_started_at: None,
         old_volumes: std::collections::BTreeMap::new(),
+        is_rebuild: false,
     };
     let is_tied = record.swap().is_tied_to_node();
     record.pause |= is_tied;
@@ -358,6 +365,9 @@ pub fn cancellation(site: &Site, word: &str, now: Time) -> Result<(Record, Strin
     let what = match (cancelled.was_held, record.step) {
         (false, _) if !volumes.is_empty() => {
             format!("{member} gets its old volumes back ({}), and starts on them.", volumes.join(", "))
+        }
+        (false, Step::NewDisks) if record.swap().in_place.is_some() => {
+            format!("{member} gets its old metadata back, and starts on it.")
         }
         (false, _) => format!(
             "The hold of {member} ends, and it starts on the disks that it has now. Make sure that nobody works on them."

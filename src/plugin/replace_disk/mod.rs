@@ -16,22 +16,25 @@ mod start;
 #[cfg(test)]
 mod tests;
 mod text;
+pub mod turn;
 mod view;
 
 use std::time::Duration;
 
 use holdfast_crds::ids::KubernetesNodeName;
 use holdfast_crds::v1beta2::GarageCluster;
+use kube::ResourceExt as _;
 use serde::Serialize;
 
 use self::record::{Record, Step};
-pub use self::start::run;
+pub use self::run::{PATIENCE, POLL, now};
+pub use self::start::{expiry, run};
 use crate::backend::claims::Selection;
 use crate::cli::Operator;
 use crate::operands::OfMember;
 
 /// The command line.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 #[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Arguments {
     #[command(flatten)]
@@ -106,6 +109,6 @@ pub fn in_progress(cluster: &GarageCluster) -> Result<Option<InProgress>, String
         member: record.member.to_string(),
         step: record.step,
         message: text::position(&record),
-        resume: record.command(cluster) + if record.step == Step::Cancel { " --cancel" } else { "" },
+        resume: record.resumption(&cluster.namespace().unwrap_or_default(), &cluster.name_any()),
     }))
 }

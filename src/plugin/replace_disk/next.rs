@@ -73,6 +73,8 @@ pub enum Action {
     Abandon(String),
     /// Give the member its old volumes back, then end the replacement.
     GoBack,
+    /// The same for metadata that was moved into a subdirectory.
+    MoveBack,
 }
 
 /// For this long after its request, a proof can be held up by the step before it, so no advice is given.
@@ -569,6 +571,9 @@ impl Facts {
             return Ok(Next::Write(
                 requests::withdraw(site, record).unwrap_or_else(|| requests::store(None)),
             ));
+        }
+        if record.swap().in_place.is_some() && record.hold_started_at.is_some() {
+            return Ok(Next::Do(Action::MoveBack));
         }
         if record.old_volumes.is_empty() {
             return Ok(Next::Write(requests::release(site, record, None)?));

@@ -78,6 +78,9 @@ pub struct Record {
     pub hold_started_at: Option<Time>,
     /// The volumes that the member had then.
     pub old_volumes: VolumeOfClaim,
+    /// It is the member's turn in a rolling rebuild.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_rebuild: bool,
 }
 
 fn as_text<S: Serializer>(value: &impl std::fmt::Display, serializer: S) -> Result<S::Ok, S::Error> {
@@ -117,12 +120,14 @@ impl Record {
     }
 
     pub fn swap(&self) -> Swap<'_> {
-        Swap {
+        let swap = Swap {
             member: &self.member,
             new: &self.new,
             to_node: self.to_node.as_ref().map(KubernetesNodeName::as_str),
             on_system_disk: &self.on_system_disk,
-        }
+            in_place: None,
+        };
+        Swap { in_place: (self.is_rebuild && swap.is_tied_to_node()).then_some(self.identity), ..swap }
     }
 
     /// Whether the member is to come back with a new identity.
@@ -162,7 +167,10 @@ impl Record {
     /// Whether no disk has been changed, so that the plan can still be changed.
     pub fn is_untouched(&self) -> bool {
         self.step <= Step::Hold
-            || self.step == Step::NewDisks && self.swap().is_tied_to_node() && !self.swapped
+            || self.step == Step::NewDisks
+                && self.swap().is_tied_to_node()
+                && !self.swapped
+                && !self.is_rebuild
     }
 
     /// Whether nothing is left to do. The last proof also completes while the command is not running.
@@ -173,7 +181,18 @@ impl Record {
                 && verified_at(cluster) > self.verified_before
     }
 
-    /// The command that resumes it.
+    /// The command that resumes it as it was begun.
+    pub fn resumption(&self, namespace: &str, cluster: &str) -> String {
+        match (self.step, self.is_rebuild) {
+            (Step::Cancel, _) => {
+                format!("kubectl holdfast replace-disk -n {namespace} {cluster} {} --cancel", self.member)
+            }
+            (_, false) => format!("kubectl holdfast replace-disk -n {namespace} {cluster} {}", self.member),
+            (_, true) => format!("kubectl holdfast rebuild -n {namespace} {cluster}"),
+        }
+    }
+
+    /// The command that works on it.
     pub fn command(&self, cluster: &GarageCluster) -> String {
         let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
         format!("kubectl holdfast replace-disk -n {namespace} {name} {}", self.member)

@@ -17,6 +17,7 @@ use super::record::{Record, Step};
 use super::view::View;
 use super::{case, check, requests, text};
 use crate::backend::claims;
+use crate::backend::disk::aside;
 use crate::backend::swap::Disks;
 use crate::cluster::{Cluster, Site};
 use crate::freshness::Checker;
@@ -91,12 +92,7 @@ impl Run<'_> {
     }
 
     pub fn how_to_resume(&self) -> String {
-        let cancel = if self.record.step == Step::Cancel { " --cancel" } else { "" };
-        let (namespace, member) = (self.api.namespace(), &self.record.member);
-        format!(
-            "To resume, run `kubectl holdfast replace-disk -n {namespace} {} {member}{cancel}`",
-            self.cluster
-        )
+        format!("To resume, run `{}`", self.record.resumption(self.api.namespace(), &self.cluster))
     }
 
     /// An error is retried.
@@ -138,6 +134,14 @@ impl Run<'_> {
             Next::Attention(what) => return Err(Failure::with(code::ACT, what)),
             Next::Write(plan) => self.write(&facts.site, &plan).await?,
             Next::Do(action) => return Box::pin(self.perform(&facts, action)).await,
+            Next::Ask(_, why) if self.record.is_rebuild => {
+                let command = self.record.command(&facts.site.cluster);
+                let what = format!(
+                    "{why} A rebuild continues only with a proof, so bring the member back. If it is lost, end its turn with `{command} \
+                     --cancel`, and then replace its disks"
+                );
+                return Err(Failure::with(code::ACT, what));
+            }
             Next::Ask(question, why) if self.input.is_open() => self.ask(question, &why).await,
             Next::Ask(question, why) if question != Question::Swapped => {
                 return Err(Failure::with(code::ACT, format!("{why} {}", question.by_flag())));
@@ -254,6 +258,7 @@ impl Run<'_> {
                 );
                 return Box::pin(self.end_check(&why)).await;
             }
+            Action::MoveBack => return Box::pin(self.move_back(site)).await,
             Action::GoBack => {
                 match Box::pin(claims::back::restore(api, site, &record.member, &record.old_volumes)).await? {
                     Ok(()) => self.write_after(|site| requests::release(site, record, None)).await?,
@@ -271,6 +276,27 @@ impl Run<'_> {
             }
         }
         sleep(AFTER_CHANGE).await;
+        Ok(Flow::Continue)
+    }
+
+    /// U10: ends a cancelled turn of a pool member. It is released only when its old metadata is back.
+    async fn move_back(&self, site: &Site) -> Result<Flow, Failure> {
+        let (record, name) = (&self.record, check::name(&self.record));
+        helper_pod::remove(self.api, &name).await?;
+        let spec = aside::pod(site, &record.member, record.identity, aside::Direction::Back, &record.image)?;
+        let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec});
+        if let Err(why) = Box::pin(helper_pod::run(self.api, pod, None)).await? {
+            self.write_after(|_| Ok(requests::store(None))).await?;
+            let what = format!(
+                "the turn is cancelled, but {} stays out of service, because its metadata could not be moved back: {why}. If its metadata \
+                 directory has a subdirectory {}, move the contents of that back. Then run `kubectl holdfast release{}`",
+                record.member,
+                aside::directory(record.identity),
+                site.arguments()
+            );
+            return Ok(Flow::End(Err(Failure::with(code::ACT, what))));
+        }
+        self.write_after(|site| requests::release(site, record, None)).await?;
         Ok(Flow::Continue)
     }
 

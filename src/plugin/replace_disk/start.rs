@@ -88,7 +88,8 @@ pub async fn run(api: &Cluster, arguments: &Arguments) -> Result<(), Failure> {
     }
 }
 
-async fn expiry(limit: Option<Duration>) {
+/// Ends when the time is over.
+pub async fn expiry(limit: Option<Duration>) {
     match limit {
         Some(limit) => sleep(limit).await,
         None => std::future::pending().await,

@@ -9,6 +9,7 @@ use super::case::Fault;
 use super::estimate;
 use super::record::{Record, Step};
 use crate::backend::claims::{Selection, kept};
+use crate::backend::disk::aside;
 use crate::cluster::Site;
 use crate::machines::Machine;
 use crate::style::{Style, span};
@@ -31,6 +32,8 @@ pub fn title(record: &Record, step: Step) -> String {
         Step::Hold if record.unverified => "Take the member out of service, without a proof".to_owned(),
         Step::Hold => "Take the member out of service".to_owned(),
         Step::SetAside => "Delete its claims, and keep their volumes".to_owned(),
+        Step::NewDisks if swap.in_place.is_some() => "Move its metadata into a subdirectory".to_owned(),
+        Step::Release if swap.in_place.is_some() => "Start the member on empty metadata".to_owned(),
         Step::NewDisks if swap.is_tied_to_node() => {
             format!("Wait for you to mount the new disks{place}, and prepare them")
         }
@@ -148,6 +151,13 @@ pub fn result(site: &Site, record: &Record, machine: Machine) -> String {
         if is_proven { ", and verified full redundancy.\n" } else { ", but the proof is no longer valid.\n" };
     let member = record.member.to_string();
     match &site.volumes {
+        _ if record.swap().in_place.is_some() => {
+            let directory = aside::directory(record.identity);
+            let _ = writeln!(
+                text,
+                "The old metadata is in the subdirectory {directory}. Keep it until the rebuild is complete."
+            );
+        }
         _ if record.swap().is_tied_to_node() && record.one_copy => {
             let _ = writeln!(text, "Keep the old disks {}.", kept::ONE_COPY);
         }

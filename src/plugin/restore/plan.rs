@@ -92,7 +92,7 @@ pub fn pod(
         volume["name"] = name.into();
         volumes.push(volume);
     }
-    let words = command([METADATA_MOUNT, &directory, engine(site)?, RESULT], choice, now);
+    let words = command([METADATA_MOUNT, &directory, engine(site, member)?, RESULT], choice, now);
     spec["volumes"] = volumes.into();
     let container = &mut spec["containers"][0];
     // Kubernetes expands `$(NAME)` in a command, and turns `$$` into `$`.
@@ -150,11 +150,15 @@ fn directory(site: &Site, member: &MemberName) -> String {
     )
 }
 
-/// The engine that the members run with, which the spec may contradict.
-fn engine(site: &Site) -> Result<&str, Failure> {
+/// The engine that the member runs with, which the spec may contradict. On a partly rebuilt site, the members differ.
+fn engine<'s>(site: &'s Site, member: &MemberName) -> Result<&'s str, Failure> {
+    let identity = site.record_of(member).and_then(holdfast_crds::node::GarageNode::node_id);
+    let own = identity
+        .filter(|_| site.cluster.rebuild().allows_changes())
+        .and_then(|id| site.cluster.reported_engine(id));
     let running = site.cluster.status.as_ref().and_then(|status| status.running_config.as_ref());
     let asked = site.cluster.spec.database.as_ref().and_then(|it| it.engine).unwrap_or(DatabaseEngine::Lmdb);
-    match running.map_or(asked.as_str(), |running| running.database_engine.as_str()) {
+    match own.unwrap_or_else(|| running.map_or(asked.as_str(), |running| running.database_engine.as_str())) {
         engine @ ("lmdb" | "sqlite") => Ok(engine),
         other => Err(Failure::with(
             code::ACT,

@@ -22,6 +22,7 @@ const LAYERS: [(&str, &[&str]); 5] = [
             "node_names",
             "status",
             "maintenance",
+            "rebuild",
             "buckets",
         ],
     ),

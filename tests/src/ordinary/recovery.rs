@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::actions::{operations, volumes};
+use super::actions::{operations, rebuild, volumes};
 use super::git::namespace_of;
 use super::invariants::Invariant;
 use super::world::{MINUTE, SITE, World, is_removing};
@@ -48,6 +48,8 @@ enum Remedy {
     GiveUp(String),
     /// The manual's steps for the blocks of uploads that an outage has interrupted.
     CleanUpUploads,
+    /// `kubectl holdfast rebuild --resume`.
+    Rebuild,
 }
 
 /// The `kubectl` commands in a text that change something and need nothing filled in.
@@ -78,6 +80,9 @@ fn remedies(text: &str, damaged: Option<&str>, leaving: Option<&str>) -> Vec<Rem
     // The manual allows that only after a proof has synced the metadata.
     let is_synced = mentions(&["proof    Settling", "proof    ScanningBlocks"]);
     all.extend((is_synced && mentions(&["FullyReplicated BlockErrors"])).then_some(Remedy::CleanUpUploads));
+    let is_due =
+        ["Waiting", "Rebuilding", "Paused", "Stalled", "Incomplete"].map(|it| format!("MembersRebuilt {it}"));
+    all.extend(is_due.iter().any(|words| text.contains(words)).then_some(Remedy::Rebuild));
     let Some(member) = damaged.filter(|member| text.contains(member)).map(str::to_owned) else { return all };
     if leaving == Some(&member)
         && mentions(&["MemberRemoved MemberDown", "MemberRemoved Stalled"])
@@ -112,6 +117,7 @@ async fn report(world: &World) -> Result<Report> {
                 let is_optional = message.contains("the rollout waits for the next change");
                 report.is_calm &=
                     is_true || is_optional || !["StorageRolloutReady", "NodeLocalPoolsReady"].contains(&kind);
+                report.is_calm &= is_true || kind != "MembersRebuilt" || reason == "Spent";
                 report.reasons.extend([name, kind, reason]);
                 report.text.extend([name, ": ", kind, " ", reason, ": ", message, "\n"]);
             }
@@ -138,6 +144,7 @@ async fn apply(world: &mut World, remedy: &Remedy) -> Result<()> {
         Remedy::Replace(member) => world.holdfast("replace", &format!("{member} --yes")).await.map(drop),
         Remedy::Withdraw(member) => world.holdfast("remove", &format!("{member} --withdraw")).await.map(drop),
         Remedy::GiveUp(member) => world.holdfast("remove", &format!("{member} --lost --yes")).await.map(drop),
+        Remedy::Rebuild => rebuild::finish(world).await,
         Remedy::CleanUpUploads => clean_up_uploads(world).await,
         Remedy::NewDisks(member) => {
             if operations::take_out(world, member, false).await? {
@@ -167,6 +174,7 @@ async fn undo(world: &mut World) -> Result<()> {
     if world.cluster().await?["metadata"]["annotations"]
         .get("garage.rajsingh.info/node-local-out-of-service")
         .is_some()
+        && rebuild::turn(world).await?.is_none()
     {
         world.holdfast("release", "").await?;
     }

@@ -2496,6 +2496,65 @@ spec:
                 x-kubernetes-list-map-keys:
                 - nodeId
                 x-kubernetes-list-type: map
+              memberRebuild:
+                description: The current or last rolling rebuild of the members.
+                properties:
+                  completedAt:
+                    description: When it completed.
+                    format: date-time
+                    type: string
+                  current:
+                    description: The member that is being rebuilt.
+                    type: string
+                  engine:
+                    description: The database engine that the members get.
+                    type: string
+                  generation:
+                    description: The generation that it rolls out.
+                    format: int64
+                    type: integer
+                  next:
+                    description: The turn that may begin now.
+                    properties:
+                      member:
+                        description: The member.
+                        type: string
+                      nodeId:
+                        description: Its identity.
+                        pattern: '^[0-9a-f]{64}$'
+                        type: string
+                      replacesData:
+                        description: Whether its data claims are replaced too.
+                        type: boolean
+                    required:
+                    - member
+                    - nodeId
+                    - replacesData
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  oldNodeIds:
+                    description: The identities that it replaces.
+                    items:
+                      pattern: '^[0-9a-f]{64}$'
+                      type: string
+                    type: array
+                  progressAt:
+                    description: When it last made progress. Unset unless it is running.
+                    format: date-time
+                    type: string
+                  remaining:
+                    description: The members that are still to be rebuilt.
+                    items:
+                      type: string
+                    type: array
+                  requestToken:
+                    description: The token of its request. Unset if it was withdrawn.
+                    type: string
+                required:
+                - engine
+                - generation
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               memberRemoval:
                 description: The removal of storage members.
                 properties:
@@ -3444,7 +3503,7 @@ spec:
                       type: string
                     type: array
                   databaseEngine:
-                    description: The database engine of the member that has run longest.
+                    description: The database engine of the member that has run longest. On a partly rebuilt site, the one that differs from the spec.
                     type: string
                   replicationFactor:
                     description: The replication factor of the member that has run longest.
@@ -3484,6 +3543,11 @@ spec:
                       The value of `node-local-out-of-service` that the cluster was created with. Cleared when the annotation is changed or
                       removed.
                     type: string
+                  rebuilds:
+                    description: The last tokens of `rebuild` that are complete, or that the cluster was created with.
+                    items:
+                      type: string
+                    type: array
                   replaceIdentity:
                     description: |-
                       The value of `node-local-replace-identity` that the cluster was created with. Cleared when the annotation is changed or
@@ -8103,6 +8167,65 @@ spec:
                 x-kubernetes-list-map-keys:
                 - nodeId
                 x-kubernetes-list-type: map
+              memberRebuild:
+                description: The current or last rolling rebuild of the members.
+                properties:
+                  completedAt:
+                    description: When it completed.
+                    format: date-time
+                    type: string
+                  current:
+                    description: The member that is being rebuilt.
+                    type: string
+                  engine:
+                    description: The database engine that the members get.
+                    type: string
+                  generation:
+                    description: The generation that it rolls out.
+                    format: int64
+                    type: integer
+                  next:
+                    description: The turn that may begin now.
+                    properties:
+                      member:
+                        description: The member.
+                        type: string
+                      nodeId:
+                        description: Its identity.
+                        pattern: '^[0-9a-f]{64}$'
+                        type: string
+                      replacesData:
+                        description: Whether its data claims are replaced too.
+                        type: boolean
+                    required:
+                    - member
+                    - nodeId
+                    - replacesData
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  oldNodeIds:
+                    description: The identities that it replaces.
+                    items:
+                      pattern: '^[0-9a-f]{64}$'
+                      type: string
+                    type: array
+                  progressAt:
+                    description: When it last made progress. Unset unless it is running.
+                    format: date-time
+                    type: string
+                  remaining:
+                    description: The members that are still to be rebuilt.
+                    items:
+                      type: string
+                    type: array
+                  requestToken:
+                    description: The token of its request. Unset if it was withdrawn.
+                    type: string
+                required:
+                - engine
+                - generation
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               memberRemoval:
                 description: The removal of storage members.
                 properties:
@@ -9051,7 +9174,7 @@ spec:
                       type: string
                     type: array
                   databaseEngine:
-                    description: The database engine of the member that has run longest.
+                    description: The database engine of the member that has run longest. On a partly rebuilt site, the one that differs from the spec.
                     type: string
                   replicationFactor:
                     description: The replication factor of the member that has run longest.
@@ -9091,6 +9214,11 @@ spec:
                       The value of `node-local-out-of-service` that the cluster was created with. Cleared when the annotation is changed or
                       removed.
                     type: string
+                  rebuilds:
+                    description: The last tokens of `rebuild` that are complete, or that the cluster was created with.
+                    items:
+                      type: string
+                    type: array
                   replaceIdentity:
                     description: |-
                       The value of `node-local-replace-identity` that the cluster was created with. Cleared when the annotation is changed or

@@ -154,7 +154,11 @@ pub(crate) fn plan(
     let forbidden = generated().filter(|record| record.has_data()).find_map(|record| {
         let before = Volumes::of_node(Some(&record.value["spec"]["storage"])).ok()?;
         let after = Volumes::of_node(Some(&wanted.storage_of(record))).ok()?;
-        before.as_bound(&volumes::bound(view, record)).forbidden_changes(&after, false).into_iter().next()
+        let mut before = before.as_bound(&volumes::bound(view, record));
+        if cluster.rebuild().allows_changes() {
+            before = before.as_rebuilt(&after);
+        }
+        before.forbidden_changes(&after, false).into_iter().next()
     });
     if let Some(why) = &forbidden {
         let message = format!("the default storage group keeps its members and their volumes, because {why}");

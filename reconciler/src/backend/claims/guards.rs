@@ -55,7 +55,11 @@ fn keep_volumes(
         .get(member.name())
         .and_then(|set| volumes::of_stateful_set(set, member.volumes.as_ref()?));
     let Some((running, wanted)) = running.zip(member.volumes.as_ref()) else { return };
-    let forbidden = running.as_bound(&volumes::bound(view, record)).forbidden_changes(wanted, is_held);
+    let mut running = running.as_bound(&volumes::bound(view, record));
+    if view.cluster.rebuild().allows_changes() {
+        running = running.as_rebuilt(wanted);
+    }
+    let forbidden = running.forbidden_changes(wanted, is_held);
     if !forbidden.is_empty() {
         let message = format!(
             "{} keeps its StatefulSet as it is, because {}",

@@ -11,10 +11,11 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Client, ResourceExt as _};
 
 use super::switch::{self, Replicas};
-use super::{live, opt_in, retention, retirement, roster};
+use super::{live, opt_in, rebuild, retention, retirement, roster};
 use crate::act::Action;
 use crate::backend::{
-    LiveObjects, LiveState, Machine, MemberBackend, Pins, Retirement, SiteState, Succession, Switch, Words,
+    LiveObjects, LiveState, Machine, MemberBackend, OutdatedDisks, Pins, Retirement, SiteState, Succession,
+    Switch, Words,
 };
 use crate::observe::{KubernetesView, Role};
 use crate::site::members::member::Profile;
@@ -137,6 +138,14 @@ impl MemberBackend for ClaimsMember<'_> {
 
     fn succession(&self) -> Option<&dyn Succession> {
         None
+    }
+
+    fn outdated_disks(&self, view: &KubernetesView, own: &GarageNode) -> OutdatedDisks {
+        rebuild::outdated(view, own)
+    }
+
+    fn check_rebuild(&self, own: &GarageNode) -> Result<(), String> {
+        rebuild::check_capacity(own)
     }
 
     fn is_selected(&self, view: &KubernetesView) -> bool {

@@ -8,6 +8,7 @@ pub(crate) mod guards;
 pub(crate) mod live;
 mod member;
 pub(crate) mod opt_in;
+pub(crate) mod rebuild;
 pub(crate) mod render;
 pub(crate) mod retention;
 mod retirement;

@@ -5,6 +5,7 @@ mod eviction;
 mod existing;
 mod group;
 mod guards;
+mod rebuild;
 mod restart;
 mod retention;
 mod sizes;

@@ -12,7 +12,7 @@ use kube::ResourceExt as _;
 use serde::Deserialize as _;
 use serde_json::json;
 
-use super::{render, source};
+use super::{rebuild, render, source};
 use crate::act::{Action, Kind, PatchBuilder, Target};
 use crate::observe::KubernetesView;
 use crate::site::desired::model::{OnClaims, Site};
@@ -23,7 +23,7 @@ use crate::site::{Expansion, Input, SitePlan};
 /// How long after a refused expansion the operator tries again.
 const RETRY: SignedDuration = SignedDuration::from_mins(10);
 
-fn templates(set: &StatefulSet) -> impl Iterator<Item = &PersistentVolumeClaim> {
+pub(super) fn templates(set: &StatefulSet) -> impl Iterator<Item = &PersistentVolumeClaim> {
     set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten())
 }
 
@@ -95,7 +95,7 @@ pub(super) fn has_size(view: &KubernetesView, record: &Record, volume: &str, wan
 }
 
 /// What a bound claim has of the size that it asks for.
-fn granted(claim: &PersistentVolumeClaim) -> Option<&str> {
+pub(super) fn granted(claim: &PersistentVolumeClaim) -> Option<&str> {
     requested(claim)
         .into_iter()
         .chain(capacity(claim))
@@ -202,6 +202,12 @@ pub(super) fn plan(
             }
             continue;
         };
+        // A claim that a rebuild replaces need not grow.
+        if rebuild::has_other_class(claim, wanted)
+            && input.observation.kubernetes.cluster.rebuild().allows_changes()
+        {
+            continue;
+        }
         let asked = wanted.size.as_str();
         // Kubernetes lowers a request that was not granted, but only to a size above that of the volume.
         let is_due =

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::render::{self, Workload};
 use super::switch::{self, RUNNING};
-use super::{retention, source, volumes};
+use super::{rebuild, retention, source, volumes};
 use crate::act::{Action, Kind, Object, PatchBuilder, Target};
 use crate::observe::KubernetesView;
 use crate::site::desired::compare::same_map;
@@ -175,9 +175,11 @@ impl Planner<'_> {
             dry_run: false,
         };
         let may_go = |set: &&StatefulSet| !has_data || switch::replicas(set) == 0;
-        if let Some(set) =
-            found.filter(may_go).filter(|set| volumes::templates_contradict(set, wanted, has_data))
-        {
+        let is_wrong = |set: &&StatefulSet| {
+            volumes::templates_contradict(set, wanted, has_data)
+                || rebuild::awaits_new_templates(&self.view().cluster, set, wanted)
+        };
+        if let Some(set) = found.filter(may_go).filter(is_wrong) {
             // It goes only once `retention` has made sure that its claims stay.
             if retention::release(self.view(), spec.name()).is_empty() {
                 actions.push(delete(Kind::StatefulSet, set.name_any(), set.uid()));

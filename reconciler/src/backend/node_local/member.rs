@@ -14,7 +14,8 @@ use super::switch::{self, ActivationLabel};
 use super::{absence, live, pins, roster};
 use crate::act::{Action, PatchBuilder, Target};
 use crate::backend::{
-    LiveObjects, LiveState, Machine, MemberBackend, Pins, Retirement, SiteState, Succession, Switch, Words,
+    LiveObjects, LiveState, Machine, MemberBackend, OutdatedDisks, Pins, Retirement, SiteState, Succession,
+    Switch, Words,
 };
 use crate::observe::{KubernetesView, Role};
 use crate::site::members::member::Profile;
@@ -139,6 +140,16 @@ impl MemberBackend for PoolMember<'_> {
 
     fn succession(&self) -> Option<&dyn Succession> {
         Some(self)
+    }
+
+    /// The spec gives a directory no class and no size.
+    fn outdated_disks(&self, _: &KubernetesView, _: &GarageNode) -> OutdatedDisks {
+        OutdatedDisks::None
+    }
+
+    /// It keeps its disks.
+    fn check_rebuild(&self, _: &GarageNode) -> Result<(), String> {
+        Ok(())
     }
 
     fn is_selected(&self, view: &KubernetesView) -> bool {

@@ -36,6 +36,7 @@ mod metrics;
 mod monitoring_io;
 mod observation;
 mod read;
+mod rebuild_io;
 mod reconcile;
 mod removal_io;
 mod rollout_io;

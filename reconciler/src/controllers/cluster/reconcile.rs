@@ -15,7 +15,7 @@ use super::read::{self, Live, Stored};
 use super::status_write::{unwatched, write};
 use super::{
     Error, Shared, content_io, disruption_io, health_metrics, ledger_io, maintenance_io, monitoring_io,
-    removal_io, rollout_io,
+    rebuild_io, removal_io, rollout_io,
 };
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
 use crate::backend::objects::remove_finalizer;
@@ -264,6 +264,9 @@ async fn decide(
     disruption_io::add_to_status(disruption.as_ref(), &mut parts)?;
     rollout_io::add_to_status(live, rollout.as_ref(), &mut parts)?;
     removal_io::add_to_status(&removal, &mut parts)?;
+    let (members, timings) = (&shared.settings.pools, &settings.timings);
+    let rebuild = rebuild_io::Input { observation, site: &pools, proof: &proof, settings: members, timings };
+    rebuild_io::add_to_status(&rebuild, now, &mut parts)?;
     parts.recover(&pools.recovered, &live.raw["status"]);
     memory.add_to_status(&mut parts, now);
     let places = Places::read(observation, &memory.pool);

@@ -112,6 +112,9 @@ fn first(
     if let Some(member) = maintenance::subject(cluster) {
         return Some(asked(format!("a hold or a replacement is requested for {member}")));
     }
+    if cluster.rebuild_under_way() {
+        return Some(asked("a rolling rebuild is under way and not paused".to_owned()));
+    }
     let verification = proof.redundancy.as_ref().and_then(|redundancy| redundancy.verification.as_ref());
     verification.is_some_and(|v| v.phase.is_active()).then(|| asked("a proof is running".to_owned()))
 }
@@ -176,8 +179,8 @@ pub(super) fn decide(
     };
     let previous = status.and_then(|status| status.member_rollout.as_ref());
     let existing = has_existing_claims(&observation.kubernetes);
-    let mut step =
-        rollout::step(&facts, previous.map(|record| after_upgrade(record, cluster, existing)).as_ref());
+    let previous = previous.map(|record| leave_to_rebuild(after_upgrade(record, cluster, existing), cluster));
+    let mut step = rollout::step(&facts, previous.as_ref());
     // An unreadable Secret is no sign of an old token, unless one was in use.
     step.old_token = step.old_token.filter(|it| it.is_true() || old_token_reason(cluster).is_some());
     Some(step)
@@ -203,6 +206,14 @@ fn after_upgrade(
     let was_refused = condition.is_some_and(|condition| condition.reason == RolloutReason::Refused.as_str());
     let settled_generation = if was_refused { record.observed_generation } else { record.settled_generation };
     MemberRollout { settled_generation, ..record.clone() }
+}
+
+/// U8: a rebuild gives each member a new Pod, so the edit that changes the engine starts no rollout, also not during a pause.
+fn leave_to_rebuild(mut record: MemberRollout, cluster: &GarageCluster) -> MemberRollout {
+    if let Some(rebuild) = cluster.member_rebuild().filter(|_| cluster.other_engine().is_some()) {
+        record.settled_generation = record.settled_generation.max(rebuild.generation);
+    }
+    record
 }
 
 /// Adds the decision to this reconcile's status write. If another operator manages the members, it owns the condition, and
@@ -349,6 +360,19 @@ mod upgrade_tests {
         assert_eq!(settled("RollingOut", Value::Null, false), 4);
         assert_eq!(settled("Refused", running.clone(), false), 4);
         assert_eq!(settled("Refused", running, true), 5);
+    }
+
+    #[test]
+    fn the_edit_of_a_rebuild_starts_no_rollout_while_a_member_has_the_old_engine() {
+        let settled = |running: &str| {
+            let running = json!({"databaseEngine": running, "replicationFactor": 3, "consistencyModes": []});
+            let cluster = json!({"apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster", "metadata": {},
+                "spec": {"database": {"engine": "sqlite"}},
+                "status": {"runningConfig": running, "memberRebuild": {"engine": "sqlite", "generation": 5}}});
+            let record = MemberRollout { settled_generation: 4, ..MemberRollout::default() };
+            leave_to_rebuild(record, &serde_json::from_value(cluster).unwrap()).settled_generation
+        };
+        assert_eq!([settled("lmdb"), settled("sqlite")], [5, 4]);
     }
 
     #[test]

@@ -55,7 +55,10 @@ pub(super) fn read<'a>(
         requested: own.is_some_and(|node| removal::is_requested(cluster, node)),
         acknowledged,
         allowed: allowed(input, current, &others),
-        idle: idle(context, current, acknowledged.is_some() && acknowledged == current.node_id),
+        idle: match cluster.member_rebuild().and_then(|rebuild| rebuild.current.as_ref()) {
+            Some(member) => Err(format!("the rebuild of {member} has not ended")),
+            None => idle(context, current, acknowledged.is_some() && acknowledged == current.node_id),
+        },
         free: busy.or(kubernetes.clock.map(str::to_owned)).map_or(Ok(()), Err),
         spares_a_dead_node: removal::needs_two_copies(cluster).map_or(Ok(()), Err),
         factor: fit::factor(cluster),

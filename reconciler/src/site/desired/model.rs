@@ -65,6 +65,8 @@ pub struct Site {
     pub image: AskedImage,
     /// This program's own image.
     pub own_image: Option<String>,
+    /// Set while the members may have different database engines.
+    pub(crate) engine_chooser: Option<EngineChooser>,
     /// Whether Garage counts days in local time.
     pub local_days: bool,
     /// `imagePullPolicy`.
@@ -91,6 +93,14 @@ pub struct Site {
     pub disruption_budget: Option<(Option<Value>, Option<Value>)>,
     /// Where the secrets come from.
     pub secrets: SecretSources,
+}
+
+/// The init container that lets the metadata disk decide a member's database engine (U3).
+#[derive(Debug, Clone)]
+pub(crate) struct EngineChooser {
+    pub(crate) image: String,
+    /// Of several databases on one disk, the one that was written last is used, and not that of the spec's engine.
+    pub(crate) prefers_newest: bool,
 }
 
 /// Which Garage is asked for.

@@ -5,7 +5,7 @@ use holdfast_crds::names::{annotation, h16};
 use serde_json::{Map, Value, json};
 
 use super::config::{KEY, MemberConfig};
-use super::labels;
+use super::{engine, labels};
 use crate::site::desired::model::{Launch, PodTemplate, Site};
 
 /// One file of a Secret in a Pod.
@@ -75,11 +75,15 @@ pub(crate) struct Parts<'a> {
 /// Renders the Pod template.
 pub(crate) fn template(site: &Site, parts: &Parts<'_>) -> Value {
     let user = parts.template;
-    let spec = pod_spec(site, parts);
+    let mut spec = pod_spec(site, parts);
     let mut annotations: Map<String, Value> =
         user.annotations.iter().map(|(k, v)| (k.clone(), json!(v))).collect();
     annotations.insert(annotation::workload::CONFIG_HASH.into(), parts.config.hash.clone().into());
     annotations.insert(annotation::workload::POD_SPEC_HASH.into(), hash(&spec).into());
+    // It comes after the hash, so that no Pod becomes outdated when it is added or removed.
+    if let Some(chooser) = &site.engine_chooser {
+        engine::add(&mut spec, chooser, postpone_lifecycle(site, user, &chooser.image));
+    }
     let extras = [&user.init_containers, &user.extra_containers, &user.extra_volumes];
     if extras.iter().any(|list| !list.is_empty()) {
         annotations

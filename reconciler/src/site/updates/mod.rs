@@ -1,7 +1,9 @@
 //! Changes to running members: their image, configuration and tokens, and the guards on each.
 
 pub(crate) mod adoption;
+pub(crate) mod engine;
 pub mod image;
+mod mounted;
 pub(crate) mod rollout_facts;
 pub(crate) mod running_config;
 pub(crate) mod snapshot_default;

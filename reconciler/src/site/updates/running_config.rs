@@ -12,36 +12,15 @@ use holdfast_crds::spec::ConsistencyMode;
 use holdfast_crds::v1beta2::GarageCluster;
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
 
+use super::engine;
+pub(crate) use super::mounted::{Source, setting};
 use crate::observe::KubernetesView;
 use crate::site::desired::model::Site;
 use crate::site::members::record::Record;
 use crate::site::pods;
 use crate::site::problem::Problem;
-use crate::site::render::config::KEY;
 
-/// The object that holds the `garage.toml` of a Pod. It is a Secret when the file contains a Consul token.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Source<'a> {
-    ConfigMap(&'a str),
-    Secret(&'a str),
-}
-
-impl<'a> Source<'a> {
-    pub(crate) fn of(pod: &'a PodSpec) -> Option<Self> {
-        let volume = pod.volumes.iter().flatten().find(|volume| volume.name == "config")?;
-        let map = volume.config_map.as_ref().map(|map| Self::ConfigMap(&map.name));
-        map.or_else(|| volume.secret.as_ref()?.secret_name.as_deref().map(Self::Secret))
-    }
-
-    pub(crate) fn text(self, view: &KubernetesView) -> Option<&str> {
-        match self {
-            Self::ConfigMap(name) => view.config_maps.get(name)?.data.as_ref()?.get(KEY).map(String::as_str),
-            Self::Secret(name) => {
-                std::str::from_utf8(&view.secrets.get(name)?.data.as_ref()?.get(KEY)?.0).ok()
-            }
-        }
-    }
-
+impl Source<'_> {
     fn config(self, view: &KubernetesView) -> Option<RunningConfig> {
         let text = self.text(view)?;
         let value = |key: &str| setting(text, key).map(|value| value.trim_matches('"'));
@@ -51,12 +30,6 @@ impl<'a> Source<'a> {
             consistency_modes: vec![value("consistency_mode").unwrap_or("consistent").to_owned()],
         })
     }
-}
-
-/// The value of a top-level key of garage.toml, as it is written. Both operators write one such key on each line.
-pub(crate) fn setting<'a>(text: &'a str, key: &str) -> Option<&'a str> {
-    let mut pairs = text.lines().filter_map(|line| line.split_once('='));
-    pairs.find(|(name, _)| name.trim() == key).map(|(_, value)| value.trim())
 }
 
 /// Every configuration that a Pod of the site mounts or that a new Pod would mount.
@@ -81,7 +54,12 @@ pub(crate) fn observe(view: &KubernetesView) -> Option<RunningConfig> {
     let members = of_pods(view).filter(|(pod, _)| pods::is_member_pod(pod) && has_started(pod));
     let oldest = members.min_by_key(|(pod, _)| pod.metadata.creation_timestamp.clone());
     let previous = recorded(&view.cluster);
-    let Some(mut config) = oldest.and_then(|(_, config)| config) else { return previous.cloned() };
+    let Some((pod, Some(mut config))) = oldest else { return previous.cloned() };
+    // U3: on a partly rebuilt site, the rendered garage.toml does not show which engine a member runs.
+    let may_differ = engine::is_chosen_by_disks(view) || view.cluster.rebuild().allows_changes();
+    if let Some(actual) = may_differ.then(|| engine::other(view)).flatten().or_else(|| engine::chosen(pod)) {
+        actual.clone_into(&mut config.database_engine);
+    }
     for (_, other) in of_pods(view) {
         config
             .consistency_modes
@@ -103,7 +81,10 @@ pub(crate) fn keep(
         return;
     }
     let of_template = || view.templates().find_map(|pod| Source::of(pod)?.config(view));
-    let Some(running) = observe(view).or_else(of_template) else { return };
+    let Some(mut running) = observe(view).or_else(of_template) else { return };
+    if site.engine_chooser.is_some() {
+        running.database_engine.clone_from(&site.toml.db_engine);
+    }
     for difference in differences(site, &running) {
         let message = format!("{}. The operator keeps {}", difference.refusal(), difference.running);
         problems.push(Problem::new(PoolsReason::UnsafeChange, message));

@@ -77,6 +77,9 @@ pub async fn read(api: &Cluster, site: &Site, swap: &Swap<'_>) -> Result<Disks, 
             .permits(swap.member, member.keeps_some(Some(swap.new)))
             .map(drop)
             .map_err(|it| it.what),
+        before_release: member
+            .awaits_new_templates(site)
+            .then(|| format!("Waiting until the operator has recreated the StatefulSet of {}", swap.member)),
         ..Disks::default()
     };
     for mounted in member.selected(swap.new) {

@@ -56,6 +56,14 @@ impl Member {
         Stopped { site, workload: &self.workload, has_pod: self.has_pod, node_exists: self.node_exists }
     }
 
+    /// U4: whether its StatefulSet still has the claim templates from before a rebuild. It can be recreated only during the hold.
+    pub fn awaits_new_templates(&self, site: &Site) -> bool {
+        let mut declared = self.declared.iter();
+        declared.any(|(_, volumes)| {
+            holdfast_reconciler::awaits_new_templates(&site.cluster, &self.workload, volumes)
+        })
+    }
+
     /// Whether it uses one of its volumes again if these are replaced.
     pub fn keeps_some(&self, replaced: Option<&Selection>) -> bool {
         self.mounted.iter().any(|one| !replaced.is_some_and(|new| new.includes(&one.volume)))

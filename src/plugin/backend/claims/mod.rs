@@ -12,6 +12,7 @@ mod run;
 #[cfg(test)]
 mod sharing_tests;
 mod storage;
+pub mod supply;
 #[cfg(test)]
 mod tests;
 

@@ -297,7 +297,13 @@ fn the_check_is_scheduled_as_garage_would_be() {
     pod["topologySpreadConstraints"] = json!([{"maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule", "topologyKey": "zone", "labelSelector": apart["labelSelector"]}]);
     let workload: StatefulSet = from_value(workload).unwrap();
     let member = MemberName::on_claims(MEMBER).unwrap();
-    let swap = Swap { member: &member, new: &Selection::Data, to_node: Some("kn-4"), on_system_disk: &[] };
+    let swap = Swap {
+        member: &member,
+        new: &Selection::Data,
+        to_node: Some("kn-4"),
+        on_system_disk: &[],
+        in_place: None,
+    };
     let spec = helper::check(&workload, &plan::mounted(&workload, None), &swap, "busybox");
 
     let anti = &spec["affinity"]["podAntiAffinity"];

@@ -1,5 +1,6 @@
 //! `disk`: prepares the disks of a held member, with a shell command for its Node or with a Job.
 
+pub mod aside;
 mod job;
 mod script;
 pub mod swap;

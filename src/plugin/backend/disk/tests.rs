@@ -307,7 +307,13 @@ fn a_data_disk_that_garage_has_used_is_not_taken_for_a_new_one() {
     let (site, member) =
         (site_in("OutOfService", &pool(META, DATA)), MemberName::in_pool("fast", "kn-2").unwrap());
     let new = crate::backend::claims::Selection::Data;
-    let data = crate::backend::swap::Swap { member: &member, new: &new, to_node: None, on_system_disk: &[] };
+    let data = crate::backend::swap::Swap {
+        member: &member,
+        new: &new,
+        to_node: None,
+        on_system_disk: &[],
+        in_place: None,
+    };
     let job =
         json!({"spec": {"template": {"spec": swap::check(&site, &data, "busybox").unwrap()}}}).to_string();
     let metadata = "disk /srv/meta; disk /srv/data; touch node/srv/meta/node_key node/srv/meta/data_layout";

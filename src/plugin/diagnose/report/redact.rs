@@ -4,6 +4,7 @@
 
 use holdfast_crds::names::annotation::{cluster, node, volume, workload};
 use holdfast_crds::names::{PREFIX, buckets};
+use holdfast_reconciler::site::render::engine::CHOOSE_ENGINE;
 use holdfast_reconciler::site::render::pod::POSTPONE_LIFECYCLE;
 use serde_json::{Map, Value};
 
@@ -59,7 +60,7 @@ const FREE_TEXT: [&str; 10] = [
 
 /// Whether this project defines the container, and so knows its arguments and what it prints.
 pub(super) fn is_own_container(name: &str) -> bool {
-    [GARAGE, POSTPONE_LIFECYCLE, OPERATOR].contains(&name)
+    [GARAGE, CHOOSE_ENGINE, POSTPONE_LIFECYCLE, OPERATOR].contains(&name)
 }
 
 /// Redacts an object, and drops its bulky parts.

@@ -4,6 +4,7 @@
 mod beginning;
 mod content;
 mod steps;
+mod turn;
 
 use clap::Parser as _;
 use holdfast_crds::ids::MemberName;

@@ -21,6 +21,7 @@ mod edits;
 mod nodes;
 pub(super) mod operations;
 mod operator;
+pub(super) mod rebuild;
 mod site;
 mod trust;
 pub(super) mod volumes;

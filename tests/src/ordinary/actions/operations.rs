@@ -5,7 +5,7 @@ use serde_json::json;
 use super::super::git::{self, Intent, NODE};
 use super::super::plan::{Pick, Trait};
 use super::super::world::{MINUTE, OUT_OF_SERVICE, World, member_name};
-use super::{Action, any, claims, four, three};
+use super::{Action, any, claims, four, rebuild, three};
 use crate::error::{Doing as _, Result};
 
 pub(super) const ALL: &[Action] = &[
@@ -18,6 +18,7 @@ pub(super) const ALL: &[Action] = &[
     action!("remove-lost", four, remove_lost),
     action!("add-member", three, add_member),
     action!("rollout", any, rollout),
+    action!("rebuild", rebuild::fits, rebuild::rebuild),
     action!("new-token", any, new_token),
 ];
 

@@ -1,0 +1,17 @@
+//! Adds the state of a rolling rebuild to the status write. The operator performs no action for it.
+
+use holdfast_crds::conditions::ConditionType;
+use holdfast_crds::status::Time;
+use jiff::Timestamp;
+
+use super::Error;
+use crate::rebuild;
+pub(super) use crate::rebuild::Input;
+use crate::status::Parts;
+
+pub(super) fn add_to_status(input: &Input<'_>, now: Timestamp, parts: &mut Parts) -> Result<(), Error> {
+    let Some(decision) = rebuild::plan(input, Time::new(now)) else { return Ok(()) };
+    parts.remember("memberRebuild", decision.record.as_ref()).map_err(Error::Status)?;
+    parts.set_or_remove(ConditionType::MembersRebuilt, decision.condition);
+    Ok(())
+}

@@ -1,0 +1,161 @@
+//! Derives the inputs of a rolling rebuild from an observation.
+
+use holdfast_crds::conditions::FullyReplicatedReason;
+use holdfast_crds::names::annotation::cluster::{REBUILD, REPLACE_DISK};
+use holdfast_crds::node::GarageNode;
+use holdfast_crds::rebuild::{self, MemberRebuild, check};
+use holdfast_crds::status::{Redundancy, Time};
+use holdfast_crds::v1beta2::GarageCluster;
+use serde::Deserialize;
+
+use super::{Current, Decision, Facts, Member, Proof, Request, step};
+use crate::backend;
+use crate::observe::{KubernetesView, Observation, evaluate};
+use crate::proof::{ProofDecision, Timings};
+use crate::site::updates::engine;
+use crate::site::{Settings, SitePlan};
+
+/// What this reconcile has observed and decided so far.
+pub(crate) struct Input<'a> {
+    pub(crate) observation: &'a Observation,
+    pub(crate) site: &'a SitePlan,
+    pub(crate) proof: &'a ProofDecision,
+    pub(crate) settings: &'a Settings,
+    pub(crate) timings: &'a Timings,
+}
+
+/// The next record and condition; `None` leaves both as they are, because the members could not be read.
+pub(crate) fn plan(input: &Input<'_>, now: Time) -> Option<Decision> {
+    let view = &input.observation.kubernetes;
+    let cluster = &*view.cluster;
+    let (previous, written) = (cluster.member_rebuild(), rebuild::token(cluster.annotation(REBUILD)));
+    let is_mixed = engine::is_chosen_by_disks(view) && cluster.other_engine().is_some();
+    if !input.settings.manage || previous.is_none() && written.is_none() && !is_mixed {
+        return Some(Decision::default());
+    }
+    let nodes = view.garage_nodes.as_ref().filter(|_| view.unread.is_none())?.values().map(AsRef::as_ref);
+    let nodes: Vec<&GarageNode> = nodes.filter(|node| node.member().is_some()).collect();
+    let members: Vec<Member> = nodes.iter().filter_map(|node| member(view, node)).collect();
+    let redundancy = input.proof.redundancy.as_ref();
+    let roles = input.observation.garage.core.iter().flat_map(evaluate::storage_nodes);
+    let facts = Facts {
+        now,
+        generation: cluster.metadata.generation.unwrap_or_default(),
+        engine: cluster.engine().as_str(),
+        is_mixed,
+        request: cluster
+            .rebuild_token()
+            .map(Request::Open)
+            .or(written.map(Request::Spent))
+            .unwrap_or(Request::None),
+        is_paused: cluster.rebuild().is_paused,
+        with_role: roles.collect(),
+        current: current(cluster, redundancy),
+        proof: proof(input.proof),
+        possible: possible(input, &nodes, &members, previous),
+        idle: check::idle(cluster, nodes.iter().copied()).and_then(|()| is_settled(input)),
+        // The longest wait of a proof must not count as a stall.
+        stalls_after: 2 * input.timings.stalled,
+        members,
+    };
+    Some(step(&facts, previous))
+}
+
+fn member(view: &KubernetesView, node: &GarageNode) -> Option<Member> {
+    let name = node.member()?;
+    let disks = backend::of(&name).outdated_disks(view, node);
+    Some(Member {
+        name: name.to_string(),
+        id: node.node_id(),
+        has_engine: engine::of_member(node, view).map(|engine| engine == view.cluster.engine().as_str()),
+        disks,
+    })
+}
+
+/// The fields of the annotation `replace-disk` that show a turn.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Replacement {
+    site_uid: String,
+    #[serde(default)]
+    is_rebuild: bool,
+    member: String,
+    step: String,
+    step_since: Time,
+    verified_before: Option<Time>,
+}
+
+/// The last proof of a turn also completes while the plugin is not running.
+fn current(cluster: &GarageCluster, redundancy: Option<&Redundancy>) -> Option<Current> {
+    let record: Replacement = serde_json::from_str(cluster.annotation(REPLACE_DISK)?).ok()?;
+    let verified_at = redundancy.and_then(|it| it.verification.as_ref()?.verified_at);
+    let is_over = record.step == "Done" || record.step == "Refill" && verified_at > record.verified_before;
+    let is_proof = matches!(record.step.as_str(), "Verify" | "Hold" | "Refill");
+    let of_proof = redundancy.and_then(|it| it.last_progress_at).filter(|_| is_proof);
+    let of_service = cluster.service().and_then(|service| service.phase_started_at);
+    (record.is_rebuild && !is_over && cluster.metadata.uid.as_ref() == Some(&record.site_uid)).then(|| {
+        Current { member: record.member, progress_at: Some(record.step_since).max(of_proof).max(of_service) }
+    })
+}
+
+fn proof(decision: &ProofDecision) -> Proof {
+    let redundancy = decision.redundancy.as_ref();
+    if decision.condition.as_ref().is_some_and(|it| it.reason == FullyReplicatedReason::Verified) {
+        Proof::Valid
+    } else if redundancy.and_then(|it| it.verification.as_ref()).is_some_and(|it| it.phase.is_active()) {
+        Proof::Running(redundancy.and_then(|it| it.last_progress_at))
+    } else {
+        Proof::None
+    }
+}
+
+fn possible(
+    input: &Input<'_>,
+    nodes: &[&GarageNode],
+    members: &[Member],
+    previous: Option<&MemberRebuild>,
+) -> Result<(), String> {
+    let view = &input.observation.kubernetes;
+    let cluster = &*view.cluster;
+    let record = previous.filter(|record| record.request_token.as_deref() == cluster.rebuild_token());
+    let is_left = |member: &Member| {
+        member.differs() || record.is_none_or(|it| member.id.is_some_and(|id| it.old_node_ids.contains(&id)))
+    };
+    let remaining = || nodes.iter().zip(members).filter(|(_, member)| is_left(member)).map(|(node, _)| *node);
+    let group = cluster.group_volumes();
+    check::possible(
+        cluster,
+        remaining(),
+        check::Target { engine: cluster.engine().as_str(), group: group.as_ref() },
+    )?;
+    if cluster.other_engine().is_some()
+        && input.settings.own_image.is_none()
+        && !engine::is_chosen_by_disks(view)
+    {
+        return Err("a change of the engine needs an init container with the operator's image, which the operator does not know; set \
+                    the chart value members.postponeLifecycle to true"
+            .to_owned());
+    }
+    remaining()
+        .try_for_each(|node| node.member().map_or(Ok(()), |name| backend::of(&name).check_rebuild(node)))
+}
+
+/// A member must start from a template that has the spec, and be held under the layout that the spec asks for.
+fn is_settled(input: &Input<'_>) -> Result<(), String> {
+    if let Some(why) = input.observation.kubernetes.clock {
+        return Err(why.to_owned());
+    }
+    if !input.site.condition.as_ref().is_some_and(holdfast_crds::conditions::Condition::is_true) {
+        return Err("NodeLocalPoolsReady is not True; follow its message".to_owned());
+    }
+    if let Some(obstacle) = &input.site.obstacle {
+        return Err(obstacle.message.clone());
+    }
+    match &input.site.rolling {
+        Some(rolling) if rolling.members.is_some() && rolling.upgrade.withheld.is_none() => Ok(()),
+        _ => {
+            Err("the members' workloads and roles do not match the spec yet; see StorageRolloutReady"
+                .to_owned())
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! Follows a rolling rebuild: which members remain, whose turn may begin, and when it is complete. Pure. Its rules are in
+//! `docs/src/rules/rebuild.md`.
+//!
+//! The operator has no rights on PersistentVolumes, so `kubectl holdfast rebuild` takes each member through its turn.
+
+mod facts;
+#[cfg(test)]
+mod tests;
+
+use holdfast_crds::conditions::{self, RebuildReason as Reason};
+use holdfast_crds::ids::NodeId;
+use holdfast_crds::rebuild::{MemberRebuild, Turn};
+use holdfast_crds::status::Time;
+
+use crate::backend::OutdatedDisks;
+pub(crate) use facts::{Input, plan};
+
+/// The most names in a message.
+const NAMED: usize = 5;
+
+/// `MembersRebuilt`.
+pub(crate) type Condition = conditions::Condition<Reason>;
+
+/// A member of the site.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Member {
+    name: String,
+    id: Option<NodeId>,
+    /// Whether it runs the engine of the spec; `None` if that is not known.
+    has_engine: Option<bool>,
+    disks: OutdatedDisks,
+}
+
+impl Member {
+    fn differs(&self) -> bool {
+        self.has_engine == Some(false) || self.disks != OutdatedDisks::None
+    }
+}
+
+/// The turn that the plugin has begun and not finished.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Current {
+    member: String,
+    /// When it, its hold or its proof last made progress.
+    progress_at: Option<Time>,
+}
+
+/// The annotation `rebuild`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Request<'a> {
+    None,
+    Spent(&'a str),
+    Open(&'a str),
+}
+
+/// The state of the site's proof.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Proof {
+    None,
+    /// It is running, and last made progress at this time.
+    Running(Option<Time>),
+    /// It verifies the current layout.
+    Valid,
+}
+
+/// What [`step`] decides from.
+#[derive(Debug, Clone)]
+struct Facts<'a> {
+    now: Time,
+    generation: i64,
+    /// The engine of the spec.
+    engine: &'a str,
+    /// The members run with different engines, whatever the request says.
+    is_mixed: bool,
+    request: Request<'a>,
+    is_paused: bool,
+    members: Vec<Member>,
+    /// The identities that have a storage role.
+    with_role: Vec<NodeId>,
+    current: Option<Current>,
+    proof: Proof,
+    /// Why no member can be rebuilt until an administrator acts.
+    possible: Result<(), String>,
+    /// Why no turn may begin now.
+    idle: Result<(), String>,
+    /// The seconds without progress after which a rebuild is stalled.
+    stalls_after: i64,
+}
+
+/// The next record and condition; `None` removes them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Decision {
+    pub(crate) record: Option<MemberRebuild>,
+    pub(crate) condition: Option<Condition>,
+}
+
+fn step(facts: &Facts<'_>, previous: Option<&MemberRebuild>) -> Decision {
+    let Request::Open(token) = facts.request else { return without_request(facts, previous) };
+    let kept = previous.filter(|record| record.request_token.as_deref() == Some(token));
+    let mut record = kept.cloned().unwrap_or_else(|| begin(facts, token));
+    let before = (record.remaining.clone(), record.current.clone());
+    observe(facts, &mut record);
+    let of_work = match (&facts.current, facts.proof) {
+        (Some(current), _) => current.progress_at,
+        (None, Proof::Running(at)) if record.remaining.is_empty() => at,
+        (None, _) => None,
+    };
+    let has_moved = before != (record.remaining.clone(), record.current.clone());
+    // A time in the future was recorded before the clock was set back.
+    let last = record.progress_at.filter(|_| !has_moved).max(of_work.filter(|_| !has_moved));
+    record.progress_at = Some(last.map_or(facts.now, |at| at.min(facts.now)));
+    let condition = decide(facts, &mut record);
+    Decision { record: Some(record), condition: Some(condition) }
+}
+
+/// U6: a request rebuilds the members that differ from the spec, or all of them if none does.
+fn begin(facts: &Facts<'_>, token: &str) -> MemberRebuild {
+    let takes_all = !facts.members.iter().any(Member::differs);
+    let taken = facts.members.iter().filter(|member| takes_all || member.differs());
+    MemberRebuild {
+        request_token: Some(token.to_owned()),
+        old_node_ids: taken.filter_map(|member| member.id).collect(),
+        ..MemberRebuild::default()
+    }
+}
+
+fn remaining<'f>(facts: &'f Facts<'_>, record: &MemberRebuild) -> Vec<&'f Member> {
+    let is_left = |member: &&Member| {
+        member.differs()
+            || member.id.is_some_and(|id| record.old_node_ids.contains(&id))
+            || facts.current.as_ref().is_some_and(|current| current.member == member.name)
+    };
+    facts.members.iter().filter(is_left).collect()
+}
+
+fn observe(facts: &Facts<'_>, record: &mut MemberRebuild) {
+    if record.engine != facts.engine {
+        (record.engine, record.generation) = (facts.engine.to_owned(), facts.generation);
+    }
+    record.remaining = remaining(facts, record).into_iter().map(|member| member.name.clone()).collect();
+    record.current = facts.current.as_ref().map(|current| current.member.clone());
+    record.next = None;
+}
+
+fn decide(facts: &Facts<'_>, record: &mut MemberRebuild) -> Condition {
+    let all = facts.members.len();
+    let done = format!("{} of {all} members are rebuilt", all - record.remaining.len());
+    let unknown = facts.members.iter().find(|member| member.has_engine.is_none());
+    let is_rebuilt = record.remaining.is_empty()
+        && facts.current.is_none()
+        && unknown.is_none()
+        && !record.old_node_ids.iter().any(|id| facts.with_role.contains(id));
+    if is_rebuilt && facts.proof == Proof::Valid && all > 0 {
+        (record.completed_at, record.progress_at) = (Some(facts.now), None);
+        record.old_node_ids.clear();
+        return completed(record);
+    }
+    if facts.is_paused && facts.current.is_none() {
+        record.progress_at = None;
+        return Condition::no(Reason::Paused, format!("{done}, and the rebuild is paused"));
+    }
+    let next = remaining(facts, record).first().and_then(|member| {
+        let replaces_data = member.disks == OutdatedDisks::Data;
+        Some(Turn { member: member.name.clone(), node_id: member.id?, replaces_data })
+    });
+    let (reason, what) = match (&facts.current, &facts.possible, &facts.idle, next) {
+        (Some(current), ..) => {
+            let pause = if facts.is_paused { ", after which the rebuild pauses" } else { "" };
+            (Reason::Rebuilding, format!("it is the turn of {}{pause}", current.member))
+        }
+        (None, Err(why), ..) => return Condition::no(Reason::Refused, format!("{done}, but {why}")),
+        (None, _, Err(why), _) => (Reason::Blocked, why.clone()),
+        (None, _, _, Some(next)) => {
+            let what =
+                format!("{} is next, and `kubectl holdfast rebuild` must run to rebuild it", next.member);
+            record.next = Some(next);
+            (Reason::Waiting, what)
+        }
+        _ if !is_rebuilt => {
+            let what = unknown.map_or_else(
+                || "an old identity still has its role; see NodeLocalPoolsReady".to_owned(),
+                |member| format!("the database engine of {} is not known yet", member.name),
+            );
+            (Reason::Blocked, what)
+        }
+        _ if facts.proof == Proof::None => {
+            (Reason::Waiting, "`kubectl holdfast rebuild` must run to request the last proof".to_owned())
+        }
+        _ => (Reason::Rebuilding, "the last proof is running".to_owned()),
+    };
+    match record.progress_at.filter(|at| facts.now.seconds_since(*at) >= facts.stalls_after) {
+        Some(at) => {
+            Condition::no(Reason::Stalled, format!("{done}, and there was no progress since {at}: {what}"))
+        }
+        None => Condition::no(reason, format!("{done}: {what}")),
+    }
+}
+
+fn completed(record: &MemberRebuild) -> Condition {
+    let at = record.completed_at.map(|at| format!(" at {at}")).unwrap_or_default();
+    Condition::yes(Reason::Completed, format!("the members were rebuilt, and redundancy was verified{at}"))
+}
+
+/// U7: a site stays visibly partly rebuilt after its request was withdrawn, or lost with an earlier GarageCluster.
+fn without_request(facts: &Facts<'_>, previous: Option<&MemberRebuild>) -> Decision {
+    let is_spent = matches!(facts.request, Request::Spent(_));
+    if let Some(record) = previous.filter(|record| record.completed_at.is_some() && !facts.is_mixed) {
+        let is_its = record.request_token.as_deref().map(Request::Spent) == Some(facts.request);
+        if is_its || !is_spent {
+            return Decision { record: Some(record.clone()), condition: is_its.then(|| completed(record)) };
+        }
+    }
+    let is_open = previous.is_some_and(|record| record.completed_at.is_none());
+    let mut record = MemberRebuild {
+        engine: previous.map(|record| record.engine.clone()).unwrap_or_default(),
+        generation: previous.map_or(0, |record| record.generation),
+        ..MemberRebuild::default()
+    };
+    observe(facts, &mut record);
+    if (is_open || is_spent || facts.is_mixed) && !record.remaining.is_empty() {
+        let (count, names) = (record.remaining.len(), &record.remaining);
+        let more = if count > NAMED { " and others" } else { "" };
+        let message = format!(
+            "{count} of {} members ({}{more}) do not have the engine, the storage class or the size of the spec, and no rebuild is \
+             requested; they keep what they have",
+            facts.members.len(),
+            names[..count.min(NAMED)].join(", ")
+        );
+        return Decision {
+            record: Some(record),
+            condition: Some(Condition::no(Reason::Incomplete, message)),
+        };
+    }
+    let spent = || {
+        let message = "the token of the annotation rebuild was used before, or was in the manifest that created this GarageCluster, so \
+                       nothing is rebuilt";
+        Condition::no(Reason::Spent, message.to_owned())
+    };
+    Decision { record: None, condition: is_spent.then(spent) }
+}

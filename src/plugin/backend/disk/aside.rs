@@ -1,0 +1,130 @@
+//! U10: gives a pool member an empty metadata directory without a physical swap. The old files move into a subdirectory.
+
+use holdfast_crds::claims::METADATA_MOUNT;
+use holdfast_crds::ids::{MemberName, NodeId};
+use serde_json::{Value, json};
+
+use crate::cluster::Site;
+use crate::{Failure, helper_pod};
+
+const SCRIPT: &str = include_str!("aside.sh");
+
+/// Where the files move.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Direction {
+    Aside,
+    Back,
+}
+
+/// The subdirectory with the files of this identity.
+pub fn directory(identity: NodeId) -> String {
+    format!("before-rebuild-{}", identity.short())
+}
+
+/// The command that moves the files in the directory `metadata`.
+fn command(direction: Direction, metadata: &str, identity: NodeId) -> Vec<String> {
+    let script: Vec<&str> = SCRIPT.lines().filter(|line| !line.starts_with('#')).collect();
+    let action = if direction == Direction::Aside { "aside" } else { "back" };
+    ["sh", "-c", &script.join("\n"), "sh", action, metadata, &identity.to_string(), &directory(identity)]
+        .map(str::to_owned)
+        .into()
+}
+
+/// The spec of the Pod that does it. Its scheduling rules keep it apart from Garage (H21).
+pub fn pod(
+    site: &Site,
+    member: &MemberName,
+    identity: NodeId,
+    direction: Direction,
+    image: &str,
+) -> Result<Value, Failure> {
+    let (mut spec, disks) = super::access(site, member, image)?;
+    let metadata = disks.into_iter().find(|disk| disk.mount == METADATA_MOUNT);
+    let mut volume =
+        metadata.ok_or_else(|| Failure::error(format!("{member} has no metadata directory")))?.source;
+    volume["name"] = "metadata".into();
+    spec["volumes"] = json!([volume]);
+    spec["activeDeadlineSeconds"] = json!(helper_pod::DEADLINE_SECONDS);
+    let container = &mut spec["containers"][0];
+    container["command"] = json!(command(direction, METADATA_MOUNT, identity));
+    container["volumeMounts"] = json!([{"name": "metadata", "mountPath": METADATA_MOUNT}]);
+    container["terminationMessagePolicy"] = "FallbackToLogsOnError".into();
+    Ok(spec)
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use std::fs;
+    use std::path::Path;
+    use std::process::Command;
+
+    use super::*;
+
+    const OLD: [&str; 5] = [".garage-volume-id", "cluster_layout", "db.lmdb", "node_key", "node_key.pub"];
+
+    fn identity() -> NodeId {
+        "0a".repeat(32).parse().unwrap()
+    }
+
+    fn disk() -> tempfile::TempDir {
+        let folder = tempfile::tempdir().unwrap();
+        for file in OLD {
+            fs::write(folder.path().join(file), [0x0a; 32]).unwrap();
+        }
+        folder
+    }
+
+    fn run(direction: Direction, metadata: &Path) -> Result<(), String> {
+        let words = command(direction, metadata.to_str().unwrap(), identity());
+        assert!(!words[2].contains("$$"));
+        let done = Command::new(&words[0]).args(&words[1..]).output().unwrap();
+        if done.status.success() { Ok(()) } else { Err(String::from_utf8(done.stderr).unwrap()) }
+    }
+
+    fn names(folder: &Path) -> Vec<String> {
+        let all =
+            fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+        let mut all: Vec<String> = all.collect();
+        all.sort();
+        all
+    }
+
+    #[test]
+    fn the_metadata_moves_aside_and_back_however_often_that_is_interrupted() {
+        let folder = disk();
+        let (metadata, aside) = (folder.path(), folder.path().join(directory(identity())));
+        run(Direction::Back, metadata).unwrap();
+        for interrupted in [false, true] {
+            run(Direction::Aside, metadata).unwrap();
+            if interrupted {
+                fs::rename(aside.join("db.lmdb"), metadata.join("db.lmdb")).unwrap();
+            }
+            run(Direction::Aside, metadata).unwrap();
+            assert_eq!(names(metadata), [OLD[0].to_owned(), directory(identity())]);
+            assert_eq!(names(&aside), OLD[1..]);
+            if interrupted {
+                fs::rename(aside.join("db.lmdb"), metadata.join("db.lmdb")).unwrap();
+            }
+            run(Direction::Back, metadata).unwrap();
+            assert_eq!(names(metadata), OLD);
+        }
+    }
+
+    #[test]
+    fn the_files_of_another_identity_are_never_moved() {
+        let folder = disk();
+        let metadata = folder.path();
+        run(Direction::Aside, metadata).unwrap();
+        // Garage has started, and a Pod that was left waiting runs when it next stops.
+        for file in ["node_key", "node_key.pub"] {
+            fs::write(metadata.join(file), [0x0b; 32]).unwrap();
+        }
+        let before = names(metadata);
+        assert!(run(Direction::Aside, metadata).unwrap_err().contains("does not have the identity"));
+        assert!(run(Direction::Back, metadata).unwrap_err().contains("a new identity"));
+        assert_eq!(names(metadata), before);
+        let unmounted = tempfile::tempdir().unwrap();
+        assert!(run(Direction::Aside, unmounted.path()).unwrap_err().contains("has no identity"));
+    }
+}

@@ -1,0 +1,117 @@
+//! The next action between the turns of a rebuild, and the verdict of `wait --for rebuild`. Pure functions.
+
+use holdfast_crds::conditions::{ConditionType, RebuildReason as Reason};
+use holdfast_crds::rebuild::Turn;
+use holdfast_crds::v1beta2::GarageCluster;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use crate::cli::Goal;
+use crate::cluster::Site;
+use crate::replace_disk::turn::{self, Begun};
+use crate::verdict::{self, Verdict, condition, not_yet, words};
+use crate::{Failure, code};
+
+const UNSEEN: &str = "the operator has not seen the request yet";
+
+/// What happens next.
+#[derive(Debug, PartialEq)]
+pub enum Next {
+    /// Take the remaining steps of this turn.
+    Finish(Box<Begun>),
+    /// Begin this turn.
+    Begin(Turn),
+    /// Request the last proof.
+    Prove,
+    /// The operator is working.
+    Wait(String),
+    /// Something is wrong. The command ends if that lasts.
+    Attention(String),
+    /// The rebuild is complete.
+    Done,
+}
+
+/// The condition, unless it is about an earlier request or spec.
+fn current(cluster: &GarageCluster) -> Option<&Condition> {
+    let is_its =
+        |token| cluster.member_rebuild().is_some_and(|record| record.request_token.as_deref() == Some(token));
+    condition(cluster, ConditionType::MembersRebuilt).filter(|it| {
+        it.observed_generation == cluster.metadata.generation && cluster.rebuild_token().is_none_or(is_its)
+    })
+}
+
+/// `token` is the rebuild that the command follows. An error ends the command.
+pub fn next(site: &Site, token: Option<&str>) -> Result<Next, Failure> {
+    let (cluster, arguments) = (&site.cluster, site.arguments());
+    // U7: neither a pause nor a withdrawal leaves a member out of service.
+    if let Some(begun) = turn::begun(site)? {
+        return Ok(Next::Finish(Box::new(begun)));
+    }
+    if let Some(stale) = site.notices.iter().find(|notice| notice.is_stale()) {
+        return Ok(Next::Wait(stale.message.clone()));
+    }
+    if let Some(why) = verdict::barred(site) {
+        return Ok(Next::Attention(why));
+    }
+    let record = cluster.member_rebuild();
+    if token.is_some() && record.and_then(|record| record.completed_token()) == token {
+        return Ok(Next::Done);
+    }
+    if token.is_none() || cluster.rebuild_token() != token {
+        let what = format!(
+            "the request for this rebuild was withdrawn or replaced, so no other member is rebuilt; run `kubectl holdfast status{arguments}`"
+        );
+        return Err(Failure::with(code::ACT, what));
+    }
+    if cluster.rebuild().is_paused {
+        let what = format!(
+            "{}: the rebuild is paused, and no member is in its turn. To continue, run `kubectl holdfast rebuild{arguments} --resume`",
+            site.name()
+        );
+        return Err(Failure::expected(code::ACT, what));
+    }
+    let Some((record, reported)) = record.zip(current(cluster)) else {
+        return Ok(Next::Attention(UNSEEN.to_owned()));
+    };
+    let is = |reason: Reason| reported.reason == reason.as_str();
+    if let Some(turn) = &record.next {
+        let is_due = site.members().any(|node| node.node_id() == Some(turn.node_id));
+        return Ok(if is_due {
+            Next::Begin(turn.clone())
+        } else {
+            Next::Wait("the operator is choosing the next member".to_owned())
+        });
+    }
+    if is(Reason::Refused) || is(Reason::Blocked) || is(Reason::Stalled) && !record.remaining.is_empty() {
+        return Ok(Next::Attention(words(reported)));
+    }
+    Ok(match verdict::evaluate(site, Goal::Redundancy) {
+        _ if !record.remaining.is_empty() => {
+            Next::Wait("the operator is choosing the next member".to_owned())
+        }
+        Verdict::Nothing(_) => Next::Prove,
+        Verdict::Act(why) | Verdict::Expected(why) => Next::Attention(why),
+        Verdict::Reached(_) if is(Reason::Stalled) => Next::Attention(words(reported)),
+        Verdict::Waiting(what) | Verdict::Reached(what) => Next::Wait(what),
+    })
+}
+
+/// `wait --for rebuild`.
+pub fn verdict(site: &Site) -> Verdict {
+    let cluster = &site.cluster;
+    let is = |it: &Condition, reason: Reason| it.reason == reason.as_str();
+    match current(cluster) {
+        Some(it) if is(it, Reason::Completed) => Verdict::Reached(words(it)),
+        Some(it) if is(it, Reason::Spent) => Verdict::Nothing(words(it)),
+        Some(it) if is(it, Reason::Paused) && cluster.rebuild().is_paused => Verdict::Expected(words(it)),
+        Some(it) => not_yet(site, Some(it)),
+        None if cluster.rebuild_token().is_some()
+            || condition(cluster, ConditionType::MembersRebuilt).is_some() =>
+        {
+            Verdict::Waiting(UNSEEN.to_owned())
+        }
+        None => Verdict::Nothing(format!(
+            "no rebuild is requested; request one with `kubectl holdfast rebuild{}`",
+            site.arguments()
+        )),
+    }
+}

@@ -1,0 +1,72 @@
+//! The plan and the result of a rebuild, as text.
+
+use std::fmt::Write as _;
+
+use holdfast_crds::claims::{Volume, Volumes};
+use holdfast_crds::units::count;
+
+use super::request::Intent;
+use crate::backend::claims::kept;
+use crate::cluster::Site;
+
+fn volumes(volumes: &Volumes) -> String {
+    let one = |volume: &Volume| {
+        let claim = volume.managed()?;
+        let class = claim.storage_class_name.as_deref().unwrap_or("the default class");
+        Some(format!("{} {} on {class}", volume.name, claim.size))
+    };
+    volumes.all().filter_map(one).collect::<Vec<_>>().join(", ")
+}
+
+/// The plan that is shown before the question.
+pub fn plan(site: &Site, intent: &Intent) -> String {
+    let cluster = &site.cluster;
+    let all = site.members().filter(|node| node.member().is_some()).count();
+    let left =
+        cluster.member_rebuild().filter(|record| !intent.is_new && record.request_token == intent.token);
+    let mut text = match left {
+        Some(record) => {
+            format!("{}: rebuild the {} of {all} members that remain\n", site.name(), record.remaining.len())
+        }
+        None => format!("{}: rebuild up to {}, one at a time\n", site.name(), count(all, "member")),
+    };
+    let _ = writeln!(text, "  engine   {}", intent.target.engine().as_str());
+    if let Some(group) = intent.target.group_volumes() {
+        let _ = writeln!(text, "  volumes  {}", volumes(&group));
+    }
+    text + "\nEach member is stopped after a proof, starts on empty metadata with a new identity, and is refilled from the others. Its data \
+            volumes are replaced only for another class or a smaller size. The site serves clients meanwhile, but cannot lose another member. \
+            This command erases nothing.\n"
+}
+
+/// The result, with what may be deleted.
+pub fn result(site: &Site) -> String {
+    let is_proven = kept::valid_proof(site).is_some();
+    let mut text = format!("{}: the members are rebuilt", site.name());
+    text += if is_proven {
+        ", and full redundancy is verified.\n"
+    } else {
+        ", but the proof is no longer valid.\n"
+    };
+    for pool in site.cluster.spec.node_local_pools() {
+        let what =
+            if is_proven { "may be deleted" } else { "must be kept until a new proof verifies the site" };
+        let path = pool.metadata.host_path.trim_end_matches('/');
+        let _ = writeln!(text, "  {path}/before-rebuild-* on the Nodes of pool {}: {what}", pool.name);
+    }
+    match &site.volumes {
+        Err(why) => {
+            let _ = writeln!(text, "Keep the old volumes for now, because they cannot be listed: {why}");
+        }
+        Ok(inventory) => {
+            let volumes = kept::of_site(site, inventory);
+            for volume in &volumes {
+                let _ = writeln!(text, "  {}: {}", volume.name, volume.advice());
+            }
+            if volumes.iter().any(|volume| volume.state == kept::State::MayBeDeleted) {
+                text += "Deleting a PersistentVolume does not erase its storage. Wipe that before you offer it as a volume again.\n";
+            }
+        }
+    }
+    text
+}
