@@ -2,7 +2,7 @@
 
 use holdfast_crds::conditions::FullyReplicatedReason;
 use holdfast_crds::names::annotation::cluster::{REBUILD, REPLACE_DISK};
-use holdfast_crds::node::GarageNode;
+use holdfast_crds::node::{GarageNode, PartitionStatus};
 use holdfast_crds::rebuild::{self, MemberRebuild, check};
 use holdfast_crds::status::{Redundancy, Time};
 use holdfast_crds::v1beta2::GarageCluster;
@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::{Current, Decision, Facts, Member, Proof, Request, step};
 use crate::backend;
-use crate::observe::{KubernetesView, Observation, evaluate};
+use crate::observe::{Core, KubernetesView, Observation, Partition, evaluate};
 use crate::proof::{ProofDecision, Timings};
 use crate::site::updates::engine;
 use crate::site::{Settings, SitePlan};
@@ -121,11 +121,13 @@ fn possible(
     let is_left = |member: &Member| {
         member.differs() || record.is_none_or(|it| member.id.is_some_and(|id| it.old_node_ids.contains(&id)))
     };
-    let remaining = || nodes.iter().zip(members).filter(|(_, member)| is_left(member)).map(|(node, _)| *node);
+    let core = input.observation.garage.core.as_ref().ok();
+    let left = nodes.iter().zip(members).filter(|(_, member)| is_left(member));
+    let remaining: Vec<GarageNode> = left.map(|(node, _)| with_current_usage(node, core)).collect();
     let group = cluster.group_volumes();
     check::possible(
         cluster,
-        remaining(),
+        &remaining,
         check::Target { engine: cluster.engine().as_str(), group: group.as_ref() },
     )?;
     if cluster.other_engine().is_some()
@@ -136,8 +138,27 @@ fn possible(
                     the chart value members.postponeLifecycle to true"
             .to_owned());
     }
-    remaining()
+    remaining
+        .iter()
         .try_for_each(|node| node.member().map_or(Ok(()), |name| backend::of(&name).check_rebuild(node)))
+}
+
+/// The status shows the used space only in steps of 1%, which can be more than a much smaller volume holds.
+pub(super) fn with_current_usage(node: &GarageNode, core: Option<&Core>) -> GarageNode {
+    let state = core.zip(node.node_id()).and_then(|(core, id)| core.nodes.get(&id));
+    let mut node = node.clone();
+    if let Some((status, state)) = node.status.as_mut().zip(state) {
+        let quantity = |bytes: u64| bytes.to_string().parse().ok();
+        let usage = |it: Partition| PartitionStatus {
+            available: quantity(it.available),
+            total: quantity(it.total),
+            used_percent: None,
+        };
+        status.data_partition = state.data_partition.map(usage).or_else(|| status.data_partition.take());
+        status.metadata_partition =
+            state.metadata_partition.map(usage).or_else(|| status.metadata_partition.take());
+    }
+    node
 }
 
 /// A member must start from a template that has the spec, and be held under the layout that the spec asks for.

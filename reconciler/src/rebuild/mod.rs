@@ -116,10 +116,10 @@ fn step(facts: &Facts<'_>, previous: Option<&MemberRebuild>) -> Decision {
 /// U6: a request rebuilds the members that differ from the spec, or all of them if none does.
 fn begin(facts: &Facts<'_>, token: &str) -> MemberRebuild {
     let takes_all = !facts.members.iter().any(Member::differs);
-    let taken = facts.members.iter().filter(|member| takes_all || member.differs());
+    let chosen = facts.members.iter().filter(|member| takes_all || member.differs());
     MemberRebuild {
         request_token: Some(token.to_owned()),
-        old_node_ids: taken.filter_map(|member| member.id).collect(),
+        old_node_ids: chosen.filter_map(|member| member.id).collect(),
         ..MemberRebuild::default()
     }
 }

@@ -1,6 +1,6 @@
 #![allow(clippy::unwrap_used)]
 use super::*;
-use crate::testing::sim::pools::id;
+use crate::testing::sim::pools::{World, id};
 
 fn at(minute: i64) -> Time {
     Time::new("2026-01-02T03:00:00Z".parse().unwrap()).plus_seconds(60 * minute)
@@ -152,6 +152,18 @@ fn the_checks_of_the_request_are_repeated_before_each_member() {
     assert_eq!((site.reason(), site.next()), (Reason::Blocked, None));
     site.facts.possible = Err("it does not fit".to_owned());
     assert_eq!((site.reason(), site.next()), (Reason::Refused, None));
+}
+
+#[test]
+fn the_space_is_checked_with_what_garage_reports_now() {
+    let mut world = World::on_claims(&["kn-1", "kn-2", "kn-3"]);
+    world.settle();
+    let (view, mut core) = (world.kubernetes(), world.garage().core.unwrap());
+    let node = &view.garage_nodes.as_ref().unwrap()["site-a-storage-0"];
+    core.nodes.get_mut(&node.node_id().unwrap()).unwrap().data_partition.as_mut().unwrap().available = 891;
+    let available =
+        |core| facts::with_current_usage(node, core).status?.data_partition?.available?.bytes().ok();
+    assert_eq!([available(None), available(Some(&core))], [Some(900), Some(891)]);
 }
 
 #[test]
