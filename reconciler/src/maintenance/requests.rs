@@ -175,7 +175,7 @@ mod tests {
     fn a_token_is_spent_by_its_completion_or_by_the_creation_of_the_site() {
         let mut world = World::on_claims(&[]);
         world.edit(Kind::GarageCluster, NAME, |cluster| {
-            cluster["metadata"]["annotations"] = json!({REBUILD: "created"})
+            cluster["metadata"]["annotations"] = json!({REBUILD: "created"});
         });
         assert_eq!(spent(&world.kubernetes()).rebuilds, ["created"]);
 

@@ -31,9 +31,9 @@ fn site(annotations: &Value, record: Option<(&str, Value)>) -> Site {
     Site::new(cluster(annotations, &status), (1..=3).map(member).collect())
 }
 
-fn waiting_for(n: u8) -> Option<(&'static str, Value)> {
+fn waiting_for(n: u8) -> (&'static str, Value) {
     let turn = json!({"member": "fast/kn-2", "nodeId": id(n), "replacesData": false});
-    Some(("Waiting", json!({"requestToken": "one", "remaining": ["fast/kn-2"], "next": turn})))
+    ("Waiting", json!({"requestToken": "one", "remaining": ["fast/kn-2"], "next": turn}))
 }
 
 fn completed() -> Site {
@@ -64,7 +64,8 @@ fn the_request_and_the_edit_are_one_write() {
 
 #[test]
 fn the_same_command_resumes_a_rebuild_and_does_not_repeat_a_complete_one() {
-    for site in [site(&json!({REBUILD: "one"}), waiting_for(2)), completed()] {
+    for is_open in [true, false] {
+        let site = if is_open { site(&json!({REBUILD: "one"}), Some(waiting_for(2))) } else { completed() };
         let again = ask(&site, "--engine lmdb").unwrap();
         assert_eq!((again.patch, again.token.as_deref()), (None, Some("one")));
         assert_eq!(ask(&site, "--engine sqlite").unwrap().token.as_deref(), Some(TOKEN));
@@ -72,7 +73,7 @@ fn the_same_command_resumes_a_rebuild_and_does_not_repeat_a_complete_one() {
     assert!(ask(&completed(), "--again").unwrap().is_new);
     assert_eq!(ask(&site(&json!({}), None), "--resume").unwrap_err().code, code::NOTHING);
 
-    let paused = site(&json!({REBUILD: "one", REBUILD_PAUSED: "true"}), waiting_for(2));
+    let paused = site(&json!({REBUILD: "one", REBUILD_PAUSED: "true"}), Some(waiting_for(2)));
     assert_eq!(ask(&paused, "").unwrap().patch, None);
     assert_eq!(
         ask(&paused, "--resume").unwrap().patch,
@@ -104,8 +105,8 @@ fn a_member_that_is_down_is_refused_before_the_question() {
 #[test]
 fn a_turn_begins_only_if_the_operator_offers_it_for_this_request_and_this_identity() {
     let step = |annotations: Value, record| next(&site(&annotations, record), Some("one"));
-    assert!(matches!(step(json!({REBUILD: "one"}), waiting_for(2)), Ok(Next::Begin(_))));
-    assert!(matches!(step(json!({REBUILD: "one"}), waiting_for(9)), Ok(Next::Wait(_))));
+    assert!(matches!(step(json!({REBUILD: "one"}), Some(waiting_for(2))), Ok(Next::Begin(_))));
+    assert!(matches!(step(json!({REBUILD: "one"}), Some(waiting_for(9))), Ok(Next::Wait(_))));
     assert!(matches!(step(json!({REBUILD: "one"}), None), Ok(Next::Attention(_))));
     let blocked = Some(("Blocked", json!({"requestToken": "one", "remaining": ["fast/kn-2"]})));
     assert!(matches!(step(json!({REBUILD: "one"}), blocked), Ok(Next::Attention(_))));
@@ -114,9 +115,9 @@ fn a_turn_begins_only_if_the_operator_offers_it_for_this_request_and_this_identi
         (json!({REBUILD: "two"}), "withdrawn or replaced"),
         (json!({}), "withdrawn or replaced"),
     ] {
-        assert!(step(annotations, waiting_for(2)).unwrap_err().what.contains(words));
+        assert!(step(annotations, Some(waiting_for(2))).unwrap_err().what.contains(words));
     }
-    let mut edited = site(&json!({REBUILD: "one"}), waiting_for(2));
+    let mut edited = site(&json!({REBUILD: "one"}), Some(waiting_for(2)));
     edited.cluster.metadata.generation = Some(2);
     assert!(matches!(next(&edited, Some("one")), Ok(Next::Attention(_))));
     assert_eq!(next(&completed(), Some("one")).unwrap(), Next::Done);
