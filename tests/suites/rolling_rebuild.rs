@@ -31,8 +31,9 @@ fn main() -> ExitCode {
         &bed::Options { long_tests: true, ..bed::Options::default() },
         vec![
             test!(a_site_on_claims_changes_its_engine_its_class_and_its_size_under_load),
-            // Only the soak runs this one.
             test!(a_pool_changes_its_engine_although_a_turn_is_cancelled_and_the_site_is_pruned),
+            // Only the soak runs those above. This one is last, because it leaves free volumes.
+            test!(a_paused_rebuild_leaves_each_member_on_its_own_engine_and_claims),
         ],
     )
 }
@@ -99,6 +100,24 @@ async fn read_back(admin: &Admin, population: &Population) -> Result<usize> {
     Ok(population.verify().await?)
 }
 
+/// Evicts the Pod of a member on claims, and waits for the next one.
+async fn evict(admin: &Admin, name: &str) -> Result<()> {
+    let (site, bed) = (&admin.site, &admin.bed);
+    let old = site.claim_member(bed, name).await?.uid;
+    let eviction =
+        json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": format!("{name}-0")}})
+            .to_string();
+    let path = format!("/api/v1/namespaces/{}/pods/{name}-0/eviction", site.namespace);
+    admin.wait_for("next").await?;
+    let evict =
+        async || Ok(bed.kubectl_with(&["create", "--raw", &path, "-f", "-"], Some(&eviction)).await?);
+    eventually("the Pod is evicted", evict).await?;
+    eventually("it has a new Pod", async || {
+        if site.claim_member(bed, name).await?.uid == old { Err("it has the old one".into()) } else { Ok(()) }
+    })
+    .await
+}
+
 async fn a_site_on_claims_changes_its_engine_its_class_and_its_size_under_load(bed: Arc<Bed>) -> TestResult {
     let mut site = Site::on_claims(assets::GARAGE);
     site.spec = json!({"network": {"rpcTimeout": "10s"}});
@@ -143,23 +162,7 @@ async fn a_site_on_claims_changes_its_engine_its_class_and_its_size_under_load(b
     assert!(admin.run("status", 0).await?.contains(&format!("remaining: {}, {}", names[1], names[2])));
 
     for name in &names[..2] {
-        let old = site.claim_member(&bed, name).await?.uid;
-        let eviction =
-            json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": format!("{name}-0")}})
-                .to_string();
-        let path = format!("/api/v1/namespaces/objects/pods/{name}-0/eviction");
-        admin.wait_for("next").await?;
-        let evict =
-            async || Ok(bed.kubectl_with(&["create", "--raw", &path, "-f", "-"], Some(&eviction)).await?);
-        eventually("the Pod is evicted", evict).await?;
-        eventually("it has a new Pod", async || {
-            if site.claim_member(&bed, name).await?.uid == old {
-                Err("it has the old one".into())
-            } else {
-                Ok(())
-            }
-        })
-        .await?;
+        evict(&admin, name).await?;
         await_engines(&admin, ["sqlite", "lmdb", "lmdb"]).await?;
     }
     let second = site.claim_member(&bed, &names[1]).await?.node;
@@ -297,5 +300,32 @@ async fn a_pool_changes_its_engine_although_a_turn_is_cancelled_and_the_site_is_
         std::fs::remove_dir_all(kept[0].path())?;
     }
     assert!(read_back(&admin, &population).await? >= 2_000);
+    Ok(())
+}
+
+async fn a_paused_rebuild_leaves_each_member_on_its_own_engine_and_claims(bed: Arc<Bed>) -> TestResult {
+    let mut site = Site::on_claims(assets::GARAGE);
+    "paused".clone_into(&mut site.namespace);
+    site.claim_nodes = ["kn-21", "kn-22", "kn-23"].map(str::to_owned).to_vec();
+    site.spec = json!({"network": {"rpcTimeout": "10s"}});
+    site.ensure_up(&bed).await?;
+    let admin = Admin { bed: bed.clone(), site };
+    let (population, mark) = (populate(&admin, 1_000).await?, bed.audit_mark()?);
+    let node = admin.site.claim_member(&bed, &admin.site.garage_node(0)).await?.node;
+    claims::add_volumes_of(&bed, &node, "second", "fast", [("metadata", 1), ("data", 2)]).await?;
+    refuses_bad_input(&admin).await?;
+
+    let mut run =
+        admin.start("rebuild --engine sqlite --storage-class fast --data-size 2Gi --yes --keep-waiting")?;
+    run.prints("Rebuilding site-a-storage-0").await?;
+    eventually("the rebuild is paused", async || admin.run("rebuild --pause", 0).await).await?;
+    assert!(run.ends(3).await?.contains("the rebuild is paused"));
+    admin.site.wait_reason(&bed, CONDITION, "Paused", WITHIN).await?;
+    evict(&admin, &admin.site.garage_node(1)).await?;
+    await_engines(&admin, ["sqlite", "lmdb", "lmdb"]).await?;
+    assert_no_alarm(&bed, mark)?;
+    let classes = admin.kubectl("get pvc -o jsonpath={.items[*].spec.storageClassName}").await?;
+    assert_eq!(classes, "fast local local fast local local");
+    assert!(read_back(&admin, &population).await? >= 1_000);
     Ok(())
 }
