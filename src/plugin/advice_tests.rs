@@ -83,6 +83,7 @@ fn reporting(name: &str, kind: &str, reason: &str, message: &str) -> Site {
             }
             annotations[key::VERIFY_CONTENT] = json!("one");
         }
+        "MembersRebuilt" => annotations[key::REBUILD] = json!("one"),
         "MemberRemoved" => {
             let current = json!({"member": name, "garageNode": "n2", "phase": "Waiting", "since": "2026-01-02T03:00:00Z"});
             status["memberRemoval"] = json!({"acceptsRequests": true, "current": current});

@@ -95,6 +95,7 @@ mod tests {
             names(&["re"]),
             [
                 "replace-disk",
+                "rebuild",
                 "release",
                 "replace",
                 "replace-claims",
