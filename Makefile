@@ -121,7 +121,7 @@ ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (de
 
 # Each part aims to end within an hour on two cores, and needs no other. A part that fails does not keep the later ones from running.
 SOAK_PARTS := ordinary disruptions simulation memory rollouts disks removals refills clients standalone sizes proofs waits rebuilds \
-  kubelets compatibility
+  factor kubelets compatibility
 SUITES := cargo test --locked --workspace --no-fail-fast
 
 .PHONY: soak $(addprefix soak-,$(SOAK_PARTS))
@@ -178,6 +178,9 @@ soak-waits:
 
 soak-rebuilds:
 	$(SUITES) --test rebuild --test rolling_rebuild
+
+soak-factor:
+	$(SUITES) --test factor -- --skip one_member_becomes_three --skip bad_requests
 
 soak-kubelets:
 	$(MAKE) suite NAME=kubelet_claims

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::commands::{choose_engine, convert, lint, postpone};
+use crate::commands::{choose_engine, convert, lint, postpone, switch_layout};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 /// A Kubernetes operator and command-line tool that make it safe to replace the disks of a Garage cluster
@@ -49,6 +49,9 @@ pub enum Command {
     /// Write garage.toml with the database engine that is on the metadata disk. Runs as an init container.
     #[command(hide = true)]
     ChooseEngine(choose_engine::Args),
+    /// Set a layout with another replication factor aside, or restore it. Runs as an init container.
+    #[command(hide = true)]
+    SwitchLayout(switch_layout::Args),
 }
 
 /// Where the serving certificate comes from.

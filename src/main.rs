@@ -31,6 +31,7 @@ fn main() -> ExitCode {
         cli::Command::MissingBlocks(args) => holdfast_alone::missing_blocks(&args),
         cli::Command::ChooseEngine(args) => commands::choose_engine::main(&args),
         cli::Command::PostponeLifecycle(args) => commands::postpone::main(&args),
+        cli::Command::SwitchLayout(args) => commands::switch_layout::main(&args),
     }
 }
 

@@ -16,7 +16,7 @@ trap '[ -z "$aside" ] || kill -- "-$aside" 2>/dev/null; rm -rf "$logs"' EXIT
 # `service:1/2` is the first half of that suite's tests.
 # Suites that are joined by `+` share one place and run one after the other. Those on real kubelets must: the Nodes of each are in
 # a cgroup that weighs as much as all other suites together, so two of them would starve the rest.
-suites=(kubelet_claims+kubelet+kubelet_migrate rollouts:1/3 replace_disk:1/2 service_faults site service:2/2 operate standalone replace_disk:2/2 buckets access
+suites=(kubelet_claims+kubelet+kubelet_migrate factor rollouts:1/3 replace_disk:1/2 service_faults site service:2/2 operate standalone replace_disk:2/2 buckets access
   content rolling_rebuild protection rebuild:1/4 writes removal:2/8 ordinary refill:1/2 flux traffic service:1/2 agent)
 # These run after all others. `admission` keeps more than one processor busy, and allows no failed request while it rotates
 # certificates that live for a minute.
@@ -24,6 +24,7 @@ apart=(admission)
 runs cluster || suites=() apart=()
 # Long tests of these suites that are skipped here. `make soak` runs each of these suites in full.
 declare -A soak_only=(
+  [factor]='factor_two_becomes a_pool_stays_closed a_site_that_is_pruned a_member_that_dies a_database_that_is_lost'
   [kubelet_claims]=the_member_of_a_dead_node_is_replaced_with_the_single_commands
   [rolling_rebuild]='a_site_on_claims_changes a_pool_changes'
   [service]=a_disk_is_serviced_and_refilled_under_load_and_no_object_is_lost

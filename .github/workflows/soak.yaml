@@ -30,6 +30,7 @@ jobs:
           - proofs
           - waits
           - rebuilds
+          - factor
           - kubelets
           - compatibility
     runs-on: ubuntu-24.04

@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::claims::GroupMember;
 use crate::content::{self, ContentProof};
 use crate::disruption::{self, Disruption};
+use crate::factor::FactorChange;
 use crate::health::{self, MemberHealth};
 use crate::rebuild::{self, MemberRebuild};
 use crate::removal::{self, MemberRemoval};
@@ -109,6 +110,9 @@ pub struct GarageClusterStatus {
     /// The current or last proof that reads the content of every block.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "content::read")]
     pub content_proof: Option<ContentProof>,
+    /// The current or last change of the replication factor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub factor_change: Option<FactorChange>,
     /// The corrupt blocks, the scrubs and the failing workers of each storage node of this site, sorted by node ID.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "health::read")]
     #[schemars(length(max = 256), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["nodeId"]))]

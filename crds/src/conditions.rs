@@ -196,6 +196,32 @@ reasons! {
         QuotaPressure,
         /// The content of every block was read, and redundancy was verified after that.
         ContentVerified,
+        /// The replication factor was raised, and every object has its new copies.
+        ReplicationFactorRaised,
+    }
+}
+
+reasons! {
+    /// Reasons of [`ConditionType::ReplicationFactorRaised`].
+    FactorReason {
+        /// True: the site is proven with the new factor.
+        Completed,
+        /// False: the request cannot be carried out as it is.
+        Refused,
+        /// False: a precondition does not hold yet.
+        Waiting,
+        /// False: the site is proven and its snapshots are taken.
+        Preparing,
+        /// False: the members do not serve clients.
+        ClosedToClients,
+        /// False: the new copies are made and proven.
+        Verifying,
+        /// False: a step has made no progress for a long time.
+        Stalled,
+        /// False: the members return to the old factor.
+        RollingBack,
+        /// False: the site has its old factor.
+        RolledBack,
     }
 }
 

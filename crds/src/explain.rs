@@ -148,6 +148,9 @@ pub const fn condition_meaning(condition: ConditionType) -> &'static str {
         ConditionType::ContentVerified => {
             "Every member has read and checked all of its blocks, and redundancy was verified after that. The condition is present while `verify-content` is set. It never affects `Ready` or the meaning of `FullyReplicated`."
         }
+        ConditionType::ReplicationFactorRaised => {
+            "The state of the change that `raise-replication-factor` requests. Until it is True, some objects may have only their old copies, although Garage reports a healthy cluster."
+        }
         ConditionType::OldTokenAccepted => {
             "The admin token or the metrics token was changed, and the members in the message still accept the old one. The condition is present only until the last of them has restarted."
         }
@@ -727,6 +730,35 @@ table! {
             "An old token was in use and may still work. The operator cannot read the current tokens."
             "Check the Secrets that spec.admin names. NodeLocalPoolsReady shows what is missing.";
     }
+    ReplicationFactorRaised {
+        Completed True Good
+            "The site runs with the new factor, and a proof has found every new copy."
+            "Nothing. You can remove the annotation.";
+        Refused False Act
+            "The request cannot be carried out as it is. Nothing was stopped. The message has the numbers."
+            "Correct what the message names, or withdraw the request with `kubectl holdfast raise-factor --roll-back`.";
+        Waiting False Waiting
+            "The change waits for a member or for another operation. Nothing was stopped."
+            "Bring back the member or finish the operation that the message names. The change then starts automatically.";
+        Preparing False Working
+            "The site is proven with its old factor, and each member takes a metadata snapshot. Clients are served."
+            "Wait: `kubectl holdfast wait --for factor` shows the progress. The downtime begins after this step.";
+        ClosedToClients False Working
+            "The members run with the new factor and copy their metadata. They refuse connections, because clients could get wrong answers."
+            "Wait: `kubectl holdfast wait --for factor` shows the progress. Do not restart members or delete the GarageCluster.";
+        Verifying False Working
+            "Clients are served. Garage copies the blocks, and a proof checks the new copies."
+            "Wait, and treat the site as if it had its old factor. FullyReplicated shows the progress.";
+        Stalled False Act
+            "A step has made no progress for a long time. The message says whether clients are served, and what the step waits for."
+            "Fix what the message names; see 'The change has stalled' in the manual. The change then continues automatically.";
+        RollingBack False Working
+            "The request was withdrawn. The members restart with the old factor and their old layout."
+            "Wait: `kubectl holdfast wait --for factor` shows the progress.";
+        RolledBack False Good
+            "The request was withdrawn, and the site has its old factor. The condition is removed after a day."
+            "Nothing.";
+    }
     ContentVerified {
         Verified True Good
             "Every block was read in the period that the message names. Garage has fetched the corrupt ones again from other members."
@@ -764,7 +796,7 @@ mod tests {
         LifecycleReason, PermissionsReason, QuotaReason, RecoveryReason,
     };
     use crate::conditions::{
-        AnotherControllerReason, ContentReason, DisruptionReason, FullyReplicatedReason,
+        AnotherControllerReason, ContentReason, DisruptionReason, FactorReason, FullyReplicatedReason,
         IdentityReplacedReason, MonitoringReason, NodeReadyReason, OldTokenReason, OutOfServiceReason,
         PoolsReason, QuorumReason, ReadyReason, RebuildReason, RemovalReason, RolloutReason,
         StatusPrunedReason, UnsupportedReason,
@@ -803,6 +835,7 @@ mod tests {
             MembersRebuilt: RebuildReason;
             OldTokenAccepted: OldTokenReason;
             ContentVerified: ContentReason;
+            ReplicationFactorRaised: FactorReason;
         }
         all
     }

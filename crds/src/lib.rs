@@ -15,6 +15,7 @@ pub mod disks;
 pub mod disruption;
 pub mod explain;
 pub mod extras;
+pub mod factor;
 pub mod health;
 pub mod ids;
 pub mod json;

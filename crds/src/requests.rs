@@ -76,6 +76,22 @@ pub enum InvalidRequest {
         /// The value as written.
         value: String,
     },
+    /// Not two replication factors.
+    #[error("{} does not name two factors from 1 to 7: write the old and the new one, such as 1-to-3", Quoted(.value))]
+    NotTwoFactors {
+        /// The value as written.
+        value: String,
+    },
+    /// The new replication factor is not higher than the old one.
+    #[error(
+        "{to} is not higher than {from}, and the factor can only be raised: for a lower one, copy the objects to a new site"
+    )]
+    NotHigher {
+        /// The old factor.
+        from: u8,
+        /// The new factor.
+        to: u8,
+    },
 }
 
 const HOLD_FORM: &str = "pool/kubernetes-node (or garage-node for a member on claims)";

@@ -6,6 +6,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::factor::FactorRequest;
+use crate::names::annotation::cluster::RAISE_FACTOR;
 use crate::spec::ReplicationSpec;
 
 /// The settings that the members run with.
@@ -88,8 +90,26 @@ impl Difference {
         }
     }
 
+    /// The request that would make this change, if it raises the factor.
+    fn as_request(&self) -> Option<FactorRequest> {
+        format!("{}-to-{}", self.running, self.requested)
+            .parse()
+            .ok()
+            .filter(|_| self.setting == Setting::Factor)
+    }
+
     /// The refusal: the values, the reason and the deliberate way.
     pub fn refusal(&self) -> String {
+        if let Some(request) = self.as_request() {
+            return format!(
+                "set {} back to {}, which the members run with. It is {}, and {}. To raise it, also set the annotation {RAISE_FACTOR} \
+                 to {request}, or run `kubectl holdfast raise-factor`; that needs downtime",
+                self.field(),
+                self.running,
+                self.requested,
+                self.consequence(),
+            );
+        }
         format!(
             "set {} back to {}, which the members run with. It is {}, and {}. To change it on purpose, set \
              spec.updateStrategy.type to OnDelete and {}",

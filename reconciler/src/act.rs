@@ -24,7 +24,7 @@ pub(crate) use garage::perform as perform_on_garage;
 pub use garage::{CallFailure, GarageCalls};
 pub use object::{Kind, Object, PatchBuilder, Target, pointer};
 
-use crate::garage::{Layout, StagedChange};
+use crate::garage::{Layout, LayoutParameters, StagedChange};
 pub use crate::garage::{RepairKind, same_role};
 
 /// The field manager of every write, and the reporter of every event.
@@ -111,6 +111,15 @@ pub enum Action {
         /// Exactly what must be staged, in any order.
         staged: Vec<StagedChange>,
     },
+    /// Stages and applies layout version 1 on a node that has no layout.
+    CreateLayout {
+        /// The node that receives both calls.
+        at: NodeId,
+        /// Every role. Nothing is applied if any other is staged.
+        roles: Vec<StagedChange>,
+        /// The zone redundancy.
+        parameters: LayoutParameters,
+    },
     /// `ClusterLayoutSkipDeadNodes`, never with `allowMissingData`.
     SkipDeadNodes {
         /// As in `UpdateLayout`.
@@ -159,6 +168,7 @@ impl Action {
             Self::ConnectNodes { at, .. } => format!("ConnectClusterNodes at {at}"),
             Self::UpdateLayout { base, .. } => format!("UpdateClusterLayout on version {base}"),
             Self::ApplyLayout { version, .. } => format!("ApplyClusterLayout of version {version}"),
+            Self::CreateLayout { .. } => "ApplyClusterLayout of version 1".to_owned(),
             Self::SkipDeadNodes { version, .. } => format!("ClusterLayoutSkipDeadNodes of version {version}"),
             Self::LaunchRepair { node, kind } => {
                 format!("LaunchRepairOperation {kind:?} on {}", node.short())

@@ -19,6 +19,7 @@
 //!          which disk shows signs of failing                      health       corrupt blocks, scrubs, workers
 //!          which member reads its blocks next                     content      `ContentVerified`
 //!          what is proven, and which repair comes next            proof        `FullyReplicated`
+//!          which step raises the replication factor               factor       `ReplicationFactorRaised`
 //!          whose disk may be touched                              maintenance  one operation at a time
 //!          whether one more node may go down                      disruption   `DisruptionAllowed`
 //!          which Pod restarts after a change of spec or token     rollout      one member at a time
@@ -50,6 +51,7 @@ mod compat;
 pub mod content;
 pub mod controllers;
 pub mod disruption;
+mod factor;
 mod finalizers;
 pub mod garage;
 pub mod health;

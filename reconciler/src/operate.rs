@@ -26,7 +26,9 @@ use crate::site::resources::secrets::{self, Ready};
 use crate::site::resources::{clients, eviction, objects, owners};
 use crate::site::runtime::connect::{self, Apart};
 use crate::site::runtime::{layout, lifecycle_guard, speed, workers};
-use crate::site::updates::{adoption, rollout_facts, running_config, snapshot_default, tokens, upgrade};
+use crate::site::updates::{
+    adoption, factor_change, rollout_facts, running_config, snapshot_default, tokens, upgrade,
+};
 use crate::site::{Input, Settings, SitePlan};
 
 /// The names of the Secrets that a reconcile must read for this cluster, given those that it has. None if the operator runs no
@@ -42,6 +44,7 @@ pub fn secrets_to_read(
     }
     let Ok(site) = spec::read(&view, settings) else { return BTreeSet::new() };
     let kept = running_config::as_recorded(&site, cluster);
+    let kept = factor_change::as_changed(kept.as_ref().unwrap_or(&site), cluster).or(kept);
     let inherited = adoption::other_form(kept.as_ref().unwrap_or(&site), cluster);
     let forms = || kept.iter().chain(&inherited).chain([&site]);
     let defaulted: Vec<Site> =
@@ -219,7 +222,10 @@ impl<'a> Planner<'a> {
         let edits_member = |action: &Action| matches!(action, Action::Patch { target, status: false, .. } if target.kind == Kind::GarageNode);
         let is_resizing = input.observation.kubernetes.cluster.rebuild().allows_changes()
             && step.actions.iter().any(edits_member);
-        let may_assign = self.may_change() && doubt.is_none() && !is_resizing;
+        let may_assign = self.may_change()
+            && doubt.is_none()
+            && !is_resizing
+            && !factor_change::owns_layout(&input.observation.kubernetes.cluster);
         problems.extend(doubt);
         layout::plan(site, roster, input, self.cluster, may_assign, &mut step.actions, problems);
         self.recovery.plan(roster, input, step);

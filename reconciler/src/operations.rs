@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use holdfast_crds::factor::FactorPhase;
 use holdfast_crds::names::HostPathClaim;
 use holdfast_crds::removal::{self, Removal};
 use holdfast_crds::rollout::RenewalPhase;
@@ -20,8 +21,19 @@ pub(crate) fn blocking_proof(view: &KubernetesView) -> Option<Busy> {
     let moving = || under_removal(&view.cluster).filter(|busy| busy.moves_data);
     conflicting_except_removal(view)
         .or_else(moving)
+        .or_else(|| restarting_for_factor(&view.cluster))
         .or_else(|| under_maintenance(&view.cluster))
         .or_else(|| unsupported_engine(&view.cluster))
+}
+
+/// X6: no repair of a proof runs until the metadata has synced, or while all members restart.
+fn restarting_for_factor(cluster: &GarageCluster) -> Option<Busy> {
+    let change = cluster.factor_change()?;
+    let waits = matches!(
+        change.phase,
+        FactorPhase::Restarting | FactorPhase::Applying | FactorPhase::Syncing | FactorPhase::Opening
+    );
+    waits.then(|| Busy { what: change.describe(), moves_data: true })
 }
 
 fn under_removal(cluster: &GarageCluster) -> Option<Busy> {

@@ -47,7 +47,8 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
             .annotation(annotation::cluster::VERIFY_REDUNDANCY)
             .and_then(|value| RequestToken::parse(value).ok().flatten())
             .map(|token| token.to_string()),
-        needed_since: cluster.removal_under_way().and_then(Removal::needed_proof),
+        needed_since: (cluster.removal_under_way().and_then(Removal::needed_proof))
+            .or_else(|| cluster.factor_change()?.needed_proof()),
         due: None,
         leaving: cluster
             .removal()
@@ -57,7 +58,10 @@ pub fn for_proof(view: &KubernetesView, memory: &site::Memory) -> Site {
             .and_then(|it| it.node_id),
         accepted_loss: cluster.annotation(annotation::cluster::ACCEPT_METADATA_LOSS).map(str::to_owned),
         replication_factor: usize::try_from(
-            running.map_or(spec.replication_factor().into(), |config| config.replication_factor),
+            // X12: until the new copies are proven, one member's loss counts as it did under the old factor.
+            (cluster.factor_change_under_way().map(|change| change.from.into()))
+                .or(running.map(|config| config.replication_factor))
+                .unwrap_or(spec.replication_factor().into()),
         )
         .ok(),
         rpc_timeout: spec
@@ -93,6 +97,9 @@ fn maintenance(view: &KubernetesView) -> Option<Maintenance> {
     let spent = status.and_then(|status| status.spent_requests.clone()).unwrap_or_default();
     if let Some(service) = cluster.service().filter(|service| service.is_under_way()) {
         return found(format!("{} is under maintenance", service.member()), false);
+    }
+    if let Some(change) = cluster.factor_change_under_way() {
+        return found(change.describe(), true);
     }
     if let Some(removal) = cluster.removal_under_way() {
         return found(format!("{} is being removed", removal.member), false);

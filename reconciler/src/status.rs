@@ -33,7 +33,8 @@ pub struct Parts {
 }
 
 /// The `status` fields that carry state between reconciles. Actions depend on them.
-const RECORDS: [&str; 9] = [
+const RECORDS: [&str; 10] = [
+    "factorChange",
     "contentProof",
     "memberRebuild",
     "memberRemoval",

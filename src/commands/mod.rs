@@ -6,3 +6,4 @@ pub mod crds;
 pub mod lint;
 pub mod live;
 pub mod postpone;
+pub mod switch_layout;

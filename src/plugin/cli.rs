@@ -295,6 +295,17 @@ pub enum Command {
   kubectl holdfast remove -n objects site-a site-a-storage-3 --lost")]
     #[command(override_usage = "kubectl holdfast remove [OPTIONS] [CLUSTER] <MEMBER>")]
     Remove(crate::remove::Arguments),
+    /// Raise the replication factor. Clients are not served for a while
+    ///
+    /// Sets the annotation raise-replication-factor together with spec.replication.factor, and adds the members that the default group
+    /// lacks. Garage does not officially support this change, so make a backup first.
+    #[command(after_help = "Examples:
+  kubectl holdfast raise-factor -n objects site-a --from 1 --to 3 --dry-run
+  kubectl holdfast raise-factor -n objects site-a --from 1 --to 3 --wait
+
+  # Return to the old factor, until the new layout is applied
+  kubectl holdfast raise-factor -n objects site-a --roll-back --wait")]
+    RaiseFactor(crate::factor::Arguments),
     /// Request a proof that every block is on every node that should store it
     ///
     /// Sets the annotation verify-redundancy to a new token, or verify-content with --content.
@@ -408,6 +419,8 @@ pub enum Goal {
     Removal,
     /// The rolling rebuild of the members is complete
     Rebuild,
+    /// The replication factor is raised and proven, or rolled back
+    Factor,
     /// Every member has restarted, as `restart` requested
     Restart,
     /// The next machine may be stopped, for example to reboot. Do not wipe a disk based on this

@@ -330,6 +330,22 @@ impl Cluster {
         self.call("garageclusters", name, written).await
     }
 
+    /// Sends a merge patch of a GarageCluster.
+    pub async fn patch_site(
+        &self,
+        name: &str,
+        patch: &serde_json::Value,
+        dry_run: bool,
+    ) -> Result<(), Failure> {
+        let params = PatchParams {
+            dry_run,
+            field_manager: Some(HAND_FIELD_MANAGER.to_owned()),
+            ..PatchParams::default()
+        };
+        let api: Api<GarageCluster> = self.api();
+        self.call("garageclusters", name, api.patch(name, &params, &Patch::Merge(patch))).await.map(drop)
+    }
+
     /// Sends a merge patch of a GarageNode.
     pub async fn patch_garage_node(
         &self,

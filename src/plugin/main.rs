@@ -10,6 +10,7 @@ mod cluster;
 mod content;
 mod diagnose;
 mod explain;
+mod factor;
 mod freshness;
 mod generate;
 mod helper_pod;
@@ -181,11 +182,18 @@ async fn with_cluster(target: &cli::Target, command: cli::Command) -> Result<(),
         }
         Command::Withdraw { of, dry_run } => {
             let (request, cluster) = (of.request()?, of.site(&api).await?);
+            if request == holdfast_crds::requests::RequestKind::RaiseFactor
+                && let site = Box::pin(api.site(&cluster)).await?
+                && factor::reversible(&site.cluster).is_some()
+            {
+                return Box::pin(factor::withdraw(&api, &site, dry_run)).await;
+            }
             api.perform(&cluster, |site| withdraw::any(site, request), false, Mode::of(dry_run, false)).await
         }
         Command::ReplaceDisk(arguments) => Box::pin(replace_disk::run(&api, &arguments)).await,
         Command::Rebuild(arguments) => Box::pin(rebuild::run(&api, &arguments)).await,
         Command::Remove(arguments) => Box::pin(remove::run(&api, &arguments)).await,
+        Command::RaiseFactor(arguments) => Box::pin(factor::run(&api, &arguments)).await,
         Command::Verify { of, content: true, again, dry_run, wait } => {
             let (cluster, now) = (of.site(&api).await?, jiff::Timestamp::now());
             if !wait.wait || again || !content::is_running(&api.site(&cluster).await?.cluster) {

@@ -16,7 +16,8 @@ const MEMBER: &str = "MEMBER";
 /// The subcommands that take a site and a member.
 const OF_A_MEMBER: [&str; 6] = ["hold", "replace", "replace-disk", "replace-claims", "disk", "remove"];
 /// The subcommands that take only a site.
-const OF_A_SITE: [&str; 6] = ["status", "wait", "rebuild", "release", "verify", "withdraw"];
+const OF_A_SITE: [&str; 8] =
+    ["missing-blocks", "raise-factor", "status", "wait", "rebuild", "release", "verify", "withdraw"];
 
 /// The message of a condition, with the commands completed that it names without a site.
 pub fn message(condition: &Condition, cluster: &GarageCluster) -> String {

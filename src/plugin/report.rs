@@ -185,6 +185,7 @@ pub fn report(cluster: &GarageCluster, nodes: &[GarageNode]) -> Report {
             }
         }
     }
+    crate::factor::lead(cluster, &mut conditions);
     Report {
         notices: Vec::new(),
         disk_replacement,

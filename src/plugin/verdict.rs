@@ -52,6 +52,7 @@ pub fn evaluate(site: &Site, goal: Goal) -> Verdict {
         Goal::Replacement => replacement(site),
         Goal::Removal => crate::remove::verdict(site),
         Goal::Rebuild => crate::rebuild::verdict(site),
+        Goal::Factor => crate::factor::verdict(site),
         Goal::Restart => crate::diagnose::restart::verdict(site),
         Goal::Next => next(site),
     }

@@ -479,6 +479,39 @@ tests:
               summary: The rolling rebuild of objects/site-a is not making progress.
               description: A member may be out of service. Run kubectl holdfast rebuild, which resumes the rebuild or says what it is waiting for.
 
+  - name: a change of the replication factor that stalls, waits or works
+    interval: 1m
+    input_series:
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-a",type="ReplicationFactorRaised",status="False",reason="Stalled"}
+        values: 1x40
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-b",type="ReplicationFactorRaised",status="False",reason="Waiting"}
+        values: 1x40
+      - series: garage_holdfast_condition{namespace="objects",cluster="site-c",type="ReplicationFactorRaised",status="False",reason="ClosedToClients"}
+        values: 1x40
+    alert_rule_test:
+      - { eval_time: 0m, alertname: GarageFactorChangeStalled, exp_alerts: [] }
+      - eval_time: 29m
+        alertname: GarageFactorChangeStalled
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: objects, cluster: site-a }
+            exp_annotations:
+              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/runbook-raise-the-factor.md#the-change-has-stalled
+              summary: The change of the replication factor of objects/site-a is not making progress.
+              description: The ReplicationFactorRaised condition shows whether clients are served, and what the change is waiting for.
+      - eval_time: 35m
+        alertname: GarageFactorChangeStalled
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: objects, cluster: site-a }
+            exp_annotations:
+              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/runbook-raise-the-factor.md#the-change-has-stalled
+              summary: The change of the replication factor of objects/site-a is not making progress.
+              description: The ReplicationFactorRaised condition shows whether clients are served, and what the change is waiting for.
+          - exp_labels: { severity: critical, namespace: objects, cluster: site-b }
+            exp_annotations:
+              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/runbook-raise-the-factor.md#the-change-has-stalled
+              summary: The change of the replication factor of objects/site-b is not making progress.
+              description: The ReplicationFactorRaised condition shows whether clients are served, and what the change is waiting for.
+
   - name: redundancy that was not proven for 30 days, or never
     interval: 1m
     start_timestamp: 2026-03-31T00:00:00Z

@@ -7,6 +7,7 @@
 - garage.rajsingh.info/rebuild-paused
 - garage.rajsingh.info/restart-at
 - garage.rajsingh.info/verify-content
+- garage.rajsingh.info/raise-replication-factor
 - garage.rajsingh.info/v1beta2-node-local-pools
 - garage.rajsingh.info/v1beta2-gateway-tier
 - garage.rajsingh.info/v1beta2-only

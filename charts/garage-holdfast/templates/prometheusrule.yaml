@@ -110,6 +110,25 @@ spec:
               The layout of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not settled after a replacement.
             description: >-
               Bring every other storage node up immediately. Until the layout settles, one more failure stops reads and writes.
+        - alert: GarageFactorChangeStalled
+          expr: >-
+            max by (namespace, cluster) (
+              garage_holdfast_condition{type="ReplicationFactorRaised",reason=~"Stalled|Refused"} == 1
+              or garage_holdfast_condition{type="ReplicationFactorRaised",reason="Waiting"} == 1
+              and garage_holdfast_condition{type="ReplicationFactorRaised",reason="Waiting"} offset 30m == 1
+            )
+          for: 2m
+          labels:
+            severity: critical
+            {{- with $.Values.metrics.prometheusRule.additionalLabels }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          annotations:
+            runbook_url: {{ include "holdfast.runbook" (list $ "runbook-raise-the-factor.md#the-change-has-stalled") }}
+            summary: >-
+              The change of the replication factor of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is not making progress.
+            description: >-
+              The ReplicationFactorRaised condition shows whether clients are served, and what the change is waiting for.
         - alert: GarageRemovalStalled
           expr: >-
             garage_holdfast_condition{type="MemberRemoved",reason=~"Stalled|Refused"} == 1

@@ -62,6 +62,8 @@ pub mod annotation {
             VERIFY_REDUNDANCY = "verify-redundancy";
             /// Any token of at most 253 characters. A new token requests a scrub of each member, and then a proof.
             VERIFY_CONTENT = "verify-content";
+            /// `OLD-to-NEW`: raise the replication factor.
+            RAISE_FACTOR = "raise-replication-factor";
             /// The code in the `FullyReplicated` message: accepts that one suspected loss of metadata.
             ACCEPT_METADATA_LOSS = "accept-metadata-loss";
             /// `pool/kubernetes-node`: hold this member out of service while present.
@@ -163,6 +165,8 @@ pub mod annotation {
             POD_EXTRAS_HASH = "pod-extras-hash";
             /// 16 hex characters, on a Pod template whose labels or annotations were edited: older Pods are outdated.
             POD_METADATA_HASH = "pod-metadata-hash";
+            /// On a Pod: its Garage listens for no clients, because the replication factor is being raised.
+            CLOSED_TO_CLIENTS = "closed-to-clients";
             /// On a ConfigMap: its name without the content's hash.
             CONFIG_BASE_NAME = "garage-config-base-name";
             /// On a claim: the UID of the GarageNode that it was created for.

@@ -71,6 +71,9 @@ pub fn idle<'n>(
             "another operator is working on the layout ({what}); wait until it has finished"
         ));
     }
+    if let Some(change) = cluster.factor_change().filter(|change| change.phase.is_open()) {
+        return Err(format!("{}; wait until that has ended", change.describe()));
+    }
     let requested = removal::requests(cluster, nodes.clone()).first().and_then(|node| node.member());
     let leaving = cluster.removal_under_way().map(|it| it.member.clone());
     if let Some(member) = leaving.or(requested.map(|member| member.to_string())) {

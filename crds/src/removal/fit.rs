@@ -84,7 +84,7 @@ pub fn check(factor: usize, min_zones: Option<i32>, leaving: &Holder, rest: &[Ho
     space(factor, zones.len().min(factor), leaving, &zones)
 }
 
-/// Spreads the data as Garage does: by capacity, with at most one copy on a node, and with a copy in each of `spread` zones.
+/// Checks that each remaining node has room for its share.
 fn space(
     factor: usize,
     spread: usize,
@@ -103,26 +103,39 @@ fn space(
     }
     // A dead node reports nothing, and counts as being as full as the fullest of the others.
     let total = stored + leaving.disk.map_or(fullest, |disk| disk.stored.into());
+    for (holder, bytes) in shares(total, factor, spread, zones) {
+        let disk = disk(holder)?;
+        let needed = bytes.saturating_sub(disk.stored.into()) + u128::from(disk.total / 100);
+        if needed > disk.available.into() {
+            return Err(format!(
+                "{} would need about {} of free space, but has {}; delete objects, enlarge its disk or add a member first",
+                holder.name,
+                coarse_size(needed),
+                coarse_size(disk.available.into())
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Spreads `total` bytes, which include all copies, as Garage does: by capacity, with at most one copy on a node, and with a copy in
+/// each of `spread` zones.
+pub(crate) fn shares<'h>(
+    total: u128,
+    factor: usize,
+    spread: usize,
+    zones: &BTreeMap<&str, Vec<&'h Holder>>,
+) -> Vec<(&'h Holder, u128)> {
     let copy = total / factor.max(1) as u128;
     let weight = |holders: &[&Holder]| holders.iter().map(|holder| u128::from(holder.capacity)).sum();
     let limit = |nodes: usize| copy * nodes.min(factor + 1 - spread) as u128;
     let of_zones: Vec<_> = zones.values().map(|holders| (weight(holders), limit(holders.len()))).collect();
+    let mut all = Vec::new();
     for (holders, bytes) in zones.values().zip(share(total, &of_zones)) {
         let of_nodes: Vec<_> = holders.iter().map(|holder| (holder.capacity.into(), copy)).collect();
-        for (holder, bytes) in holders.iter().zip(share(bytes, &of_nodes)) {
-            let disk = disk(holder)?;
-            let needed = bytes.saturating_sub(disk.stored.into()) + u128::from(disk.total / 100);
-            if needed > disk.available.into() {
-                return Err(format!(
-                    "{} would need about {} of free space, but has {}; delete objects, enlarge its disk or add a member first",
-                    holder.name,
-                    coarse_size(needed),
-                    coarse_size(disk.available.into())
-                ));
-            }
-        }
+        all.extend(holders.iter().copied().zip(share(bytes, &of_nodes)));
     }
-    Ok(())
+    all
 }
 
 /// Divides `total` in proportion to weights, each with a limit. What exceeds a limit goes to the others.

@@ -7,6 +7,7 @@
 //! `remove --withdraw`, the reference page and the chart's webhook filter derive from them. They are not protected from Flux.
 
 use super::{Acknowledgement, HoldRequest, InvalidRequest, ReplaceRequest, RequestToken, RestartRequest};
+use crate::factor::FactorRequest;
 use crate::names::annotation::{cluster as key, node as node_key};
 use crate::status::SpentRequests;
 
@@ -235,6 +236,17 @@ requests! {
             key::VERIFY_CONTENT,
             "any token of at most 253 characters",
             "GarageCluster. A new value requests a scrub of each member, one at a time, and then a proof of redundancy. A hold waits for the result. Removing the annotation cancels the proof, or removes its result. An empty value is ignored.",
+        )
+    },
+    /// `raise-replication-factor`.
+    RaiseFactor => RequestSpec {
+        check: Some(|value| value.parse::<FactorRequest>().map(drop)),
+        protect_from_flux: true,
+        reread_before: &[Disruptive::Maintenance, Disruptive::Rollout],
+        ..RequestSpec::new(
+            key::RAISE_FACTOR,
+            "the old and the new factor, such as `1-to-3`",
+            "GarageCluster, together with the new `spec.replication.factor`. Raises the replication factor, with downtime. Until the new layout is applied, removing it and setting the old factor rolls the change back.",
         )
     },
 }

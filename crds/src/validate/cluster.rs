@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use super::about::{About, Findings, Refused, Warning};
 use super::view::{Annotations, ClusterView, Service};
 use super::{
-    Change, Fact, Lookup, Member, Rule, acknowledge, claim_members, disks, flux, image, rebuild, removal,
-    schedule, settings, transport, volumes,
+    Change, Fact, Lookup, Member, Rule, acknowledge, claim_members, disks, factor, flux, image, rebuild,
+    removal, schedule, settings, transport, volumes,
 };
 use crate::convert::Version;
 use crate::ids::{MemberName, MemberRef, Quoted, Whole};
@@ -101,6 +101,7 @@ pub(super) fn validate(addressed: Version, change: &Change<ClusterView<'_>>, loo
     transport::validate(addressed, change.old.as_ref(), new)?;
     if let Some(old) = &change.old {
         warnings.extend(disks::validate(old, new, lookup)?);
+        warnings.extend(factor::validate(old, new, lookup)?);
         warnings.extend(rebuild::of_cluster(old, new, lookup)?);
         warnings.extend(settings::validate(old, new, lookup)?);
         removal::of_cluster(old, new, lookup)?;
@@ -147,6 +148,7 @@ fn requests(
         removal_was_seen(Rule::V6, edits.hold, old.spent.out_of_service.as_deref())?;
         one_hold(service, &old.spent, edits.hold, member_name)?;
         removal::none_under_way(old, edits.hold)?;
+        factor::none_under_way(old, edits.hold, member_name)?;
         who_may(new, edits.hold)?;
         quorum(new, edits.hold, edits.acknowledge)?;
         known_member(new, edits.hold, member_name, lookup)?;
@@ -165,6 +167,7 @@ fn requests(
     }
     removal_was_seen(Rule::V5, edits.replace, old.spent.replace_identity.as_deref())?;
     removal::none_under_way(old, edits.replace)?;
+    factor::none_under_way(old, edits.replace, &request.pair)?;
     who_may(new, edits.replace)?;
     if may_be_deleted_member(new, &request, lookup) {
         warnings.push(edits.replace.about().warn(format!(

@@ -14,6 +14,7 @@ mod acknowledge;
 mod claim_members;
 mod cluster;
 mod disks;
+mod factor;
 mod flux;
 mod image;
 mod node;
@@ -97,13 +98,15 @@ pub enum Rule {
     V32,
     /// The interval or the schedule of proofs.
     V33,
+    /// Raising the replication factor.
+    V34,
     /// A rolling rebuild.
     V35,
 }
 
 impl Rule {
     /// Every rule that can refuse.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 24] = [
         Self::V1,
         Self::V2,
         Self::V4,
@@ -126,6 +129,7 @@ impl Rule {
         Self::V31,
         Self::V32,
         Self::V33,
+        Self::V34,
         Self::V35,
     ];
 
@@ -154,6 +158,7 @@ impl Rule {
             Self::V31 => "V31",
             Self::V32 => "V32",
             Self::V33 => "V33",
+            Self::V34 => "V34",
             Self::V35 => "V35",
         }
     }
@@ -183,6 +188,7 @@ impl Rule {
             Self::V31 => "a removal runs alone",
             Self::V32 => "a dead member is removed only by its exact identity, and never with missing data",
             Self::V33 => "proofs need one valid interval or schedule",
+            Self::V34 => "the replication factor is raised alone, on a site that can take it",
             Self::V35 => "a rolling rebuild needs a site that can spare a member, and enough space",
         }
     }
@@ -500,7 +506,7 @@ pub struct Lookup {
     pub parent: Fact<Option<Parent>>,
     /// Another operator runs the members, so its rules for volumes apply in place of V25 to V28.
     pub unmanaged: bool,
-    /// The stored cluster with its GarageNodes (V30 to V32); `None`: there is no such cluster.
+    /// The stored cluster with its GarageNodes (V30 to V32, V34); `None`: there is no such cluster.
     pub site: Fact<Option<StoredSite>>,
 }
 
@@ -525,12 +531,13 @@ pub fn needs<'r>(request: &'r Request<'_>) -> Needs<'r> {
     }
 }
 
-/// The namespace and name of the cluster for which [`Lookup::site`] must be filled: only to remove or to rebuild members.
+/// The namespace and name of the cluster for which [`Lookup::site`] must be filled: only to remove or to rebuild members, or
+/// to raise the replication factor.
 pub fn needs_site<'r>(request: &'r Request<'_>) -> Option<(&'r str, &'r str)> {
     match &request.subject {
-        Subject::Cluster(change) => {
-            removal::needs_site_of_cluster(change).or_else(|| rebuild::needs_site(change))
-        }
+        Subject::Cluster(change) => removal::needs_site_of_cluster(change)
+            .or_else(|| rebuild::needs_site(change))
+            .or_else(|| factor::needs_site(change)),
         Subject::Node(change) => removal::needs_site(change).or_else(|| volumes::needs_site(change)),
         Subject::Nothing => None,
     }

@@ -113,7 +113,8 @@ pub(super) fn of_cluster(
     new: &ClusterView<'_>,
     lookup: &Lookup,
 ) -> Result<(), Refused> {
-    let result = lowered(old, new).map_or(Ok(()), |replicas| of_replicas(replicas, lookup));
+    let is_withdrawal = super::factor::is_withdrawn(old, new);
+    let result = lowered(old, new).map_or(Ok(()), |replicas| of_replicas(replicas, is_withdrawal, lookup));
     result.map_err(|refusal| Refused { about: About::Field(&["spec", "storage", "replicas"]), refusal })
 }
 
@@ -131,7 +132,8 @@ pub(super) fn none_under_way(cluster: &ClusterView<'_>, edit: Edit<'_>) -> Resul
     })
 }
 
-fn of_replicas(replicas: usize, lookup: &Lookup) -> Result<(), Refusal> {
+/// `is_withdrawal`: the update takes back a request to raise the factor, and with it the members that were added for it.
+fn of_replicas(replicas: usize, is_withdrawal: bool, lookup: &Lookup) -> Result<(), Refusal> {
     let Some(site) = managed(lookup)? else { return Ok(()) };
     let before = crate::claims::group_size(&site.cluster.spec);
     let leaves = |node: &&GarageNode| {
@@ -143,7 +145,10 @@ fn of_replicas(replicas: usize, lookup: &Lookup) -> Result<(), Refusal> {
             .is_some_and(|it| node.metadata.name.as_ref() == Some(&it.garage_node))
     };
     // Members that never started hold nothing, so any number of them may go.
-    match site.nodes.iter().filter(leaves).filter(|node| node.node_id().is_some()).collect::<Vec<_>>()[..] {
+    let may_hold_data = |node: &&GarageNode| {
+        node.node_id().is_some() && (!is_withdrawal || node.status.as_ref().is_some_and(|it| it.in_layout))
+    };
+    match site.nodes.iter().filter(leaves).filter(may_hold_data).collect::<Vec<_>>()[..] {
         [] => Ok(()),
         [node] if is_begun(node) => Ok(()),
         [node] => request(site, node),
@@ -211,6 +216,9 @@ fn request(site: &StoredSite, node: &GarageNode) -> Result<(), Refusal> {
             Quoted(&other)
         );
         return Err(refuse(Rule::V31, &why));
+    }
+    if let Some(change) = cluster.factor_change().filter(|change| change.phase.is_open()) {
+        return Err(refuse(Rule::V31, &format!("{}; wait until that has ended", change.describe())));
     }
     if let Some(service) = cluster.service().filter(|service| service.is_under_way()) {
         // A held member that is dead never returns, so its removal ends the hold.

@@ -217,6 +217,8 @@ struct ClusterStatus {
     redundancy: Option<RedundancyStatus>,
     running_config: Option<RunningConfig>,
     member_removal: Option<RemovalStatus>,
+    /// A record of a later release must not block every update.
+    factor_change: Option<Box<serde_json::Value>>,
     member_rebuild: Option<RebuildStatus>,
 }
 
@@ -426,6 +428,7 @@ impl<'a> SentCluster<'a> {
             accepts_removals: removal.is_some(),
             removing: removal.and_then(|removal| removal.current?.exclusive()),
             rebuild_progress: status.member_rebuild.map(RebuildProgress::from).unwrap_or_default(),
+            factor_change: status.factor_change.and_then(|record| serde_json::from_value(*record).ok()),
             proven_token: redundancy.verification.and_then(|v| v.request_token),
             raw: Some(RawCluster {
                 object: json,

@@ -14,7 +14,11 @@ fn requested(old: &ClusterView<'_>, new: &ClusterView<'_>) -> Vec<Difference> {
             (unguarded || old.engine != new.engine) && !rebuild::state(old, new).allows_changes()
         }
         // garage-operator changes the factor itself when that annotation requests it.
-        Setting::Factor => (unguarded || old.factor != new.factor) && !new.annotations.purge_layout,
+        Setting::Factor => {
+            (unguarded || old.factor != new.factor)
+                && !new.annotations.purge_layout
+                && !super::factor::governs(old, new)
+        }
     };
     if !touches(Setting::Engine) && !touches(Setting::Factor) {
         return Vec::new();

@@ -277,6 +277,8 @@ pub struct ClusterView<'a> {
     pub removing: Option<String>,
     /// `status.memberRebuild`.
     pub rebuild_progress: super::RebuildProgress,
+    /// `status.factorChange`.
+    pub factor_change: Option<Box<crate::factor::FactorChange>>,
     /// The token of the last proof: `status.redundancy.verification.requestToken`.
     pub proven_token: Option<String>,
     /// The texts that some rules compare; absent when the view was not read from JSON.
@@ -320,6 +322,7 @@ impl Default for ClusterView<'_> {
             accepts_removals: false,
             removing: None,
             rebuild_progress: super::RebuildProgress::default(),
+            factor_change: None,
             proven_token: None,
             raw: None,
         }

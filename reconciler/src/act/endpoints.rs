@@ -5,7 +5,9 @@ use std::net::SocketAddr;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 
 use super::{Action, CallFailure, GarageCalls, Outcome, Peer, Refusal, RepairKind};
-use crate::garage::{Client, Endpoint, Error, Http, Layout, Preview, ScrubCommand, StagedChange};
+use crate::garage::{
+    Client, Endpoint, Error, Http, Layout, LayoutParameters, Preview, ScrubCommand, StagedChange,
+};
 
 /// The Admin API addresses and tokens of the running Pods, for one reconciliation.
 pub struct Endpoints {
@@ -71,6 +73,15 @@ impl GarageCalls for Endpoints {
         changes: &[StagedChange],
     ) -> Result<Layout, CallFailure> {
         Ok(self.at(at)?.update_layout(changes, None).await?)
+    }
+
+    async fn stage_layout(
+        &self,
+        at: NodeId,
+        roles: &[StagedChange],
+        parameters: LayoutParameters,
+    ) -> Result<Layout, CallFailure> {
+        Ok(self.at(Some(at))?.update_layout(roles, Some(parameters)).await?)
     }
 
     async fn preview_layout(&self, at: Option<NodeId>) -> Result<Option<Layout>, CallFailure> {

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use holdfast_crds::ids::{LayoutVersion, NodeId};
 
 use super::{Action, Answer, Outcome, Peer, Refusal, RepairKind, is_exactly_staged, roles_hold, same_change};
-use crate::garage::{Layout, ScrubCommand, StagedChange};
+use crate::garage::{Layout, LayoutParameters, ScrubCommand, StagedChange};
 
 /// How a call to Garage failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +36,18 @@ pub trait GarageCalls: Sync {
         at: Option<NodeId>,
         changes: &[StagedChange],
     ) -> impl Future<Output = Result<Layout, CallFailure>> + Send;
+    /// The same with the layout's parameters. By default it is not executed.
+    fn stage_layout(
+        &self,
+        _: NodeId,
+        _: &[StagedChange],
+        _: LayoutParameters,
+    ) -> impl Future<Output = Result<Layout, CallFailure>> + Send {
+        std::future::ready(Err(CallFailure::NotExecuted(Refusal::Garage(
+            "layout parameters are not supported".to_owned(),
+        ))))
+    }
+
     /// `PreviewClusterLayoutChanges`: the layout that an apply of everything staged would make; `None`: Garage would
     /// refuse it.
     fn preview_layout(
@@ -91,6 +103,7 @@ pub(crate) async fn perform<G: GarageCalls>(action: &Action, garage: &G) -> Outc
             update(garage, *at, *base, changes, staged).await
         }
         Action::ApplyLayout { at, version, staged } => apply(garage, *at, *version, staged).await,
+        Action::CreateLayout { at, roles, parameters } => create(garage, *at, roles, *parameters).await,
         Action::SkipDeadNodes { at, version } => match garage.skip_dead_nodes(*at, *version).await {
             Ok(acked) => Outcome::Executed(Answer::Skipped(acked)),
             Err(failure) => failure.into(),
@@ -165,6 +178,38 @@ async fn apply<G: GarageCalls>(
     if staged.is_empty() || !is_exactly_staged(&before, staged) {
         return refuse("the staged changes differ from the planned ones".to_owned());
     }
+    apply_staged(garage, at, version, staged).await
+}
+
+/// X4: makes the first layout of these roles and parameters, and of nothing else.
+async fn create<G: GarageCalls>(
+    garage: &G,
+    at: NodeId,
+    roles: &[StagedChange],
+    parameters: LayoutParameters,
+) -> Outcome {
+    match garage.layout(Some(at)).await {
+        Ok(before) if before.version == LayoutVersion(0) => {}
+        Ok(before) => return refuse(format!("the node already has layout version {}", before.version)),
+        Err(_) => return Outcome::NotExecuted(Refusal::Garage("the layout could not be read".to_owned())),
+    }
+    let staged = match garage.stage_layout(at, roles, parameters).await {
+        Ok(staged) => staged,
+        Err(failure) => return failure.into(),
+    };
+    let has_parameters = staged.staged_parameters.unwrap_or(staged.parameters) == parameters;
+    if !has_parameters || !is_exactly_staged(&Layout { staged_parameters: None, ..staged }, roles) {
+        return refuse("another client has staged changes".to_owned());
+    }
+    apply_staged(garage, Some(at), LayoutVersion(1), roles).await
+}
+
+async fn apply_staged<G: GarageCalls>(
+    garage: &G,
+    at: Option<NodeId>,
+    version: LayoutVersion,
+    staged: &[StagedChange],
+) -> Outcome {
     // A preview changes nothing, so after its failure the action was certainly not executed.
     match garage.preview_layout(at).await {
         Ok(Some(preview)) if roles_hold(&preview, staged) => {}

@@ -22,6 +22,7 @@ pub(super) fn write(action: &Action) -> Span {
         Action::ConnectNodes { .. }
         | Action::UpdateLayout { .. }
         | Action::ApplyLayout { .. }
+        | Action::CreateLayout { .. }
         | Action::SkipDeadNodes { .. }
         | Action::LaunchRepair { .. }
         | Action::Scrub { .. }

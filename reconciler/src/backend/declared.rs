@@ -19,7 +19,7 @@ use crate::site::members::removed;
 use crate::site::problem::Problem;
 use crate::site::resources::secrets::{self, Ready};
 use crate::site::updates::snapshot_default::{self, Disks};
-use crate::site::updates::{adoption, engine, running_config};
+use crate::site::updates::{adoption, engine, factor_change, running_config};
 
 /// Whether the site asks for members of any backend.
 pub(crate) fn has_members(view: &KubernetesView) -> bool {
@@ -90,7 +90,7 @@ pub fn keep(
     images::keep(site, kubernetes, records, problems);
     node_local::disks::keep(site, kubernetes, records, problems);
     engine::keep(site, kubernetes, running_config::observe(kubernetes), || has_earlier_disks(kubernetes));
-    running_config::keep(site, kubernetes, records, problems);
+    factor_change::keep(site, kubernetes, records, problems);
     running_config::keep_logging(site, kubernetes, problems);
     node_local::placement::keep(site, kubernetes, records, problems);
     images::withhold_unprepared(site, kubernetes, records);

@@ -124,7 +124,7 @@ pub struct Layout {
 }
 
 /// Layout parameters.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LayoutParameters {
     /// Zone redundancy.
     pub zone_redundancy: ZoneRedundancy,

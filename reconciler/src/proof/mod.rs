@@ -46,7 +46,7 @@ mod transitions;
 
 use holdfast_crds::databases::DatabaseRecord;
 use holdfast_crds::requests::RequestToken;
-use holdfast_crds::status::{Phase, Redundancy, Time};
+use holdfast_crds::status::{Phase, Redundancy, Time, Verification};
 
 pub use condition::Condition;
 pub(crate) use databases::is_emptied;
@@ -174,6 +174,18 @@ pub fn step(
     evaluation.check_preconditions();
     evaluation.run();
     evaluation.finish(previous)
+}
+
+/// X5: discards all that was recorded about a layout which no longer exists. The versions of the new one start again at 1.
+pub(crate) fn forget_layout(redundancy: &mut Option<Redundancy>, now: Time) {
+    let Some(redundancy) = redundancy else { return };
+    redundancy.deferred_nodes.clear();
+    redundancy.verification = redundancy.verification.take().map(|old| Verification {
+        phase_started_at: Some(now),
+        verified_at: old.verified_at,
+        request_token: old.request_token,
+        ..Verification::default()
+    });
 }
 
 /// Rejects a layout version below the recorded one. Responses that disagree on the version pause an active proof. Without an

@@ -31,7 +31,7 @@ pub struct Site {
     pub maintenance: Option<Maintenance>,
     /// `verify-redundancy`, where it is not empty and not longer than 253 characters.
     pub token: Option<String>,
-    /// A removal needs a proof that started at or after this time.
+    /// A removal or a change of the replication factor needs a proof that started at or after this time.
     pub needed_since: Option<Time>,
     /// A proof that is due for another reason.
     pub due: Option<Due>,

@@ -21,6 +21,7 @@ use holdfast_crds::status::Time;
 use crate::act::{Action, Kind, Target};
 pub use crate::compat::items::rollout::Step;
 pub use restart::Restart;
+pub(crate) use snapshots::{Attempt, next_snapshot, snapshot_completed_at};
 pub use snapshots::{Copied, Pending, Space, Upgrade};
 pub use tokens::{OldToken, Tokens};
 

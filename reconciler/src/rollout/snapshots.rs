@@ -3,6 +3,7 @@
 //! The Pod template is live: an eviction creates a Pod from it at any time. So the pools withhold a new version from the template
 //! until [`prepare`] records in `status.memberRollout.preparedImage` that every member has a snapshot.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_crds::conditions::RolloutReason as Reason;
@@ -129,7 +130,7 @@ impl Copied {
 }
 
 /// What can be done now about a member's next snapshot.
-enum Attempt {
+pub(crate) enum Attempt {
     /// Ask this run of its process.
     Request(String),
     InProgress,
@@ -158,7 +159,7 @@ pub(super) fn prepare(facts: &Facts<'_>, step: &mut RolloutDecision) -> Option<W
         });
     if let Some((member, why)) = blocked {
         // Only here do they expire: a large site may need more than a day to take them all.
-        step.record.snapshots.retain(|snapshot| is_within(facts, snapshot.completed_at, EXPIRED));
+        step.record.snapshots.retain(|snapshot| is_within(facts.now, snapshot.completed_at, EXPIRED));
         return Some(waits(member, &why, step));
     }
     let missing: Vec<&Pending> = needed().filter(|member| latest(&step.record, member).is_none()).collect();
@@ -227,6 +228,11 @@ fn request_first<'a>(
 }
 
 fn attempt(facts: &Facts<'_>, member: &Pending) -> Attempt {
+    next_snapshot(member, facts.copies, facts.now)
+}
+
+/// What can be done now about a member's next snapshot.
+pub(crate) fn next_snapshot(member: &Pending, copies: &BTreeMap<String, Copied>, now: Time) -> Attempt {
     let Some(run) = &member.run else {
         return Attempt::Blocked("it is down, held or suspended: bring it back into service".to_owned());
     };
@@ -234,16 +240,16 @@ fn attempt(facts: &Facts<'_>, member: &Pending) -> Attempt {
         let why = "its metadata may be lost, and a new snapshot would replace an older one: resolve what FullyReplicated reports";
         return Attempt::Blocked(why.to_owned());
     }
-    let state = facts.copies.get(run);
+    let state = copies.get(run);
     match state {
         Some(Copied::Making) => return Attempt::InProgress,
         // The waiver must also end a wait for a snapshot that never finishes.
         Some(_) if member.is_waived => return Attempt::Blocked("it was tried once".to_owned()),
-        Some(Copied::Ended { until }) if facts.now < *until => return Attempt::InProgress,
-        Some(Copied::Busy { at } | Copied::Slow { at, .. }) if is_within(facts, *at, POLL) => {
+        Some(Copied::Ended { until }) if now < *until => return Attempt::InProgress,
+        Some(Copied::Busy { at } | Copied::Slow { at, .. }) if is_within(now, *at, POLL) => {
             return Attempt::InProgress;
         }
-        Some(Copied::Failed { why, at }) if is_within(facts, *at, RETRY) => {
+        Some(Copied::Failed { why, at }) if is_within(now, *at, RETRY) => {
             return Attempt::Blocked(format!(
                 "the last attempt failed ({why}): check its log and its disk; it is retried every 10 minutes"
             ));
@@ -271,15 +277,24 @@ fn attempt(facts: &Facts<'_>, member: &Pending) -> Attempt {
     })
 }
 
+/// When the member's process has recently finished a snapshot, and whether Garage confirmed it.
+pub(crate) fn snapshot_completed_at(
+    member: &Pending,
+    copies: &BTreeMap<String, Copied>,
+    now: Time,
+) -> Option<(Time, bool)> {
+    let finished = match copies.get(member.run.as_ref()?)? {
+        Copied::Made { at } => (*at, true),
+        Copied::Ended { until } => (*until, false),
+        _ => return None,
+    };
+    is_within(now, finished.0, RECENT).then_some(finished)
+}
+
 /// Keeps the snapshots of pending members, and adds those that have finished.
 fn record_finished(facts: &Facts<'_>, record: &mut MemberRollout) {
     let newest = |member: &Pending| {
-        let finished = match member.run.as_ref().and_then(|run| facts.copies.get(run)) {
-            Some(Copied::Made { at }) => Some((*at, true)),
-            Some(Copied::Ended { until }) => Some((*until, false)),
-            _ => None,
-        };
-        let finished = finished.filter(|(at, _)| is_within(facts, *at, RECENT));
+        let finished = snapshot_completed_at(member, facts.copies, facts.now);
         let finished = finished.map(|(completed_at, confirmed)| MemberSnapshot {
             member: member.pair.to_string(),
             node_id: member.node,
@@ -297,12 +312,12 @@ fn latest<'a>(record: &'a MemberRollout, member: &Pending) -> Option<&'a MemberS
 
 /// Whether the member has no snapshot of the last `seconds`.
 fn is_older(facts: &Facts<'_>, record: &MemberRollout, member: &Pending, seconds: i64) -> bool {
-    latest(record, member).is_none_or(|snapshot| !is_within(facts, snapshot.completed_at, seconds))
+    latest(record, member).is_none_or(|snapshot| !is_within(facts.now, snapshot.completed_at, seconds))
 }
 
 /// A time in the future means that the clock went back, and does not count.
-fn is_within(facts: &Facts<'_>, at: Time, seconds: i64) -> bool {
-    (0..seconds).contains(&facts.now.seconds_since(at))
+fn is_within(now: Time, at: Time, seconds: i64) -> bool {
+    (0..seconds).contains(&now.seconds_since(at))
 }
 
 /// A size with two significant digits, so that the message does not change with every write to the disk.

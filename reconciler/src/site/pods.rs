@@ -2,7 +2,7 @@
 
 use holdfast_crds::ids::MemberName;
 use holdfast_crds::names::annotation::workload::{
-    ACTIVATION_VALUE, CONFIG_HASH, POD_METADATA_HASH, POD_SPEC_HASH,
+    ACTIVATION_VALUE, CLOSED_TO_CLIENTS, CONFIG_HASH, POD_METADATA_HASH, POD_SPEC_HASH,
 };
 use holdfast_crds::names::label;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodSpec, PodTemplateSpec};
@@ -46,6 +46,11 @@ pub fn target_node(pod: &Pod) -> Option<&str> {
 /// Whether the gate is still on.
 pub fn is_gated(pod: &Pod) -> bool {
     pod.spec.as_ref().and_then(|spec| spec.scheduling_gates.as_ref()).is_some_and(|gates| !gates.is_empty())
+}
+
+/// Whether its Garage listens for no clients, as while the replication factor is raised.
+pub(crate) fn is_closed(pod: &Pod) -> bool {
+    pod.annotations().contains_key(CLOSED_TO_CLIENTS)
 }
 
 /// Whether a Pod is one of a pool of this cluster.

@@ -264,8 +264,7 @@ fn a_fault_of_another_node_is_a_no_and_status_reports_it() {
         (|observation| kill(observation, 2), "is down"),
         (
             |observation| {
-                core(observation).layout.staged_parameters =
-                    Some(core(observation).layout.parameters.clone());
+                core(observation).layout.staged_parameters = Some(core(observation).layout.parameters);
             },
             "staged",
         ),

@@ -19,6 +19,7 @@ const LAYERS: [(&str, &[&str]); 5] = [
             "disruption",
             "operations",
             "proof_input",
+            "factor",
             "node_names",
             "status",
             "maintenance",

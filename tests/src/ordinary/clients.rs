@@ -64,6 +64,8 @@ struct Blame {
     forced_at: Option<Instant>,
     /// The site was deleted, and has not been healthy since.
     is_deleted: bool,
+    /// The administrator has accepted the downtime of a change of the replication factor.
+    is_announced: bool,
     outage_since: Option<Instant>,
     failed_rounds: u32,
 }
@@ -77,8 +79,9 @@ impl Blame {
         }
         self.failed_rounds += 1;
         let since = *self.outage_since.get_or_insert(begun);
-        let is_excused =
-            self.is_deleted || self.forced_at.is_some_and(|forced| since <= forced + NOTICED_WITHIN);
+        let is_excused = self.is_deleted
+            || self.is_announced
+            || self.forced_at.is_some_and(|forced| since <= forced + NOTICED_WITHIN);
         // On a busy machine, the timeouts of a single round can last that long.
         !is_excused && now - since >= LASTING && self.failed_rounds >= 3
     }
@@ -148,6 +151,12 @@ impl Clients {
 
     pub(super) fn set_deleted(&self, is_deleted: bool) {
         self.lock().blame.is_deleted = is_deleted;
+    }
+
+    /// An announced downtime lasts until requests succeed again.
+    pub(super) fn expect_downtime(&self, is_expected: bool) {
+        let blame = &mut self.lock().blame;
+        blame.is_announced = is_expected || blame.is_announced && blame.outage_since.is_some();
     }
 
     /// Whether the last round of the witness succeeded.

@@ -176,7 +176,7 @@ async fn check_members(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// The proof was right: each object is one block, so the disks must have three block files for each.
+/// The proof was right: each object is one block, so the disks must have a block file for each of its copies.
 async fn check_copies(world: &World) -> Result<()> {
     let mut files = 0;
     if world.shape.has(Trait::Pool) {
@@ -193,7 +193,10 @@ async fn check_copies(world: &World) -> Result<()> {
         }
     }
     let objects = world.clients()?.written();
-    if files < 3 * objects {
+    let factor = world.cluster().await?["spec"]["replication"]["factor"]
+        .as_u64()
+        .and_then(|it| usize::try_from(it).ok());
+    if files < factor.unwrap_or(3) * objects {
         world.recorder.fail(
             Invariant::Safe,
             format!("the site is proven, but its disks have {files} block files for {objects} objects"),

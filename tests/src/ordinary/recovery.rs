@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::actions::{operations, rebuild, volumes};
+use super::actions::{factor, operations, rebuild, volumes};
 use super::git::namespace_of;
 use super::invariants::Invariant;
 use super::world::{MINUTE, SITE, World, is_removing};
@@ -122,7 +122,8 @@ async fn report(world: &World) -> Result<Report> {
                 report.text.extend([name, ": ", kind, " ", reason, ": ", message, "\n"]);
             }
             let is_busy = object["metadata"].get("deletionTimestamp").is_some()
-                || is_removing(&status["memberRemoval"]);
+                || is_removing(&status["memberRemoval"])
+                || factor::is_open(object);
             report.is_calm &= is_ready && !is_busy;
         }
     }
@@ -235,6 +236,7 @@ pub(super) async fn recover(world: &mut World) -> Result<()> {
             is_reverted = world.revert().await?;
         }
         undo(world).await?;
+        factor::notice(world).await?;
         let report = report(world).await?;
         if report.reasons != reasons {
             (reasons, stuck_at) = (report.reasons, Instant::now() + STUCK);

@@ -2301,6 +2301,65 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              factorChange:
+                description: The current or last change of the replication factor.
+                properties:
+                  closedAt:
+                    description: When the members were told to stop serving clients.
+                    format: date-time
+                    type: string
+                  evidence:
+                    description: What the operator needs to resume.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  from:
+                    description: The old factor.
+                    format: int32
+                    maximum: 7.0
+                    minimum: 1.0
+                    type: integer
+                  openedAt:
+                    description: When they served clients again.
+                    format: date-time
+                    type: string
+                  phase:
+                    description: The current phase.
+                    enum:
+                    - Waiting
+                    - Proving
+                    - Snapshotting
+                    - Restarting
+                    - Applying
+                    - Syncing
+                    - Copying
+                    - Opening
+                    - Verifying
+                    - Completed
+                    - RollingBack
+                    - RolledBack
+                    type: string
+                  phaseStartedAt:
+                    description: When this phase started.
+                    format: date-time
+                    type: string
+                  progressAt:
+                    description: When progress was last observed.
+                    format: date-time
+                    type: string
+                  to:
+                    description: The new factor.
+                    format: int32
+                    maximum: 7.0
+                    minimum: 1.0
+                    type: integer
+                required:
+                - from
+                - phase
+                - phaseStartedAt
+                - progressAt
+                - to
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               factorMigration:
                 description: Another operator's factor migration. This operator only reads it.
                 type: object
@@ -7970,6 +8029,65 @@ spec:
                   s3:
                     description: The address of the S3 API.
                     type: string
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              factorChange:
+                description: The current or last change of the replication factor.
+                properties:
+                  closedAt:
+                    description: When the members were told to stop serving clients.
+                    format: date-time
+                    type: string
+                  evidence:
+                    description: What the operator needs to resume.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  from:
+                    description: The old factor.
+                    format: int32
+                    maximum: 7.0
+                    minimum: 1.0
+                    type: integer
+                  openedAt:
+                    description: When they served clients again.
+                    format: date-time
+                    type: string
+                  phase:
+                    description: The current phase.
+                    enum:
+                    - Waiting
+                    - Proving
+                    - Snapshotting
+                    - Restarting
+                    - Applying
+                    - Syncing
+                    - Copying
+                    - Opening
+                    - Verifying
+                    - Completed
+                    - RollingBack
+                    - RolledBack
+                    type: string
+                  phaseStartedAt:
+                    description: When this phase started.
+                    format: date-time
+                    type: string
+                  progressAt:
+                    description: When progress was last observed.
+                    format: date-time
+                    type: string
+                  to:
+                    description: The new factor.
+                    format: int32
+                    maximum: 7.0
+                    minimum: 1.0
+                    type: integer
+                required:
+                - from
+                - phase
+                - phaseStartedAt
+                - progressAt
+                - to
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               factorMigration:

@@ -118,6 +118,10 @@ pub(super) async fn connect(shared: &Shared, name: &Name) -> Result<Connection, 
         None => named.clone(),
     };
     let there = Name::of(&target);
+    // X5: a member that lacks its tables reports that a bucket or key does not exist.
+    if let Some(change) = target.factor_change().filter(|change| change.phase.is_closed()) {
+        return Err(Failure::cluster(format!("GarageCluster {there} is closed while {}", change.describe())));
+    }
     let mut clients = if let Some(to) = remote(&target) {
         vec![handle_client(shared, &there, to).await?]
     } else {

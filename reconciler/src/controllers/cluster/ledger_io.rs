@@ -18,7 +18,7 @@ const RETRY: SignedDuration = SignedDuration::from_secs(15);
 const AT_ONCE: usize = 8;
 
 /// A member with a role that the observation shows up, preferably the one that answered it.
-fn member(shared: &Shared, observation: &Observation, memory: &Memory) -> Option<Client> {
+pub(super) fn member(shared: &Shared, observation: &Observation, memory: &Memory) -> Option<Client> {
     let core = observation.garage.core.as_ref().ok().filter(|core| recovery::has_quorum(core))?;
     let is_up =
         |id| core.layout.roles.contains_key(&id) && core.nodes.get(&id).is_some_and(|node| node.is_up);

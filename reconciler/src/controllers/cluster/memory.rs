@@ -30,6 +30,10 @@ pub(super) struct Memory {
     pub pruned: Option<(Vec<String>, i64)>,
     /// The metadata snapshots that a rollout requested.
     pub copies: rollout_io::Copies,
+    /// Those that a change of the replication factor requested.
+    pub factor_copies: rollout_io::Copies,
+    /// The sync round of that change for which every member has accepted a tables repair.
+    pub factor_repaired: Option<String>,
     /// When the ledger in Garage is read again.
     pub ledger_due: Option<Timestamp>,
     /// The newest layout version under which it was read.

@@ -26,6 +26,7 @@ use crate::{proof, site, spans};
 
 mod content_io;
 mod disruption_io;
+mod factor_io;
 mod health_metrics;
 mod ledger_io;
 mod maintenance_io;

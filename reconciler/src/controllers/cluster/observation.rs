@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use holdfast_crds::factor::FactorPhase;
 use holdfast_crds::ids::LayoutVersion;
 use holdfast_crds::status::{ServicePhase, Time};
 use holdfast_crds::v1beta2::GarageCluster;
@@ -40,7 +41,8 @@ pub(super) async fn observe(
                 maintenance::subject(&view.cluster).is_some() || maintenance::removal::is_active(&view);
             // One node's view hides a broken link between two others, so holds, refills and `DisruptionAllowed` query every
             // node.
-            let query_all = serving || disruption::needs_peer_views(&view.cluster);
+            let is_raised = view.cluster.factor_change().is_some_and(|change| change.phase.is_open());
+            let query_all = serving || is_raised || disruption::needs_peer_views(&view.cluster);
             // Client routing also depends on each member's own view.
             let unsure = shared.settings.pools.manage
                 && site::resources::clients::is_unsure(&view, &memory.pool, Timestamp::now());
@@ -48,7 +50,7 @@ pub(super) async fn observe(
             let settings = proof::Settings { timings: shared.timings() };
             // A disk is safe only while no other member lists a block that it lacks.
             let block_errors = serving || proof::needs_block_errors(previous, Time::new(now), &settings);
-            let databases = proof::needs_databases(&site, previous);
+            let databases = is_raised || proof::needs_databases(&site, previous);
             // Only the metrics page counts the corrupt blocks that clients have read (W1).
             let metrics =
                 site.storage_tier || proof::needs_metrics(&site, previous) || query_all || databases;
@@ -91,6 +93,16 @@ fn nothing_to_ask(view: &KubernetesView) -> GarageView {
 /// The highest layout version in the status. An endpoint with an older one is not trusted.
 pub(super) fn recorded_version(cluster: &GarageCluster) -> Option<LayoutVersion> {
     let status = cluster.status.as_ref()?;
+    match cluster.factor_change() {
+        // The members have no layout, and then one that starts again at version 1.
+        Some(change) if matches!(change.phase, FactorPhase::Restarting | FactorPhase::Applying) => {
+            return None;
+        }
+        Some(change) if change.phase == FactorPhase::RollingBack => {
+            return Some(LayoutVersion(change.evidence.old_layout_version.unwrap_or(1)));
+        }
+        _ => {}
+    }
     let proven = status.redundancy.as_ref().and_then(|r| r.verification.as_ref()?.layout_version);
     // The proof has recorded that of a finished replacement by now, unless an administrator removed it for a new layout.
     let service = cluster.service().filter(|service| service.phase != ServicePhase::Completed);

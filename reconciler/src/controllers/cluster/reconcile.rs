@@ -14,8 +14,8 @@ use super::observation::{observe, read_member};
 use super::read::{self, Live, Stored};
 use super::status_write::{unwatched, write};
 use super::{
-    Error, Shared, content_io, disruption_io, health_metrics, ledger_io, maintenance_io, monitoring_io,
-    rebuild_io, removal_io, rollout_io,
+    Error, Shared, content_io, disruption_io, factor_io, health_metrics, ledger_io, maintenance_io,
+    monitoring_io, rebuild_io, removal_io, rollout_io,
 };
 use crate::act::{Action, Clients, Endpoints, Kind, Outcome, Refusal};
 use crate::backend::objects::remove_finalizer;
@@ -26,7 +26,7 @@ use crate::observe::{KubernetesView, Observation};
 use crate::requeue::{ACTIVE, AFTER_ACTION};
 use crate::site::resources::eviction;
 use crate::status::Parts;
-use crate::{disruption, load, maintenance, operate, proof, proof_input, rollout, site};
+use crate::{disruption, factor, load, maintenance, operate, proof, proof_input, rollout, site};
 
 /// When the next reconcile is due.
 pub(super) enum Next {
@@ -77,11 +77,12 @@ pub(super) async fn run(
     }
 
     let live = maintenance_io::protect_from_flux(shared, live).await?;
-    let observation = observe(shared, live.cluster.clone(), clock, now, memory).await;
+    let mut observation = observe(shared, live.cluster.clone(), clock, now, memory).await;
     shared.metrics.observed(&namespace, &name, &observation.garage);
     shared.metrics.members(&namespace, &name, &observation.kubernetes);
+    let seen = factor_io::read(shared, &mut observation, memory).await;
     ledger_io::read(shared, &observation, memory, now).await;
-    let mut decided = decide(shared, &live, &observation, memory, now).await?;
+    let mut decided = Box::pin(decide(shared, &live, &observation, &seen, memory, now)).await?;
     let members = health_metrics::members(&observation, &decided.content.health, Time::new(now));
     shared.metrics.health(&namespace, &name, members);
     report_unsupported(shared, &live, &observation.kubernetes, &mut decided.parts);
@@ -102,7 +103,7 @@ pub(super) async fn run(
         close_budgets(shared, &live).await?;
         return Ok(Next::Active(ACTIVE));
     }
-    let acted = perform_actions(shared, &live, &observation, &decided, is_stored, memory).await?;
+    let acted = Box::pin(perform_actions(shared, &live, &observation, &decided, is_stored, memory)).await?;
     if let Some(action) = monitor.as_ref().filter(|_| is_stored) {
         monitoring_io::act(shared, action, &mut memory.monitoring).await?;
     }
@@ -157,6 +158,7 @@ struct Decided {
     disruption: Option<disruption::DisruptionDecision>,
     rollout: Option<rollout::RolloutDecision>,
     removal: maintenance::removal::Outcome,
+    factor: factor::Decision,
     /// The contents of this reconcile's status write.
     parts: Parts,
     places: Places,
@@ -167,6 +169,7 @@ async fn decide(
     shared: &Shared,
     live: &Live,
     observation: &Observation,
+    seen: &factor_io::Seen,
     memory: &mut Memory,
     now: Timestamp,
 ) -> Result<Decided, Error> {
@@ -187,7 +190,9 @@ async fn decide(
     let mut site = proof_input::for_proof(&observation.kubernetes, &memory.pool);
     site.busy = memory.barred(now).or(site.busy);
     let settings = proof::Settings { timings: shared.timings() };
-    let (scrubs, proof) = content_io::decide(observation, &site, &settings, Time::new(now));
+    let (scrubs, mut proof) = content_io::decide(observation, &site, &settings, Time::new(now));
+    let input = factor_io::Input { site: &input, seen, memory, timings: &settings.timings };
+    let factor = factor_io::decide(&input, &mut pools, &mut proof, Time::new(now));
     let proof_due = proof::next_look(previous, proof.redundancy.as_ref(), Time::new(now), &settings.timings);
 
     let maintained = maintenance::Input {
@@ -214,7 +219,7 @@ async fn decide(
         maintenance::removal::Context { service: next_service, restarted, timings: &settings.timings };
     let removal = maintenance::removal::plan(&maintained, &context, Time::new(now));
     // From the reconciliation in which a removal begins, no node may go down and no rollout takes a member.
-    site.busy = site.busy.or_else(|| removal.busy());
+    site.busy = site.busy.or_else(|| removal.busy()).or_else(|| factor_io::busy(&factor));
     let mut disruption =
         disruption_io::decide(observation, &site, &memory.pool, next_service, &proof, &settings, now);
     if let Some(step) = &mut disruption {
@@ -235,6 +240,7 @@ async fn decide(
     if let Some(guard) = &pools.eviction {
         let is_busy = next_service.is_some_and(NodeLocalService::is_under_way)
             || removal.busy().is_some()
+            || factor_io::busy(&factor).is_some()
             || rollout.as_ref().is_some_and(|step| step.record.member.is_some());
         let is_allowed = disruption.as_ref().is_some_and(disruption::DisruptionDecision::is_allowed);
         let state = eviction::State::of(observation, is_allowed);
@@ -267,6 +273,7 @@ async fn decide(
     let (members, timings) = (&shared.settings.pools, &settings.timings);
     let rebuild = rebuild_io::Input { observation, site: &pools, proof: &proof, settings: members, timings };
     rebuild_io::add_to_status(&rebuild, now, &mut parts)?;
+    factor_io::add_to_status(&factor, &mut parts)?;
     parts.recover(&pools.recovered, &live.raw["status"]);
     memory.add_to_status(&mut parts, now);
     let places = Places::read(observation, &memory.pool);
@@ -283,6 +290,7 @@ async fn decide(
         disruption,
         rollout,
         removal,
+        factor,
         parts,
         places,
     })
@@ -318,6 +326,7 @@ async fn perform_actions(
         acted |= rollout_io::act(shared, live, rollout, observation, &memory.pool, &copies, places).await?;
     }
     if is_stored {
+        acted |= factor_io::act(shared, live, &decided.factor, observation, memory, places).await?;
         let clients = || clients(shared, &observation.kubernetes, memory);
         acted |= content_io::act(shared, live, &decided.content, clients, places).await?;
     }
@@ -341,6 +350,7 @@ impl Decided {
         } else if proving
             || self.content.is_active
             || self.removal.is_open()
+            || self.factor.record.as_ref().is_some_and(|change| change.phase.is_open())
             || !pools_ready.is_none_or(Condition::is_true)
         {
             within(ACTIVE)

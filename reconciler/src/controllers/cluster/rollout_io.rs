@@ -30,7 +30,7 @@ use crate::{disruption, load, maintenance, operations, proof, site};
 pub(super) struct Copies(Arc<Mutex<BTreeMap<String, Copied>>>);
 
 impl Copies {
-    fn now(&self) -> BTreeMap<String, Copied> {
+    pub(super) fn now(&self) -> BTreeMap<String, Copied> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -47,14 +47,14 @@ impl Copies {
     }
 
     /// Sends a request. It takes as long as the database is large, so no reconcile waits for it.
-    fn begin(&self, client: Client, run: &str, node: NodeId) {
+    pub(super) fn begin(&self, client: Client, run: &str, node: NodeId) {
         let before = self.set(run, Copied::Making);
         let (copies, run) = (self.clone(), run.to_owned());
         tokio::spawn(async move {
             let asked = Time::new(Timestamp::now());
             let answer = client.request_snapshot(node).await;
             let state = Copied::after(before.as_ref(), asked, answer, Time::new(Timestamp::now()));
-            tracing::info!(node = %node.short(), ?state, "metadata snapshot before an upgrade");
+            tracing::info!(node = %node.short(), ?state, "metadata snapshot");
             copies.set(&run, state);
         });
     }
@@ -93,6 +93,9 @@ fn first(
     service: Option<&NodeLocalService>,
     proof: &proof::ProofDecision,
 ) -> Option<First> {
+    if let Some(change) = cluster.factor_change_under_way() {
+        return Some(First { what: change.describe(), is_under_way: true, waits_for: None });
+    }
     if let Some(service) = service.filter(|service| service.is_under_way()) {
         let returns = !service.is_hold() || service.phase == ServicePhase::Restoring;
         return Some(First {
@@ -181,6 +184,10 @@ pub(super) fn decide(
     let existing = has_existing_claims(&observation.kubernetes);
     let previous = previous.map(|record| leave_to_rebuild(after_upgrade(record, cluster, existing), cluster));
     let mut step = rollout::step(&facts, previous.as_ref());
+    // X9: its restart of all members must not bring another Garage version.
+    if cluster.factor_change_under_way().is_some() {
+        (step.copy, step.record.prepared_image) = (None, None);
+    }
     // An unreadable Secret is no sign of an old token, unless one was in use.
     step.old_token = step.old_token.filter(|it| it.is_true() || old_token_reason(cluster).is_some());
     Some(step)

@@ -1,6 +1,7 @@
 //! Derives the inputs of a removal from an observation.
 
 use holdfast_crds::conditions::FullyReplicatedReason;
+use holdfast_crds::factor::FactorChange;
 use holdfast_crds::node::GarageNode;
 use holdfast_crds::removal::fit::{self, Disk};
 use holdfast_crds::removal::{self, MemberRemoval, Removal};
@@ -39,6 +40,17 @@ pub(super) fn read<'a>(
     let (own, others): (Vec<&GarageNode>, Vec<&GarageNode>) =
         nodes.iter().partition(|node| node.name_any() == current.garage_node);
     let own = own.first().copied();
+    // D1: members without a role leave one after the other, as those of a withdrawn change of the factor.
+    let has_role = |node: &GarageNode| {
+        let (core, id) = (garage.core.as_ref().ok(), member::identity(node));
+        core.zip(id).is_none_or(|(core, id)| {
+            core.layout.roles.contains_key(&id) || core.nodes.get(&id).is_some_and(|it| it.draining)
+        })
+    };
+    let is_next = |node: &GarageNode| {
+        own.is_some_and(|own| !has_role(own)) && !has_role(node) && removal::is_requested(cluster, node)
+    };
+    let others: Vec<&GarageNode> = others.into_iter().filter(|node| !is_next(node)).collect();
     let acknowledged = own.and_then(removal::acknowledged);
     let states = garage.core.iter().flat_map(|core| &core.nodes);
     let disks = states.filter_map(|(id, state)| {
@@ -48,6 +60,7 @@ pub(super) fn read<'a>(
     let given_away = cluster.replaced_identities();
     let databases = input.proof.redundancy.iter().flat_map(|redundancy| &redundancy.databases);
     let busy = operations::conflicting_except_removal(kubernetes).map(|busy| busy.what);
+    let busy = busy.or_else(|| kubernetes.cluster.factor_change_under_way().map(FactorChange::describe));
     Facts {
         now,
         timings: context.timings,

@@ -38,8 +38,18 @@ impl Default for Settings {
     }
 }
 
+/// What happens to a layout file with another replication factor before Garage starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LayoutSwitch {
+    /// It is kept under another name.
+    SetAside,
+    /// The kept one takes its place.
+    Restore,
+}
+
 /// A site that the operator runs.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent setting")]
 pub struct Site {
     /// Who it is.
     pub id: ClusterId,
@@ -67,6 +77,10 @@ pub struct Site {
     pub own_image: Option<String>,
     /// Set while the members may have different database engines.
     pub(crate) engine_chooser: Option<EngineChooser>,
+    /// What a new Pod does to Garage's layout file while the replication factor changes.
+    pub layout_switch: Option<LayoutSwitch>,
+    /// Garage listens for no clients.
+    pub is_closed: bool,
     /// Whether Garage counts days in local time.
     pub local_days: bool,
     /// `imagePullPolicy`.

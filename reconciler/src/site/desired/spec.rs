@@ -157,6 +157,8 @@ pub fn read(cluster: &ClusterView<'_>, settings: &Settings) -> Result<Site, Inva
         image,
         own_image: settings.own_image.clone(),
         engine_chooser: None,
+        layout_switch: None,
+        is_closed: false,
         local_days: spec.blocks.as_ref().is_some_and(|blocks| blocks.use_local_tz == Some(true)),
         image_pull_policy: spec.image_pull_policy.clone(),
         image_pull_secrets: list(&spec.image_pull_secrets),

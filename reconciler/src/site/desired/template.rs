@@ -1,7 +1,8 @@
 //! Compares the Pod template of an existing workload with the rendered one, including what the spec no longer has (N59).
 
 use holdfast_crds::names::annotation::workload::{
-    ACTIVATION_LABEL, ACTIVATION_VALUE, CONFIG_HASH, POD_EXTRAS_HASH, POD_METADATA_HASH, POD_SPEC_HASH,
+    ACTIVATION_LABEL, ACTIVATION_VALUE, CLOSED_TO_CLIENTS, CONFIG_HASH, POD_EXTRAS_HASH, POD_METADATA_HASH,
+    POD_SPEC_HASH,
 };
 use holdfast_crds::names::h16;
 use serde_json::{Value, json};
@@ -98,6 +99,7 @@ pub(crate) fn mark_edited_metadata(found: &Value, wanted: &mut Value) {
         let not_the_users = [
             ACTIVATION_LABEL,
             ACTIVATION_VALUE,
+            CLOSED_TO_CLIENTS,
             CONFIG_HASH,
             POD_EXTRAS_HASH,
             POD_METADATA_HASH,

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::config::{KEY, MemberConfig};
 use super::{engine, labels};
-use crate::site::desired::model::{Launch, PodTemplate, Site};
+use crate::site::desired::model::{Launch, LayoutSwitch, PodTemplate, Site};
 
 /// One file of a Secret in a Pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,6 +49,8 @@ pub const RESERVED_ENV: [&str; 8] = [
 /// The init container, and the subcommand of this program that runs in it.
 pub const POSTPONE_LIFECYCLE: &str = "postpone-lifecycle";
 
+/// The init container that moves Garage's layout file while the replication factor changes.
+const SWITCH_LAYOUT: &str = "holdfast-switch-layout";
 /// What root needs to replace a file in a directory of another owner, and to give it that owner.
 const FILE_CAPABILITIES: [&str; 2] = ["CHOWN", "DAC_OVERRIDE"];
 
@@ -84,6 +86,9 @@ pub(crate) fn template(site: &Site, parts: &Parts<'_>) -> Value {
     if let Some(chooser) = &site.engine_chooser {
         engine::add(&mut spec, chooser, postpone_lifecycle(site, user, &chooser.image));
     }
+    if site.is_closed {
+        annotations.insert(annotation::workload::CLOSED_TO_CLIENTS.into(), "true".into());
+    }
     let extras = [&user.init_containers, &user.extra_containers, &user.extra_volumes];
     if extras.iter().any(|list| !list.is_empty()) {
         annotations
@@ -102,6 +107,10 @@ pub(crate) fn template(site: &Site, parts: &Parts<'_>) -> Value {
 /// on the operator's release, and upgrading the operator must not make a member outdated.
 fn hash(spec: &Value) -> String {
     let mut spec = spec.clone();
+    // A Pod that has switched its layout need not restart when the template no longer asks for that.
+    if let Some(inits) = spec.get_mut("initContainers").and_then(Value::as_array_mut) {
+        inits.retain(|init| init["name"] != SWITCH_LAYOUT);
+    }
     for init in spec.get_mut("initContainers").and_then(Value::as_array_mut).into_iter().flatten() {
         if init["name"] == POSTPONE_LIFECYCLE {
             init["image"] = Value::Null;
@@ -145,7 +154,11 @@ fn pod_spec(site: &Site, parts: &Parts<'_>) -> Value {
     put(&mut spec, "serviceAccountName", launch.service_account_name.clone());
     put(&mut spec, "imagePullSecrets", launch.image_pull_secrets.clone());
     // The operator's init container runs last, because a user's may mount the disk that it reads.
-    let ours = site.own_image.iter().map(|image| postpone_lifecycle(site, template, image));
+    let ours = site.own_image.iter().flat_map(|image| {
+        [Some(postpone_lifecycle(site, template, image)), switch_layout(site, template, image)]
+            .into_iter()
+            .flatten()
+    });
     let inits: Vec<Value> = template.init_containers.iter().cloned().chain(ours).collect();
     put(&mut spec, "initContainers", Some(inits).filter(|inits| !inits.is_empty()));
     let containers = std::iter::once(container.into()).chain(template.extra_containers.iter().cloned());
@@ -161,13 +174,26 @@ fn postpone_lifecycle(site: &Site, template: &PodTemplate, image: &str) -> Value
     if site.local_days {
         args.push("--local-days");
     }
+    own_container(POSTPONE_LIFECYCLE, &args, template, image)
+}
+
+/// The init container that sets the layout of another replication factor aside, or restores it (X4).
+fn switch_layout(site: &Site, template: &PodTemplate, image: &str) -> Option<Value> {
+    let factor = format!("--factor={}", site.factor);
+    let mut args = vec!["switch-layout", METADATA_MOUNT, &factor];
+    args.extend((site.layout_switch? == LayoutSwitch::Restore).then_some("--restore"));
+    Some(own_container(SWITCH_LAYOUT, &args, template, image))
+}
+
+/// An init container that runs this program on the metadata disk.
+fn own_container(name: &str, args: &[&str], template: &PodTemplate, image: &str) -> Value {
     // Use Garage's resources. Other values could raise the Pod's requirements or violate a quota.
     let mut resources = template.resources.clone().unwrap_or_default();
     if let Some(resources) = resources.as_object_mut() {
         resources.retain(|key, _| key == "requests" || key == "limits");
     }
     let mut container = Map::new();
-    container.insert("name".into(), POSTPONE_LIFECYCLE.into());
+    container.insert("name".into(), name.into());
     container.insert("image".into(), image.into());
     container.insert("imagePullPolicy".into(), "IfNotPresent".into());
     container.insert("args".into(), json!(args));

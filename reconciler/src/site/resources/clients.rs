@@ -113,6 +113,7 @@ pub(crate) fn plan(
                 Serving::Unavailable
             }
             Some(member) if member.is_left_alone() => Serving::Unknown,
+            _ if pods::is_closed(pod) => Serving::Unavailable,
             Some(member) if member.held || is_renewed(input, pod) => Serving::Unavailable,
             _ => assess(pod, input),
         };

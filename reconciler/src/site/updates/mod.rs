@@ -2,6 +2,7 @@
 
 pub(crate) mod adoption;
 pub(crate) mod engine;
+pub(crate) mod factor_change;
 pub mod image;
 mod mounted;
 pub(crate) mod rollout_facts;

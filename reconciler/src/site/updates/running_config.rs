@@ -52,8 +52,13 @@ fn recorded(cluster: &GarageCluster) -> Option<&RunningConfig> {
 pub(crate) fn observe(view: &KubernetesView) -> Option<RunningConfig> {
     let has_started = |pod: &Pod| pods::garage_status(pod).is_some_and(pods::was_started);
     let members = of_pods(view).filter(|(pod, _)| pods::is_member_pod(pod) && has_started(pod));
-    let oldest = members.min_by_key(|(pod, _)| pod.metadata.creation_timestamp.clone());
     let previous = recorded(&view.cluster);
+    // A Pod from a change of the factor that was rolled back may never terminate.
+    let is_left_over =
+        |pod: &Pod| previous.is_some() && pods::is_closed(pod) && pod.metadata.deletion_timestamp.is_some();
+    let oldest = members
+        .filter(|(pod, _)| !is_left_over(pod))
+        .min_by_key(|(pod, _)| pod.metadata.creation_timestamp.clone());
     let Some((pod, Some(mut config))) = oldest else { return previous.cloned() };
     // U3: on a partly rebuilt site, the rendered garage.toml does not show which engine a member runs.
     let may_differ = engine::is_chosen_by_disks(view) || view.cluster.rebuild().allows_changes();

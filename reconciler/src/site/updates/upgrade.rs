@@ -58,20 +58,30 @@ fn pending(member: &Member<'_>, observation: &Observation) -> Option<Pending> {
     if wrote.is_some() && wrote == Version::of_image(next) {
         return None;
     }
-    let may_ask = member.identity() == Some(node) && !member.held && !member.is_left_alone();
-    let run = member.process.as_ref().filter(|_| may_ask).map(|process| &process.incarnation);
     let waiting =
         container.and_then(|container| container.state.as_ref()?.waiting.as_ref()?.reason.as_deref());
     Some(Pending {
+        image: next.to_owned(),
+        cannot_start: waiting == Some("CrashLoopBackOff"),
+        is_waived: is_waived(&observation.kubernetes, next),
+        ..for_snapshot(member, node, observation)
+    })
+}
+
+/// Whether and where the member with this identity can take a snapshot, for any purpose.
+pub(crate) fn for_snapshot(member: &Member<'_>, node: NodeId, observation: &Observation) -> Pending {
+    let may_ask = member.identity() == Some(node) && !member.held && !member.is_left_alone();
+    let run = member.process.as_ref().filter(|_| may_ask).map(|process| &process.incarnation);
+    Pending {
         pair: member.name.clone(),
         node,
-        image: next.to_owned(),
+        image: member.image.to_owned(),
         run: run.map(|run| format!("{}/{}", run.pod_uid, run.restarts)),
-        cannot_start: waiting == Some("CrashLoopBackOff"),
+        cannot_start: false,
         is_suspect: is_suspect(&observation.kubernetes, node),
-        is_waived: is_waived(&observation.kubernetes, next),
+        is_waived: false,
         space: space(member, node, observation),
-    })
+    }
 }
 
 /// N52: whether a snapshot fits where this member's process would write it.
@@ -100,7 +110,7 @@ fn space(member: &Member<'_>, node: NodeId, observation: &Observation) -> Space 
 
 /// The space to allow for a snapshot, since Garage does not report the size of its database. The disk's used space is an upper bound,
 /// but far too high if the disk also holds blocks, older snapshots or the operating system.
-fn largest_snapshot(metadata: Partition, rows: Option<TableSizes>) -> u64 {
+pub(crate) fn largest_snapshot(metadata: Partition, rows: Option<TableSizes>) -> u64 {
     /// Its key, headers and up to 3 KiB of inline data, with its version and its Merkle tree nodes.
     const PER_OBJECT: u64 = 8 << 10;
     /// Its reference, its count and its entry in a version, with their Merkle tree nodes.

@@ -518,6 +518,7 @@ impl World {
                 self.variables.insert((*node, variable.clone()), value.clone());
             }
             Action::KeepAnnotations { .. }
+            | Action::CreateLayout { .. }
             | Action::SkipDeadNodes { .. }
             | Action::LaunchRepair { .. }
             | Action::Scrub { .. }

@@ -18,6 +18,7 @@ macro_rules! action {
 
 mod access;
 mod edits;
+pub(super) mod factor;
 mod nodes;
 pub(super) mod operations;
 mod operator;

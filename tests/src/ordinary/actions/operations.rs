@@ -16,6 +16,7 @@ pub(super) const ALL: &[Action] = &[
     action!("existing-claim", claims, existing_claim),
     action!("remove", four, remove),
     action!("remove-lost", four, remove_lost),
+    action!("raise-factor", four, super::factor::raise),
     action!("add-member", three, add_member),
     action!("rollout", any, rollout),
     action!("rebuild", rebuild::fits, rebuild::rebuild),
