@@ -200,6 +200,24 @@ async fn a_site_on_claims_changes_its_engine_its_class_and_its_size_under_load(b
     Ok(())
 }
 
+async fn a_reverted_request_leaves_nothing(admin: &Admin) -> Result<()> {
+    for (token, class) in [(Some("typo"), "fsat"), (None, "local")] {
+        let patch = json!({"metadata": {"annotations": {REBUILD: token}}, "spec": {"storage": {"data": {"storageClassName": class}}}});
+        admin.kubectl(&format!("patch garagecluster site-a --type=merge --patch {patch}")).await?;
+        eventually("the GarageNodes and the status follow", async || {
+            let nodes = admin
+                .kubectl("get garagenodes -o jsonpath={.items[*].spec.storage.data.storageClassName}")
+                .await?;
+            let record =
+                admin.kubectl("get garagecluster site-a -o jsonpath={.status.memberRebuild}").await?;
+            let follows = nodes == [class; 3].join(" ") && record.is_empty() == token.is_none();
+            if follows { Ok(()) } else { Err(format!("{nodes} {record}").into()) }
+        })
+        .await?;
+    }
+    Ok(admin.site.wait_up_within(&admin.bed, WITHIN).await?)
+}
+
 async fn refuses_bad_input(admin: &Admin) -> Result<()> {
     for spec in [
         json!({"database": {"engine": "sqlite"}}),
@@ -314,6 +332,7 @@ async fn a_paused_rebuild_leaves_each_member_on_its_own_engine_and_claims(bed: A
     let node = admin.site.claim_member(&bed, &admin.site.garage_node(0)).await?.node;
     claims::add_volumes_of(&bed, &node, "second", "fast", [("metadata", 1), ("data", 2)]).await?;
     refuses_bad_input(&admin).await?;
+    a_reverted_request_leaves_nothing(&admin).await?;
 
     let mut run =
         admin.start("rebuild --engine sqlite --storage-class fast --data-size 2Gi --yes --keep-waiting")?;

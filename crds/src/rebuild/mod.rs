@@ -36,6 +36,9 @@ pub struct MemberRebuild {
     /// The identities that it replaces.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_node_ids: Vec<NodeId>,
+    /// Those of them that also get new data claims.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub old_data_node_ids: Vec<NodeId>,
     /// The members that are still to be rebuilt.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remaining: Vec<String>,

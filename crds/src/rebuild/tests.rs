@@ -201,15 +201,20 @@ fn a_size_that_cannot_hold_what_is_stored_is_refused_with_the_numbers(
 
 #[test]
 fn a_pool_member_needs_space_for_both_databases() {
-    let pool = |available: &str| {
+    let site = |available: &str| {
         let member = json!({
             "spec": {"storage": null, "backing": "NodeLocalPool", "nodeLocalPoolName": "fast", "kubernetesNodeName": "kn-3"},
             "status": {"metadataPartition": {"available": available}},
         });
-        Site::new().with_last_member(&member).edit(&[request("one")])
+        Site::new().with_last_member(&member)
     };
+    let pool = |available: &str| site(available).edit(&[request("one")]);
     assert_allowed(&pool("5Gi"));
     assert_refused(&pool("4Gi"), Rule::V35, "must hold the old and the new database");
+
+    let partial =
+        json!({"status": {"memberRebuild": {"engine": "lmdb", "generation": 1, "remaining": ["fast/kn-3"]}}});
+    assert_allowed(&site("4Gi").with(&partial).edit(&[engine("sqlite")]));
 }
 
 #[test]

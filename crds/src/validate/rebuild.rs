@@ -118,9 +118,11 @@ pub(super) fn of_cluster(old: &ClusterView<'_>, new: &ClusterView<'_>, lookup: &
     let group = volumes::group_texts(new).and_then(|texts| volumes::group_volumes(texts).ok());
     let record = cluster.member_rebuild().filter(|_| set.is_none() && old.engine == new.engine);
     // Without another engine or a new request, only a smaller claim can make a member that is already rebuilt need another turn.
+    // Without a request no turn follows, so a revert needs no space in a pool.
     let affected = nodes.iter().filter(|node| {
         node.member().is_some_and(|member| {
-            node.spec.storage.is_some() || record.is_none_or(|it| it.remaining.contains(&member.to_string()))
+            node.spec.storage.is_some()
+                || state.is_requested && record.is_none_or(|it| it.remaining.contains(&member.to_string()))
         })
     });
     let mut checked =

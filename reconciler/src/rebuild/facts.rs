@@ -1,5 +1,6 @@
 //! Derives the inputs of a rolling rebuild from an observation.
 
+use holdfast_crds::claims::Volumes;
 use holdfast_crds::conditions::FullyReplicatedReason;
 use holdfast_crds::names::annotation::cluster::{REBUILD, REPLACE_DISK};
 use holdfast_crds::node::{GarageNode, PartitionStatus};
@@ -64,11 +65,13 @@ pub(crate) fn plan(input: &Input<'_>, now: Time) -> Option<Decision> {
 fn member(view: &KubernetesView, node: &GarageNode) -> Option<Member> {
     let name = node.member()?;
     let disks = backend::of(&name).outdated_disks(view, node);
+    let volumes = |group: Option<&Volumes>| rebuild::wanted_volumes(&view.cluster, node, group);
     Some(Member {
         name: name.to_string(),
         id: node.node_id(),
         has_engine: engine::of_member(node, view).map(|engine| engine == view.cluster.engine().as_str()),
         disks,
+        is_behind: volumes(view.cluster.group_volumes().as_ref()) != volumes(None),
     })
 }
 
@@ -94,7 +97,11 @@ fn current(cluster: &GarageCluster, redundancy: Option<&Redundancy>) -> Option<C
     let of_proof = redundancy.and_then(|it| it.last_progress_at).filter(|_| is_proof);
     let of_service = cluster.service().and_then(|service| service.phase_started_at);
     (record.is_rebuild && !is_over && cluster.metadata.uid.as_ref() == Some(&record.site_uid)).then(|| {
-        Current { member: record.member, progress_at: Some(record.step_since).max(of_proof).max(of_service) }
+        Current {
+            member: record.member,
+            is_before_hold: record.step == "Verify",
+            progress_at: Some(record.step_since).max(of_proof).max(of_service),
+        }
     })
 }
 

@@ -29,6 +29,8 @@ struct Member {
     /// Whether it runs the engine of the spec; `None` if that is not known.
     has_engine: Option<bool>,
     disks: OutdatedDisks,
+    /// Its generated GarageNode has yet to get the storage class or the size of the spec.
+    is_behind: bool,
 }
 
 impl Member {
@@ -41,6 +43,8 @@ impl Member {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Current {
     member: String,
+    /// Its member was not asked to stop yet.
+    is_before_hold: bool,
     /// When it, its hold or its proof last made progress.
     progress_at: Option<Time>,
 }
@@ -97,9 +101,16 @@ pub(crate) struct Decision {
 fn step(facts: &Facts<'_>, previous: Option<&MemberRebuild>) -> Decision {
     let Request::Open(token) = facts.request else { return without_request(facts, previous) };
     let kept = previous.filter(|record| record.request_token.as_deref() == Some(token));
-    let mut record = kept.cloned().unwrap_or_else(|| begin(facts, token));
+    let mut record = kept.cloned().unwrap_or_else(|| begin(facts, token, previous));
     let before = (record.remaining.clone(), record.current.clone());
     observe(facts, &mut record);
+    // A cancelled turn leaves the old volume with a claim and a template that match the spec.
+    let with_old_data = facts.members.iter().filter(|member| member.disks == OutdatedDisks::Data);
+    for id in with_old_data.filter_map(|member| member.id) {
+        if record.old_node_ids.contains(&id) && !record.old_data_node_ids.contains(&id) {
+            record.old_data_node_ids.push(id);
+        }
+    }
     let of_work = match (&facts.current, facts.proof) {
         (Some(current), _) => current.progress_at,
         (None, Proof::Running(at)) if record.remaining.is_empty() => at,
@@ -113,9 +124,11 @@ fn step(facts: &Facts<'_>, previous: Option<&MemberRebuild>) -> Decision {
     Decision { record: Some(record), condition: Some(condition) }
 }
 
-/// U6: a request rebuilds the members that differ from the spec, or all of them if none does.
-fn begin(facts: &Facts<'_>, token: &str) -> MemberRebuild {
-    let takes_all = !facts.members.iter().any(Member::differs);
+/// U6: a request rebuilds the members that differ from the spec, or all of them if none does and it does not turn another one back.
+fn begin(facts: &Facts<'_>, token: &str, previous: Option<&MemberRebuild>) -> MemberRebuild {
+    let turns_back =
+        previous.is_some_and(|it| it.completed_at.is_none() && it.generation != facts.generation);
+    let takes_all = !turns_back && !facts.members.iter().any(Member::differs);
     let chosen = facts.members.iter().filter(|member| takes_all || member.differs());
     MemberRebuild {
         request_token: Some(token.to_owned()),
@@ -127,6 +140,8 @@ fn begin(facts: &Facts<'_>, token: &str) -> MemberRebuild {
 fn remaining<'f>(facts: &'f Facts<'_>, record: &MemberRebuild) -> Vec<&'f Member> {
     let is_left = |member: &&Member| {
         member.differs()
+            // Admission lets that GarageNode follow a reverted spec only while the record lasts.
+            || member.is_behind && record.request_token.is_none()
             || member.id.is_some_and(|id| record.old_node_ids.contains(&id))
             || facts.current.as_ref().is_some_and(|current| current.member == member.name)
     };
@@ -153,6 +168,7 @@ fn decide(facts: &Facts<'_>, record: &mut MemberRebuild) -> Condition {
     if is_rebuilt && facts.proof == Proof::Valid && all > 0 {
         (record.completed_at, record.progress_at) = (Some(facts.now), None);
         record.old_node_ids.clear();
+        record.old_data_node_ids.clear();
         return completed(record);
     }
     if facts.is_paused && facts.current.is_none() {
@@ -160,15 +176,18 @@ fn decide(facts: &Facts<'_>, record: &mut MemberRebuild) -> Condition {
         return Condition::no(Reason::Paused, format!("{done}, and the rebuild is paused"));
     }
     let next = remaining(facts, record).first().and_then(|member| {
-        let replaces_data = member.disks == OutdatedDisks::Data;
+        let replaces_data =
+            member.disks == OutdatedDisks::Data || record.old_data_node_ids.contains(&member.id?);
         Some(Turn { member: member.name.clone(), node_id: member.id?, replaces_data })
     });
     let (reason, what) = match (&facts.current, &facts.possible, &facts.idle, next) {
+        (current, Err(why), ..) if current.as_ref().is_none_or(|it| it.is_before_hold) => {
+            return Condition::no(Reason::Refused, format!("{done}, but {why}"));
+        }
         (Some(current), ..) => {
             let pause = if facts.is_paused { ", after which the rebuild pauses" } else { "" };
             (Reason::Rebuilding, format!("it is the turn of {}{pause}", current.member))
         }
-        (None, Err(why), ..) => return Condition::no(Reason::Refused, format!("{done}, but {why}")),
         (None, _, Err(why), _) => (Reason::Blocked, why.clone()),
         (None, _, _, Some(next)) => {
             let what =
@@ -220,9 +239,13 @@ fn without_request(facts: &Facts<'_>, previous: Option<&MemberRebuild>) -> Decis
     if (is_open || is_spent || facts.is_mixed) && !record.remaining.is_empty() {
         let (count, names) = (record.remaining.len(), &record.remaining);
         let more = if count > NAMED { " and others" } else { "" };
+        let rest = record.current.as_ref().map_or_else(
+            || "they keep what they have".to_owned(),
+            |member| format!("the turn of {member} has not ended, and `kubectl holdfast rebuild --resume` says how to end it"),
+        );
         let message = format!(
             "{count} of {} members ({}{more}) do not have the engine, the storage class or the size of the spec, and no rebuild is \
-             requested; they keep what they have",
+             requested; {rest}",
             facts.members.len(),
             names[..count.min(NAMED)].join(", ")
         );

@@ -19,6 +19,7 @@ impl Site {
             id: Some(id(n)),
             has_engine: Some(false),
             disks: OutdatedDisks::None,
+            is_behind: false,
         };
         let facts = Facts {
             now: at(0),
@@ -67,7 +68,11 @@ impl Site {
     }
 
     fn begin_turn(&mut self, n: u8) {
-        self.facts.current = Some(Current { member: format!("m{n}"), progress_at: Some(self.facts.now) });
+        self.facts.current = Some(Current {
+            member: format!("m{n}"),
+            is_before_hold: true,
+            progress_at: Some(self.facts.now),
+        });
     }
 
     fn rebuild(&mut self, n: u8) {
@@ -77,6 +82,7 @@ impl Site {
             id: Some(id(n + 10)),
             has_engine: Some(true),
             disks: OutdatedDisks::None,
+            is_behind: false,
         };
         facts.with_role[index] = id(n + 10);
         facts.is_mixed = facts.members.iter().any(|member| member.has_engine == Some(false));
@@ -152,6 +158,12 @@ fn the_checks_of_the_request_are_repeated_before_each_member() {
     assert_eq!((site.reason(), site.next()), (Reason::Blocked, None));
     site.facts.possible = Err("it does not fit".to_owned());
     assert_eq!((site.reason(), site.next()), (Reason::Refused, None));
+    site.begin_turn(1);
+    assert_eq!(site.reason(), Reason::Refused);
+    site.facts.current.as_mut().unwrap().is_before_hold = false;
+    assert_eq!(site.reason(), Reason::Rebuilding);
+    site.facts.request = Request::None;
+    assert!(site.reconcile().unwrap().message.contains("the turn of m1 has not ended"));
 }
 
 #[test]
@@ -223,4 +235,35 @@ fn turning_back_with_a_new_token_takes_only_the_members_that_were_rebuilt() {
     }
     assert_eq!(site.remaining(), "m0");
     assert_eq!(site.record.map(|record| (record.engine, record.generation)), Some(("lmdb".to_owned(), 3)));
+}
+
+/// A site whose data claims differ from the spec at first, and then match it without a new identity.
+fn with_data_that_no_longer_differs() -> Site {
+    let mut site = Site::as_specified();
+    for disks in [OutdatedDisks::Data, OutdatedDisks::None] {
+        site.facts.members.iter_mut().for_each(|member| member.disks = disks);
+        site.reconcile();
+    }
+    site
+}
+
+#[test]
+fn a_cancelled_turn_is_repeated_with_new_data_claims() {
+    assert_eq!(with_data_that_no_longer_differs().next(), Some(("m0", true)));
+}
+
+#[test]
+fn turning_back_before_the_first_turn_takes_no_member() {
+    let mut site = with_data_that_no_longer_differs();
+    (site.facts.generation, site.facts.request) = (3, Request::Open("two"));
+    assert_eq!(site.remaining(), "");
+}
+
+#[test]
+fn the_record_of_a_reverted_request_lasts_until_the_garage_nodes_have_followed() {
+    let mut site = with_data_that_no_longer_differs();
+    (site.facts.request, site.facts.members[1].is_behind) = (Request::None, true);
+    assert_eq!(site.remaining(), "m1");
+    site.facts.members[1].is_behind = false;
+    assert_eq!((site.reconcile(), site.record), (None, None));
 }

@@ -3,7 +3,7 @@
 //! [`request`] plans the request and [`next`] decides each action; both are pure. [`run`] reads the cluster and acts. The operator says
 //! whose turn it is, so the command keeps no state of its own.
 
-mod next;
+pub mod next;
 mod request;
 mod run;
 #[cfg(test)]

@@ -44,7 +44,18 @@ pub fn next(site: &Site, token: Option<&str>) -> Result<Next, Failure> {
     let (cluster, arguments) = (&site.cluster, site.arguments());
     // U7: neither a pause nor a withdrawal leaves a member out of service.
     if let Some(begun) = turn::begun(site)? {
-        return Ok(Next::Finish(Box::new(begun)));
+        let Some(cancel) = begun.cancel_before_hold(site) else { return Ok(Next::Finish(Box::new(begun))) };
+        if cluster.rebuild_token().is_none() {
+            let what = format!(
+                "the request for this rebuild was withdrawn before {} was stopped; end its turn with `{cancel}`",
+                begun.member()
+            );
+            return Err(Failure::with(code::ACT, what));
+        }
+        return Ok(match current(cluster).filter(|it| it.reason == Reason::Refused.as_str()) {
+            Some(refused) => Next::Attention(format!("{}; or end the turn with `{cancel}`", words(refused))),
+            None => Next::Finish(Box::new(begun)),
+        });
     }
     if let Some(stale) = site.notices.iter().find(|notice| notice.is_stale()) {
         return Ok(Next::Wait(stale.message.clone()));

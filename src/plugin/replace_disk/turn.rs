@@ -88,6 +88,11 @@ impl Begun {
         self.0.member.to_string()
     }
 
+    /// The command that cancels it, as long as its member was not asked to stop.
+    pub fn cancel_before_hold(&self, site: &Site) -> Option<String> {
+        (self.0.step == Step::Verify).then(|| format!("{} --cancel", self.0.command(&site.cluster)))
+    }
+
     /// The write that gives it the image of this invocation, if that is another one.
     pub fn amended(&self, options: &Options) -> Option<Plan> {
         let image = options.image.clone().filter(|image| *image != self.0.image)?;

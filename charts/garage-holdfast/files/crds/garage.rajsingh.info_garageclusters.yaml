@@ -2591,6 +2591,12 @@ spec:
                     - replacesData
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  oldDataNodeIds:
+                    description: Those of them that also get new data claims.
+                    items:
+                      pattern: '^[0-9a-f]{64}$'
+                      type: string
+                    type: array
                   oldNodeIds:
                     description: The identities that it replaces.
                     items:
@@ -8321,6 +8327,12 @@ spec:
                     - replacesData
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  oldDataNodeIds:
+                    description: Those of them that also get new data claims.
+                    items:
+                      pattern: '^[0-9a-f]{64}$'
+                      type: string
+                    type: array
                   oldNodeIds:
                     description: The identities that it replaces.
                     items:

@@ -35,6 +35,13 @@ fn a_turn_is_found_again_and_an_ordinary_replacement_is_never_taken_for_one() {
 }
 
 #[test]
+fn only_a_turn_that_has_not_stopped_its_member_is_left_when_the_request_is_gone() {
+    let resumed = |world: &World| crate::rebuild::next::next(&begin(world, 2, 30).unwrap().site(), None);
+    assert!(resumed(&World::new(CLAIMS)).unwrap_err().what.contains("--cancel"));
+    assert!(resumed(&World::new(CLAIMS).verified(20)).is_ok());
+}
+
+#[test]
 fn no_turn_begins_for_a_member_that_is_down_held_or_already_replaced() {
     let world = World::new(CLAIMS);
     assert!(begin(&world.clone().with_down(1), 2, 0).is_err());
