@@ -226,8 +226,7 @@ async fn a_site_that_is_pruned_during_the_change_finishes_it(bed: Arc<Bed>) -> T
         if has_file(admin, &node, "cluster_layout.factor-1") { Ok(()) } else { Err("not yet".into()) }
     })
     .await?;
-    // Before the new layout, before the metadata has synced, and when all is done.
-    for next in ["Syncing", "Completed", "Completed"] {
+    let prune_and_apply = async || {
         admin.kubectl(&format!("delete garagecluster {} --timeout=10m", admin.site.name)).await?;
         eventually("the Pods are gone", async || {
             let pods = admin.kubectl("get pods -o name").await?;
@@ -237,10 +236,22 @@ async fn a_site_that_is_pruned_during_the_change_finishes_it(bed: Arc<Bed>) -> T
             if pods.is_empty() { Ok(()) } else { Err(pods.into()) }
         })
         .await?;
-        admin.commit(Some("1-to-3"), &three()).await?;
-        let object = admin.await_phase(next).await?;
-        println!("{}: {}", phase(&object), condition(&object, CONDITION)["message"]);
+        admin.commit(Some("1-to-3"), &three()).await
+    };
+    // The slow member still has the old layout, and none is set aside without a proof.
+    prune_and_apply().await?;
+    let stalled = admin.site.wait_reason(&bed, CONDITION, "Stalled", WITHIN).await?;
+    assert!(stalled.to_string().contains("request the change again"), "{stalled}");
+    admin.commit(None, &json!({"storage": {"replicas": 3}})).await?;
+    admin.await_phase("RolledBack").await?;
+    admin.await_ready(3).await?;
+    admin.commit(Some("1-to-3"), &three()).await?;
+    // Before the metadata has synced, and when all is done.
+    for during in ["Syncing", "Completed"] {
+        println!("{}", condition(&admin.await_phase(during).await?, CONDITION)["message"]);
+        prune_and_apply().await?;
     }
+    admin.await_phase("Completed").await?;
     assert!(admin.wait_for("factor").await?.contains("already had factor 3"));
     admin.await_ready(3).await?;
     site.stop_clients().await?;
