@@ -121,7 +121,7 @@ ordinary: ## Do what administrators and Git tools do, at random, for MINUTES (de
 
 # Each part aims to end within an hour on two cores, and needs no other. A part that fails does not keep the later ones from running.
 SOAK_PARTS := ordinary disruptions simulation memory rollouts disks removals refills clients standalone sizes proofs waits rebuilds \
-  factor kubelets compatibility
+  rolling factor kubelets compatibility
 SUITES := cargo test --locked --workspace --no-fail-fast
 
 .PHONY: soak $(addprefix soak-,$(SOAK_PARTS))
@@ -145,7 +145,7 @@ soak-simulation:
 soak-memory:
 	HOLDFAST_MEMORY_SECONDS=$$(( $(or $(MINUTES),30) * 60 )) $(SUITES) --test memory
 
-# The next five parts include every suite on the simulated kubelet of which tests/run.sh runs only some tests.
+# The parts below include every suite on the simulated kubelet of which tests/run.sh runs only some tests.
 soak-rollouts:
 	$(SUITES) --test rollouts
 
@@ -177,7 +177,10 @@ soak-waits:
 	HOLDFAST_REAL_TIMES=1 $(SUITES) --test proof
 
 soak-rebuilds:
-	$(SUITES) --test rebuild --test rolling_rebuild
+	$(SUITES) --test rebuild
+
+soak-rolling:
+	$(SUITES) --test rolling_rebuild
 
 soak-factor:
 	$(SUITES) --test factor -- --skip one_member_becomes_three --skip bad_requests

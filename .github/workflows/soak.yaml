@@ -30,6 +30,7 @@ jobs:
           - proofs
           - waits
           - rebuilds
+          - rolling
           - factor
           - kubelets
           - compatibility
