@@ -303,6 +303,11 @@ async fn a_database_that_is_lost_during_the_sync_is_noticed_and_restored(bed: Ar
     admin.hold_reason("Stopped").await?;
     admin.run(&format!("restore-snapshot {first} {SHELL} --yes"), 0).await?;
     admin.run("release", 0).await?;
+    // The snapshot could lack later writes, so no blocks repair runs until the administrator accepts that.
+    admin.await_phase("Verifying").await?;
+    let loss = admin.site.wait_reason(&bed, "FullyReplicated", "MetadataMayBeLost", WITHIN).await?;
+    let (_, token) = loss["message"].as_str().and_then(|it| it.split_once("accept-metadata-loss=")).unwrap();
+    admin.site.annotate(&bed, "garage.rajsingh.info/accept-metadata-loss", token.split('`').next()).await?;
     admin.await_phase("Completed").await?;
     site.read_back().await?;
     admin.delete().await
