@@ -22,4 +22,4 @@ conda_garage=2.2.0
 conda_go=1.26
 
 # The commit with which tests/public-api.sh compares the libraries.
-api_baseline=9d84315
+api_baseline=26fbcb97
