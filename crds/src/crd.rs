@@ -13,6 +13,7 @@ use kube::CustomResourceExt;
 use serde_json::{Map, Value, json};
 
 use crate::names::GROUP;
+use crate::schema::without_descriptions;
 use crate::{buckets, manifest, node, v1beta1, v1beta2};
 
 /// Why a definition could not be built: a defect of this crate, which its tests exclude.
@@ -128,7 +129,7 @@ pub fn garage_cluster(conversion: Option<&ConversionService>) -> Result<CustomRe
                 "storage": false,
                 "deprecated": true,
                 "deprecationWarning": format!("{GROUP}/v1beta1 GarageCluster is deprecated; use {GROUP}/v1beta2"),
-                "schema": { "openAPIV3Schema": schema(&v1beta1::GarageCluster::crd(), CLUSTER, cluster_status_extras())? },
+                "schema": { "openAPIV3Schema": deprecated_cluster_schema()? },
                 "subresources": scale(".spec.replicas"),
                 "additionalPrinterColumns": v1beta1_columns,
             }),
@@ -159,6 +160,15 @@ pub fn garage_cluster(conversion: Option<&ConversionService>) -> Result<CustomRe
         }),
     });
     Ok(crd)
+}
+
+/// The schema of v1beta1, without the descriptions of its fields. A client-side apply copies the whole definition into an
+/// annotation of at most 256 KiB, and these descriptions would take a seventh of that.
+fn deprecated_cluster_schema() -> Result<Value, CrdError> {
+    let described = schema(&v1beta1::GarageCluster::crd(), CLUSTER, cluster_status_extras())?;
+    let mut schema = without_descriptions(described.try_into()?).to_value();
+    schema["description"] = json!(format!("Deprecated: use {GROUP}/v1beta2, which describes each field."));
+    Ok(schema)
 }
 
 /// `garagenodes.garage.rajsingh.info`.

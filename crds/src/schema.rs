@@ -17,9 +17,12 @@ pub(crate) fn objects(generator: &mut SchemaGenerator) -> Schema {
 
 /// A core type of Kubernetes, without its descriptions: they would make the definition larger than Kubernetes takes.
 pub fn core<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
-    let mut schema = T::json_schema(generator);
-    transform::transform_subschemas(&mut RemoveDescriptions, &mut schema);
-    schema.remove("description");
+    without_descriptions(T::json_schema(generator))
+}
+
+/// The same schema without any description. A field whose name is `description` stays.
+pub(crate) fn without_descriptions(mut schema: Schema) -> Schema {
+    RemoveDescriptions.transform(&mut schema);
     schema
 }
 

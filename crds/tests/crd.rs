@@ -7,8 +7,12 @@ use std::path::PathBuf;
 use holdfast_crds::crd::{self, ConversionService};
 use serde_json::{Value, json};
 
+/// Generated once, because that takes a second.
 fn crds() -> Vec<Value> {
-    crd::all(None).unwrap().iter().map(|c| serde_json::to_value(c).unwrap()).collect()
+    static CRDS: std::sync::LazyLock<Vec<Value>> = std::sync::LazyLock::new(|| {
+        crd::all(None).unwrap().iter().map(|c| serde_json::to_value(c).unwrap()).collect()
+    });
+    CRDS.clone()
 }
 
 fn schema(kind: &str, version: &str) -> Value {
@@ -191,6 +195,20 @@ fn the_definitions_are_well_below_what_the_api_server_takes() {
         // A client-side apply copies the whole object into an annotation, whose limit is 256 KiB.
         assert!(size < 230 * 1024, "{:?} has {size} bytes", crd.metadata.name);
     }
+}
+
+#[test]
+fn only_the_current_version_of_a_cluster_describes_its_fields() {
+    let described = |version| {
+        let mut paths = Vec::new();
+        walk(&schema("GarageCluster", version), "", &mut |path, schema| {
+            paths.extend(schema.get("description").map(|_| path.to_owned()));
+        });
+        paths
+    };
+    assert_eq!(described("v1beta1"), [""]);
+    assert!(schema("GarageCluster", "v1beta1")["description"].as_str().unwrap().contains("v1beta2"));
+    assert!(described("v1beta2").contains(&".spec.replication.factor".to_owned()));
 }
 
 #[test]

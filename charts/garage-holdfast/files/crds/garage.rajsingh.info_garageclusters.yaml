@@ -57,7 +57,7 @@ spec:
     name: v1beta1
     schema:
       openAPIV3Schema:
-        description: A Garage cluster, or one site of it.
+        description: 'Deprecated: use garage.rajsingh.info/v1beta2, which describes each field.'
         properties:
           apiVersion:
             type: string
@@ -66,63 +66,48 @@ spec:
           metadata:
             type: object
           spec:
-            description: The desired state of a GarageCluster with a single tier.
             properties:
               admin:
-                description: Admin API settings.
                 properties:
                   adminTokenSecretRef:
-                    description: The Secret with the admin token. Required with pools, and never generated.
                     properties:
                       key:
-                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
-                        description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   bindAddress:
-                    description: The address to listen on. A port in it overrides `bindPort`.
                     type: string
                   bindPort:
                     default: 3903
-                    description: The port to listen on.
                     format: int32
                     type: integer
                   metricsRequireToken:
-                    description: Whether metrics need a token.
                     type: boolean
                   metricsTokenSecretRef:
-                    description: The Secret with the metrics token.
                     properties:
                       key:
-                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
-                        description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   traceSink:
-                    description: The OpenTelemetry collector for Garage's traces.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               affinity:
-                description: The Pod's affinity rules.
                 properties:
                   nodeAffinity:
                     properties:
@@ -543,21 +528,16 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               blocks:
-                description: Block storage settings.
                 properties:
                   compressionLevel:
-                    description: 'The compression level: `none` or a number.'
                     type: string
                   disableScrub:
-                    description: Disables the periodic scrub.
                     type: boolean
                   maxConcurrentReads:
-                    description: The maximum number of concurrent block reads.
                     format: int64
                     minimum: 1.0
                     type: integer
                   maxConcurrentWritesPerRequest:
-                    description: The maximum number of concurrent block writes for one request.
                     format: int64
                     minimum: 1.0
                     type: integer
@@ -565,84 +545,65 @@ spec:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Memory for block buffers.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   size:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Size of a block.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   useLocalTZ:
-                    description: Whether Garage uses the local time zone instead of UTC.
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               capacityReservePercent:
-                description: The percentage of each disk that is excluded from the role's capacity.
                 format: int32
                 maximum: 50.0
                 minimum: 0.0
                 type: integer
               connectTo:
-                description: Makes this object a handle for, or a gateway of, another cluster.
                 properties:
                   adminApiEndpoint:
-                    description: URL of the Admin API.
                     type: string
                   adminTokenSecretRef:
-                    description: The Secret with the admin token.
                     properties:
                       key:
-                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
-                        description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   bootstrapPeers:
-                    description: The peers to connect to.
                     items:
                       type: string
                     type: array
                   clusterRef:
-                    description: The GarageCluster to connect to.
                     properties:
                       kubeConfigSecretRef:
-                        description: Not supported. Do not set it.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       name:
-                        description: The name of the GarageCluster.
                         type: string
                       namespace:
-                        description: The namespace of the GarageCluster.
                         type: string
                     required:
                     - name
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   rpcSecretRef:
-                    description: The Secret with the RPC secret.
                     properties:
                       key:
-                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
-                        description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
@@ -651,7 +612,6 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               containerSecurityContext:
-                description: The security context of the garage container.
                 properties:
                   allowPrivilegeEscalation:
                     type: boolean
@@ -728,11 +688,9 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               database:
-                description: Metadata database settings.
                 properties:
                   engine:
                     default: lmdb
-                    description: '`database.engine`.'
                     enum:
                     - lmdb
                     - sqlite
@@ -742,135 +700,104 @@ spec:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Size of Fjall's block cache.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   lmdbMapSize:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Size of the LMDB map.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               defaultNodeTags:
-                description: Tags added to every layout role.
                 items:
                   type: string
                 type: array
               deletionPolicy:
-                description: '`spec.deletionPolicy`.'
                 enum:
                 - Destroy
                 - Drain
                 type: string
               discovery:
-                description: Peer discovery settings.
                 properties:
                   consul:
-                    description: Peer discovery through Consul.
                     properties:
                       api:
                         default: catalog
-                        description: '`catalog` or `agent`.'
                         enum:
                         - catalog
                         - agent
                         type: string
                       caCert:
-                        description: The path of the CA certificate file.
                         type: string
                       caCertSecretRef:
-                        description: The Secret with the CA certificate.
                         properties:
                           key:
-                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
-                            description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientCertSecretRef:
-                        description: The Secret with the client certificate.
                         properties:
                           key:
-                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
-                            description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientKeySecretRef:
-                        description: The Secret with the client key.
                         properties:
                           key:
-                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
-                            description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       datacenters:
-                        description: The datacenters to search for peers.
                         items:
                           type: string
                         type: array
                       enabled:
-                        description: Whether this feature is enabled.
                         type: boolean
                       httpAddr:
-                        description: Address of Consul.
                         type: string
                       meta:
                         additionalProperties:
                           type: string
-                        description: Metadata of the service.
                         type: object
                       serviceName:
-                        description: The service name that peers register under.
                         type: string
                       tags:
-                        description: Tags of the service.
                         items:
                           type: string
                         type: array
                       tlsSkipVerify:
-                        description: Disables verification of Consul's certificate.
                         type: boolean
                       tokenSecretRef:
-                        description: The Secret with the Consul token.
                         properties:
                           key:
-                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
-                            description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
@@ -879,26 +806,20 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   kubernetes:
-                    description: Peer discovery through Kubernetes.
                     properties:
                       enabled:
-                        description: Whether this feature is enabled.
                         type: boolean
                       namespace:
-                        description: The namespace in which peers register.
                         type: string
                       serviceName:
-                        description: The service name that peers register under.
                         type: string
                       skipCRD:
-                        description: If true, Garage does not create or update its discovery CRD.
                         type: boolean
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               extraContainers:
-                description: Sidecar containers. They can mount only extraVolumes.
                 items:
                   properties:
                     name:
@@ -915,7 +836,6 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               extraVolumes:
-                description: Volumes for initContainers and extraContainers.
                 items:
                   properties:
                     name:
@@ -932,32 +852,24 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               gateway:
-                description: Whether the tier is a gateway.
                 type: boolean
               image:
-                description: The Garage container image.
                 type: string
               imagePullPolicy:
                 default: IfNotPresent
-                description: The image pull policy.
                 type: string
               imagePullSecrets:
-                description: Secrets for pulling the image.
                 items:
-                  description: The name of a Secret in the same namespace.
                   properties:
                     name:
                       default: ''
-                      description: The name of the Secret.
                       type: string
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               imageRepository:
-                description: The image repository, used with the default tag when `image` is not set.
                 type: string
               initContainers:
-                description: Init containers that run before Garage, or beside it with restartPolicy Always.
                 items:
                   properties:
                     name:
@@ -974,33 +886,25 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               k2vApi:
-                description: K2V API settings. The API is served only if this is set.
                 properties:
                   bindAddress:
-                    description: The address to listen on. A port in it overrides `bindPort`.
                     type: string
                   bindPort:
                     default: 3904
-                    description: The port to listen on.
                     format: int32
                     type: integer
                   publicEndpoint:
-                    description: The URL in the client configurations that Garage generates. Requires Garage 2.5.0.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               layoutManagement:
-                description: Layout management settings.
                 properties:
                   autoApply:
-                    description: Whether layout changes are applied automatically.
                     type: boolean
                   drain:
-                    description: How nodes are drained.
                     properties:
                       unverifiedPeersPolicy:
                         default: Block
-                        description: '`drain.unverifiedPeersPolicy`.'
                         enum:
                         - Block
                         - AssumeConsistent
@@ -1008,31 +912,23 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   minNodesHealthy:
-                    description: The minimum number of healthy nodes for a layout change.
                     format: int64
                     type: integer
                   redundancyVerification:
-                    description: Settings for starting a proof automatically.
                     properties:
                       afterOutage:
-                        description: Whether a proof starts after an outage or a restart has invalidated the last one. Defaults to false.
                         type: boolean
                       interval:
-                        description: Starts a proof this long after the last one completed, such as `168h`. At least `1h`. Cannot be combined with `schedule`.
                         type: string
                       onTopologyChange:
-                        description: Whether a change to the storage nodes, their zones or their capacities starts a proof. Defaults to false.
                         type: boolean
                       schedule:
-                        description: Starts proofs on a cron schedule in the format of a CronJob, such as `0 3 * * 0`. At most once an hour.
                         type: string
                       timeZone:
-                        description: The time zone of `schedule`, such as `Europe/Paris`. Defaults to UTC.
                         type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   siteRole:
-                    description: '`layoutManagement.siteRole`.'
                     enum:
                     - Writer
                     - Follower
@@ -1041,112 +937,84 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               layoutPolicy:
                 default: Auto
-                description: '`layoutPolicy`.'
                 enum:
                 - Auto
                 - Manual
                 type: string
               logging:
-                description: Logging settings.
                 properties:
                   journald:
-                    description: Whether Garage logs to journald.
                     type: boolean
                   level:
-                    description: The log filter, as in `RUST_LOG`.
                     type: string
                   syslog:
-                    description: Whether Garage logs to syslog.
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               maintenance:
-                description: Maintenance settings.
                 properties:
                   suspended:
-                    description: If true, the operator makes no changes and starts no repairs.
                     type: boolean
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               monitoring:
-                description: Monitoring settings.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               network:
-                description: RPC and Service settings.
                 properties:
                   bootstrapPeers:
-                    description: Peers written to garage.toml.
                     items:
                       type: string
                     type: array
                   rpcBindAddress:
-                    description: The RPC address to listen on. A port in it overrides `rpcBindPort`.
                     type: string
                   rpcBindOutgoing:
-                    description: Whether outgoing connections use the bind address.
                     type: boolean
                   rpcBindPort:
                     default: 3901
-                    description: The RPC port.
                     format: int32
                     type: integer
                   rpcPingTimeout:
-                    description: Garage's ping timeout.
                     type: string
                   rpcPublicAddr:
-                    description: The RPC address that a node advertises to its peers.
                     type: string
                   rpcPublicAddrSubnet:
-                    description: The subnet in which Garage detects its public RPC address.
                     type: string
                   rpcSecretRef:
-                    description: The Secret with the RPC secret. Defaults to a generated secret.
                     properties:
                       key:
-                        description: The key in the Secret.
                         type: string
                       name:
                         default: ''
-                        description: Name of the Secret.
                         type: string
                       optional:
-                        description: Whether the Secret or the key may be missing.
                         type: boolean
                     required:
                     - key
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   rpcTimeout:
-                    description: Garage's RPC timeout.
                     type: string
                   service:
-                    description: The Service for clients.
                     properties:
                       annotations:
                         additionalProperties:
                           type: string
-                        description: Annotations of the Service.
                         type: object
                       externalTrafficPolicy:
-                        description: '`Cluster` or `Local`.'
                         type: string
                       labels:
                         additionalProperties:
                           type: string
-                        description: Labels of the Service.
                         type: object
                       loadBalancerIP:
-                        description: The requested load balancer address.
                         type: string
                       loadBalancerSourceRanges:
-                        description: The CIDR ranges that may connect to the load balancer.
                         items:
                           type: string
                         type: array
                       type:
                         default: ClusterIP
-                        description: '`ClusterIP`, `NodePort` or `LoadBalancer`.'
                         enum:
                         - ClusterIP
                         - NodePort
@@ -1159,79 +1027,60 @@ spec:
               nodeSelector:
                 additionalProperties:
                   type: string
-                description: The Pod's node selector. Ignored in a pool.
                 type: object
               podAnnotations:
                 additionalProperties:
                   type: string
-                description: Annotations of the Pod.
                 type: object
               podDisruptionBudget:
-                description: The PodDisruptionBudget of the tier.
                 properties:
                   enabled:
                     default: true
-                    description: Whether to create the PodDisruptionBudget.
                     type: boolean
                   maxUnavailable:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: The maximum number of unavailable Pods.
                     x-kubernetes-int-or-string: true
                   minAvailable:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: The minimum number of available Pods.
                     x-kubernetes-int-or-string: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               podLabels:
                 additionalProperties:
                   type: string
-                description: Labels of the Pod.
                 type: object
               priorityClassName:
-                description: The Pod's PriorityClass.
                 type: string
               publicEndpoint:
-                description: The endpoint at which other sites reach the nodes.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               remoteClusters:
-                description: The other sites of a federation.
                 items:
-                  description: Another site of the same Garage cluster.
                   properties:
                     connection:
-                      description: How to connect to the site.
                       properties:
                         adminApiEndpoint:
-                          description: The URL of the site's Admin API.
                           type: string
                         adminTokenSecretRef:
-                          description: The Secret with the site's admin token.
                           properties:
                             key:
-                              description: The key in the Secret.
                               type: string
                             name:
                               default: ''
-                              description: Name of the Secret.
                               type: string
                             optional:
-                              description: Whether the Secret or the key may be missing.
                               type: boolean
                           required:
                           - key
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         gatewayRpcEndpointTemplate:
-                          description: The template for the RPC address of a gateway.
                           type: string
                         storageRpcEndpointTemplate:
-                          description: The template for the RPC address of a storage node (v1beta2 only).
                           type: string
                       required:
                       - adminApiEndpoint
@@ -1241,14 +1090,11 @@ spec:
                       anyOf:
                       - type: integer
                       - type: string
-                      description: Not supported. Do not set it.
                       pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                       x-kubernetes-int-or-string: true
                     name:
-                      description: The name of the site.
                       type: string
                     zone:
-                      description: The zone of the site.
                       type: string
                   required:
                   - connection
@@ -1259,16 +1105,13 @@ spec:
                 type: array
               replicas:
                 default: 3
-                description: The number of nodes in the tier.
                 format: int32
                 minimum: 0.0
                 type: integer
               replication:
-                description: Replication settings.
                 properties:
                   consistencyMode:
                     default: consistent
-                    description: "`replication.consistencyMode`, in Garage's words."
                     enum:
                     - consistent
                     - degraded
@@ -1276,19 +1119,16 @@ spec:
                     type: string
                   factor:
                     default: 3
-                    description: The number of storage nodes that hold each object.
                     format: int32
                     maximum: 7.0
                     minimum: 1.0
                     type: integer
                   zoneRedundancyMinZones:
-                    description: The minimum number of zones for each object, with `AtLeast`.
                     format: int32
                     maximum: 7.0
                     minimum: 1.0
                     type: integer
                   zoneRedundancyMode:
-                    description: '`replication.zoneRedundancyMode`.'
                     enum:
                     - Maximum
                     - AtLeast
@@ -1296,7 +1136,6 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               resources:
-                description: Resources of the garage container.
                 properties:
                   claims:
                     items:
@@ -1327,92 +1166,68 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               s3Api:
-                description: S3 API settings.
                 properties:
                   bindAddress:
-                    description: The address to listen on. A port in it overrides `bindPort`.
                     type: string
                   bindPort:
                     default: 3900
-                    description: The port to listen on.
                     format: int32
                     type: integer
                   publicEndpoint:
-                    description: The URL in the client configurations that Garage generates. Requires Garage 2.5.0.
                     type: string
                   publicEndpointPathStyle:
-                    description: Whether those client configurations use path-style bucket addresses.
                     type: boolean
                   region:
                     default: garage
-                    description: The S3 region that clients sign requests for.
                     type: string
                   rootDomain:
-                    description: Domain of virtual-hosted buckets.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               security:
-                description: Security settings.
                 properties:
                   allowInsecureSecretPermissions:
-                    description: Whether Garage accepts secret files that other users can read.
                     type: boolean
                   allowPunycode:
-                    description: Whether bucket names may be Punycode.
                     type: boolean
                   tls:
-                    description: Not supported. Do not set it.
                     properties:
                       caSecretRef:
-                        description: The Secret with the CA certificate.
                         properties:
                           key:
-                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
-                            description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       certSecretRef:
-                        description: The Secret with the certificate.
                         properties:
                           key:
-                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
-                            description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       enabled:
-                        description: Whether this feature is enabled.
                         type: boolean
                       keySecretRef:
-                        description: The Secret with the private key.
                         properties:
                           key:
-                            description: The key in the Secret.
                             type: string
                           name:
                             default: ''
-                            description: Name of the Secret.
                             type: string
                           optional:
-                            description: Whether the Secret or the key may be missing.
                             type: boolean
                         required:
                         - key
@@ -1423,7 +1238,6 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               securityContext:
-                description: The Pod's security context.
                 properties:
                   appArmorProfile:
                     properties:
@@ -1507,49 +1321,37 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               serviceAccountName:
-                description: The ServiceAccount of the Pods.
                 type: string
               storage:
-                description: Volumes of the tier.
                 properties:
                   data:
-                    description: Data volume.
                     properties:
                       accessModes:
-                        description: The access modes of the claim.
                         items:
                           type: string
                         type: array
                       annotations:
                         additionalProperties:
                           type: string
-                        description: Annotations of the claim.
                         type: object
                       labels:
                         additionalProperties:
                           type: string
-                        description: Labels of the claim.
                         type: object
                       paths:
-                        description: Multiple data directories, instead of a single one.
                         items:
-                          description: One directory of a volume.
                           properties:
                             capacity:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: The capacity of this directory.
                               pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                               x-kubernetes-int-or-string: true
                             path:
-                              description: The mount path in the Pod.
                               type: string
                             readOnly:
-                              description: If true, Garage writes no new blocks to this directory.
                               type: boolean
                             volume:
-                              description: The volume for this directory.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                           required:
@@ -1558,7 +1360,6 @@ spec:
                           x-kubernetes-preserve-unknown-fields: true
                         type: array
                       selector:
-                        description: Selects the PersistentVolumes that the claim can bind.
                         properties:
                           matchExpressions:
                             items:
@@ -1590,30 +1391,24 @@ spec:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: The volume size.
                         pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                         x-kubernetes-int-or-string: true
                       storageClassName:
-                        description: The StorageClass of the claim.
                         type: string
                       type:
                         default: PersistentVolumeClaim
-                        description: '`type` of a volume.'
                         enum:
                         - PersistentVolumeClaim
                         - EmptyDir
                         type: string
                       volumeClaimTemplateSpec:
-                        description: Not supported. Do not set it.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   dataFsync:
-                    description: Whether Garage calls fsync after data writes.
                     type: boolean
                   env:
-                    description: Environment variables for the garage container.
                     items:
                       properties:
                         name:
@@ -1697,7 +1492,6 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   envFrom:
-                    description: ConfigMaps and Secrets that provide environment variables.
                     items:
                       properties:
                         configMapRef:
@@ -1726,46 +1520,35 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   layoutPolicy:
-                    description: Whether layout roles follow the spec. Accepts any value.
                     type: string
                   metadata:
-                    description: Metadata volume.
                     properties:
                       accessModes:
-                        description: The access modes of the claim.
                         items:
                           type: string
                         type: array
                       annotations:
                         additionalProperties:
                           type: string
-                        description: Annotations of the claim.
                         type: object
                       labels:
                         additionalProperties:
                           type: string
-                        description: Labels of the claim.
                         type: object
                       paths:
-                        description: Multiple data directories, instead of a single one.
                         items:
-                          description: One directory of a volume.
                           properties:
                             capacity:
                               anyOf:
                               - type: integer
                               - type: string
-                              description: The capacity of this directory.
                               pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                               x-kubernetes-int-or-string: true
                             path:
-                              description: The mount path in the Pod.
                               type: string
                             readOnly:
-                              description: If true, Garage writes no new blocks to this directory.
                               type: boolean
                             volume:
-                              description: The volume for this directory.
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                           required:
@@ -1774,7 +1557,6 @@ spec:
                           x-kubernetes-preserve-unknown-fields: true
                         type: array
                       selector:
-                        description: Selects the PersistentVolumes that the claim can bind.
                         properties:
                           matchExpressions:
                             items:
@@ -1806,47 +1588,37 @@ spec:
                         anyOf:
                         - type: integer
                         - type: string
-                        description: The volume size.
                         pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                         x-kubernetes-int-or-string: true
                       storageClassName:
-                        description: The StorageClass of the claim.
                         type: string
                       type:
                         default: PersistentVolumeClaim
-                        description: '`type` of a volume.'
                         enum:
                         - PersistentVolumeClaim
                         - EmptyDir
                         type: string
                       volumeClaimTemplateSpec:
-                        description: Not supported. Do not set it.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   metadataAutoSnapshotInterval:
-                    description: 'The interval between metadata snapshots: `6h` on a new site, none if empty.'
                     type: string
                   metadataFsync:
-                    description: Whether Garage calls fsync after metadata writes.
                     type: boolean
                   metadataSnapshotsDir:
-                    description: The directory for metadata snapshots.
                     type: string
                   pvcRetentionPolicy:
-                    description: The retention policy for PersistentVolumeClaims.
                     properties:
                       whenDeleted:
                         default: Retain
-                        description: What happens to a claim.
                         enum:
                         - Retain
                         - Delete
                         type: string
                       whenScaled:
                         default: Retain
-                        description: What happens to a claim.
                         enum:
                         - Retain
                         - Delete
@@ -1854,12 +1626,10 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   rpcPublicAddr:
-                    description: The RPC address that a node advertises to its peers.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               tolerations:
-                description: The Pod's tolerations.
                 items:
                   properties:
                     effect:
@@ -1877,7 +1647,6 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               topologySpreadConstraints:
-                description: The Pod's topology spread constraints.
                 items:
                   properties:
                     labelSelector:
@@ -1931,10 +1700,8 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               updateStrategy:
-                description: How spec changes are rolled out to pool members.
                 properties:
                   type:
-                    description: '`updateStrategy.type`, in the words of Kubernetes.'
                     enum:
                     - RollingUpdate
                     - OnDelete
@@ -1942,63 +1709,49 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               webApi:
-                description: Settings for bucket websites.
                 properties:
                   addHostToMetrics:
-                    description: Whether metrics have a host label.
                     type: boolean
                   bindAddress:
-                    description: The address to listen on. A port in it overrides `bindPort`.
                     type: string
                   bindPort:
                     default: 3902
-                    description: The port to listen on.
                     format: int32
                     type: integer
                   enabled:
-                    description: Whether bucket websites are served. Defaults to true.
                     type: boolean
                   rootDomain:
-                    description: The domain of bucket websites. Defaults to `.<cluster>.<namespace>.svc`.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               workers:
-                description: Garage's worker variables.
                 properties:
                   refillSpeed:
-                    description: '`workers.refillSpeed`, the slowest first.'
                     enum:
                     - 'Off'
                     - Slow
                     - Fast
                     type: string
                   resyncTranquility:
-                    description: Garage's `resync-tranquility` variable.
                     format: int32
                     minimum: 0.0
                     type: integer
                   resyncWorkerCount:
-                    description: Garage's `resync-worker-count` variable.
                     format: int32
                     maximum: 8.0
                     minimum: 1.0
                     type: integer
                   scrubTranquility:
-                    description: Garage's `scrub-tranquility` variable.
                     format: int32
                     minimum: 0.0
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               zone:
-                description: The zone of the layout roles.
                 type: string
               zoneFrom:
-                description: Takes the zone from a label of the Kubernetes Node.
                 properties:
                   nodeLabel:
-                    description: Label of the Kubernetes Node that holds the zone.
                     maxLength: 316
                     minLength: 1
                     type: string
@@ -2012,46 +1765,34 @@ spec:
             - message: 'gateway: true and connectTo must be set together'
               rule: '(has(self.gateway) && self.gateway) == has(self.connectTo)'
           status:
-            description: The observed state of a GarageCluster. It is the same in both versions.
             properties:
               activeRepairs:
-                description: 'Deprecated: never populated.'
                 items:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               blockErrorDetails:
-                description: A sample of the blocks with errors. Set only if every storage node responded.
                 properties:
                   count:
-                    description: The number of blocks with errors.
                     format: int32
                     type: integer
                   lastErrorAt:
-                    description: When the last error occurred.
                     format: date-time
                     type: string
                   topErrors:
-                    description: The blocks with the most errors.
                     items:
-                      description: A block with resync errors.
                       properties:
                         blockHash:
-                          description: The block's hash.
                           type: string
                         errorCount:
-                          description: The number of failed attempts.
                           format: int32
                           type: integer
                         lastAttempt:
-                          description: The time of the last attempt.
                           format: date-time
                           type: string
                         lastError:
-                          description: The last error that Garage reported.
                           type: string
                         nextRetry:
-                          description: The time of the next attempt.
                           format: date-time
                           type: string
                       type: object
@@ -2060,22 +1801,17 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               blockErrors:
-                description: The number of blocks with resync errors. Set only if every storage node responded.
                 format: int32
                 type: integer
               buildInfo:
-                description: The running Garage build.
                 properties:
                   version:
-                    description: Garage's version.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               clusterId:
-                description: Garage's identifier for the cluster.
                 type: string
               conditions:
-                description: The current conditions.
                 items:
                   properties:
                     lastTransitionTime:
@@ -2116,49 +1852,37 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               contentProof:
-                description: The current or last proof that reads the content of every block.
                 properties:
                   completedAt:
-                    description: When the proof of redundancy after the scrubs completed.
                     format: date-time
                     type: string
                   current:
-                    description: The scrub that is running.
                     properties:
                       errors:
-                        description: The errors of the scrub worker in that process.
                         format: int64
                         type: integer
                       hasUnseenErrors:
-                        description: Whether the scrub may have had an error that was not observed. It is then repeated.
                         type: boolean
                       launches:
-                        description: How often it was told to start (1 to 3).
                         format: int32
                         type: integer
                       nodeId:
-                        description: The node's identity.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       observedAt:
-                        description: When that progress was observed.
                         format: date-time
                         type: string
                       percent:
-                        description: Its progress.
                         format: int32
                         maximum: 100.0
                         minimum: 0.0
                         type: integer
                       previousScrubAt:
-                        description: The end of the node's previous scrub, by its own clock. A later time shows that this one has completed.
                         format: date-time
                         type: string
                       process:
-                        description: Identifies the Garage process.
                         type: string
                       startedAt:
-                        description: When it was last told to start.
                         format: date-time
                         type: string
                     required:
@@ -2173,31 +1897,23 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   nodes:
-                    description: The storage nodes, sorted by node ID.
                     items:
-                      description: The part of one storage node.
                       properties:
                         corruptBefore:
-                          description: Its count of corrupt blocks when the proof started.
                           format: int64
                           type: integer
                         corruptBlocks:
-                          description: The corrupt blocks that were found on it during the proof.
                           format: int64
                           type: integer
                         endedAt:
-                          description: When its scrub ended.
                           format: date-time
                           type: string
                         failure:
-                          description: Why not all of its blocks were read.
                           type: string
                         nodeId:
-                          description: The node's identity.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                         startedAt:
-                          description: When the scrub that counts began.
                           format: date-time
                           type: string
                       required:
@@ -2210,15 +1926,12 @@ spec:
                     - nodeId
                     x-kubernetes-list-type: map
                   requestToken:
-                    description: The `verify-content` token that requested it.
                     maxLength: 253
                     type: string
                   scrubbedAt:
-                    description: When the last of its scrubs ended.
                     format: date-time
                     type: string
                   startedAt:
-                    description: When it started.
                     format: date-time
                     type: string
                 required:
@@ -2227,26 +1940,20 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               disruption:
-                description: Whether every storage node has caught up on the writes that it missed while it was down.
                 properties:
                   disturbedAt:
-                    description: When that was first observed.
                     format: date-time
                     type: string
                   failedSyncCalls:
-                    description: The number of failed table sync calls, if the nodes report it.
                     format: int64
                     type: integer
                   missedWrites:
-                    description: The number of writes that local nodes missed, if the nodes report it.
                     format: int64
                     type: integer
                   nodeId:
-                    description: The node that was most recently down or missed data.
                     pattern: '^[0-9a-f]{64}$'
                     type: string
                   phase:
-                    description: The current phase of catching up.
                     enum:
                     - Away
                     - Hashing
@@ -2257,22 +1964,17 @@ spec:
                   runs:
                     additionalProperties:
                       type: string
-                    description: A hash that identifies each local node's process. It changes with a new Pod, a container restart or a reboot.
                     maxProperties: 256
                     type: object
                   since:
-                    description: When this phase started. Unset while blocks are missing.
                     format: date-time
                     type: string
                   syncErrors:
-                    description: The total table sync errors of all nodes.
                     format: int64
                     type: integer
                   topologyHash:
-                    description: Hash of the storage roles in the layout. A change moves data between the nodes, so they must catch up again.
                     type: string
                   waitsForNodeIds:
-                    description: Nodes that have not yet been observed to complete this phase.
                     items:
                       pattern: '^[0-9a-f]{64}$'
                       type: string
@@ -2284,46 +1986,35 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               drainingNodes:
-                description: The number of nodes that are being drained. Written only by another operator.
                 format: int64
                 type: integer
               endpoints:
-                description: The addresses of the APIs.
                 properties:
                   admin:
-                    description: The address of the Admin API.
                     type: string
                   rpc:
-                    description: The RPC address.
                     type: string
                   s3:
-                    description: The address of the S3 API.
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               factorChange:
-                description: The current or last change of the replication factor.
                 properties:
                   closedAt:
-                    description: When the members were told to stop serving clients.
                     format: date-time
                     type: string
                   evidence:
-                    description: What the operator needs to resume.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   from:
-                    description: The old factor.
                     format: int32
                     maximum: 7.0
                     minimum: 1.0
                     type: integer
                   openedAt:
-                    description: When they served clients again.
                     format: date-time
                     type: string
                   phase:
-                    description: The current phase.
                     enum:
                     - Waiting
                     - Proving
@@ -2339,15 +2030,12 @@ spec:
                     - RolledBack
                     type: string
                   phaseStartedAt:
-                    description: When this phase started.
                     format: date-time
                     type: string
                   progressAt:
-                    description: When progress was last observed.
                     format: date-time
                     type: string
                   to:
-                    description: The new factor.
                     format: int32
                     maximum: 7.0
                     minimum: 1.0
@@ -2361,97 +2049,72 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               factorMigration:
-                description: Another operator's factor migration. This operator only reads it.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               gatewayReadyReplicas:
-                description: The number of ready gateway nodes.
                 format: int32
                 type: integer
               gatewayReplicas:
-                description: The number of gateway nodes.
                 format: int32
                 type: integer
               groupMembers:
-                description: The `slot`, `garageNode` and `existingClaims` of each member of the default group that differs from the spec.
                 items:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               health:
-                description: The cluster's health, as reported by Garage.
                 properties:
                   available:
-                    description: Whether requests are served.
                     type: boolean
                   connectedNodes:
-                    description: The number of connected nodes.
                     format: int64
                     type: integer
                   healthy:
-                    description: Whether the status is `healthy`.
                     type: boolean
                   knownNodes:
-                    description: The number of nodes that Garage knows.
                     format: int64
                     type: integer
                   partitions:
-                    description: The number of partitions.
                     format: int64
                     type: integer
                   partitionsAllOk:
-                    description: The number of partitions with all their nodes up.
                     format: int64
                     type: integer
                   partitionsQuorum:
-                    description: The number of partitions that have a quorum.
                     format: int64
                     type: integer
                   status:
-                    description: The health status that Garage reports.
                     type: string
                   storageNodes:
-                    description: The number of storage nodes in the active layout versions.
                     format: int64
                     type: integer
                   storageNodesOk:
-                    description: The number of storage nodes that are up.
                     format: int64
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               layoutDiagnosis:
-                description: A one-sentence description of a problem with the layout.
                 type: string
               layoutHistory:
-                description: Garage's layout versions.
                 properties:
                   currentVersion:
-                    description: The current version.
                     format: int64
                     type: integer
                   minAck:
-                    description: Lowest version that every node acknowledged.
                     format: int64
                     type: integer
                   versions:
-                    description: The layout versions that Garage reports.
                     items:
-                      description: One layout version.
                       properties:
                         gatewayNodes:
-                          description: The number of gateways in this version.
                           format: int64
                           type: integer
                         status:
-                          description: The status that Garage reports for this version.
                           type: string
                         storageNodes:
-                          description: The number of storage nodes in this version.
                           format: int64
                           type: integer
                         version:
-                          description: The version number.
                           format: int64
                           type: integer
                       type: object
@@ -2461,53 +2124,39 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               layoutVersion:
-                description: The current layout version.
                 format: int64
                 type: integer
               lifecycleStatus:
-                description: 'Deprecated: never populated.'
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               memberHealth:
-                description: The corrupt blocks, the scrubs and the failing workers of each storage node of this site, sorted by node ID.
                 items:
-                  description: The signs of a failing disk on one storage node. A value that was never observed is unset, not 0.
                   properties:
                     corruptBlocks:
-                      description: The number of corrupt blocks that reads and scrubs have found on this identity. It is approximate, and never falls.
                       format: int64
                       minimum: 0.0
                       type: integer
                     counters:
-                      description: The internal state that carries that number across a restart of Garage.
                       properties:
                         beforeProcess:
-                          description: The corrupt blocks that were found before it started.
                           format: int64
                           type: integer
                         process:
-                          description: Identifies the Garage process.
                           type: string
                         scrubs:
-                          description: The last count of the scrub worker.
                           format: int64
                           type: integer
                         scrubsBeforeProcess:
-                          description: The count of the scrub worker when it started.
                           format: int64
                           type: integer
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     failingWorkers:
-                      description: The background workers that keep failing.
                       items:
-                        description: A background worker of Garage that keeps failing.
                         properties:
                           error:
-                            description: Its error when it was first seen to fail, shortened.
                             type: string
                           name:
-                            description: Its name.
                             type: string
                         required:
                         - name
@@ -2516,25 +2165,19 @@ spec:
                       maxItems: 8
                       type: array
                     lastCorruptionAt:
-                      description: When that number was last seen to rise.
                       format: date-time
                       type: string
                     lastScrubAt:
-                      description: When the last scrub completed.
                       format: date-time
                       type: string
                     neverScrubbed:
-                      description: Whether Garage reports that it has never completed a scrub.
                       type: boolean
                     nodeId:
-                      description: The node's identity.
                       pattern: '^[0-9a-f]{64}$'
                       type: string
                     observed:
-                      description: Whether the node responded to the last poll. If not, the other fields keep their previous values.
                       type: boolean
                     scrub:
-                      description: '`memberHealth[].scrub`.'
                       enum:
                       - Idle
                       - Running
@@ -2542,7 +2185,6 @@ spec:
                       - Disabled
                       type: string
                     unscrubbedSince:
-                      description: Since when the node has been observed without a completed scrub.
                       format: date-time
                       type: string
                   required:
@@ -2556,34 +2198,25 @@ spec:
                 - nodeId
                 x-kubernetes-list-type: map
               memberRebuild:
-                description: The current or last rolling rebuild of the members.
                 properties:
                   completedAt:
-                    description: When it completed.
                     format: date-time
                     type: string
                   current:
-                    description: The member that is being rebuilt.
                     type: string
                   engine:
-                    description: The database engine that the members get.
                     type: string
                   generation:
-                    description: The generation that it rolls out.
                     format: int64
                     type: integer
                   next:
-                    description: The turn that may begin now.
                     properties:
                       member:
-                        description: The member.
                         type: string
                       nodeId:
-                        description: Its identity.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       replacesData:
-                        description: Whether its data claims are replaced too.
                         type: boolean
                     required:
                     - member
@@ -2592,28 +2225,23 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   oldDataNodeIds:
-                    description: Those of them that also get new data claims.
                     items:
                       pattern: '^[0-9a-f]{64}$'
                       type: string
                     type: array
                   oldNodeIds:
-                    description: The identities that it replaces.
                     items:
                       pattern: '^[0-9a-f]{64}$'
                       type: string
                     type: array
                   progressAt:
-                    description: When it last made progress. Unset unless it is running.
                     format: date-time
                     type: string
                   remaining:
-                    description: The members that are still to be rebuilt.
                     items:
                       type: string
                     type: array
                   requestToken:
-                    description: The token of its request. Unset if it was withdrawn.
                     type: string
                 required:
                 - engine
@@ -2621,39 +2249,29 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               memberRemoval:
-                description: The removal of storage members.
                 properties:
                   acceptsRequests:
-                    description: Whether this operator removes members on request.
                     type: boolean
                   current:
-                    description: The current or last removal.
                     properties:
                       emptiedAt:
-                        description: Since when the member's tables have been empty.
                         format: date-time
                         type: string
                       garageNode:
-                        description: The name of its GarageNode.
                         type: string
                       lastProgressAt:
-                        description: When `remaining` was last recorded.
                         format: date-time
                         type: string
                       layoutVersion:
-                        description: The layout version without its role.
                         format: int64
                         minimum: 0.0
                         type: integer
                       member:
-                        description: The name of the member.
                         type: string
                       nodeId:
-                        description: Its identity. Unset if it never recorded one.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       phase:
-                        description: The current phase.
                         enum:
                         - Waiting
                         - Applying
@@ -2666,22 +2284,17 @@ spec:
                         - Withdrawn
                         type: string
                       podUid:
-                        description: The UID of the Pod that served clients when the removal began.
                         type: string
                       proofAfter:
-                        description: Only a proof that started at or after this time counts.
                         format: date-time
                         type: string
                       remaining:
-                        description: The rows or blocks that it has yet to hand over.
                         format: int64
                         type: integer
                       since:
-                        description: When this phase started.
                         format: date-time
                         type: string
                       skippedAt:
-                        description: When the operator last asked Garage to skip the dead identity.
                         format: date-time
                         type: string
                     required:
@@ -2692,15 +2305,11 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   ignoredRequests:
-                    description: Requests from before it did. They have no effect.
                     items:
-                      description: A request to remove a member.
                       properties:
                         byReplicas:
-                          description: True if `spec.storage.replicas` requests it, and false if the annotation `drain` does.
                           type: boolean
                         garageNode:
-                          description: The name of the member's GarageNode.
                           type: string
                       required:
                       - byReplicas
@@ -2709,26 +2318,19 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     type: array
                   minZones:
-                    description: The number of zones that the spec or the layout requires.
                     format: int32
                     type: integer
                   removed:
-                    description: Members that were removed, oldest first.
                     items:
-                      description: A member that was removed.
                       properties:
                         excluded:
-                          description: The spec still describes this member, and the operator does not start it.
                           type: boolean
                         member:
-                          description: The name of the member.
                           type: string
                         nodeId:
-                          description: The identity that it had.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                         stoppedAt:
-                          description: When it was stopped.
                           format: date-time
                           type: string
                       required:
@@ -2743,32 +2345,24 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               memberRollout:
-                description: The progress of a rollout to the pool members.
                 properties:
                   member:
-                    description: The member that is being restarted.
                     properties:
                       garageNode:
-                        description: The GarageNode of a member on claims.
                         type: string
                       kubernetesNode:
-                        description: The member's Kubernetes Node. Empty for a member on claims.
                         type: string
                       phase:
-                        description: The current phase of the restart.
                         enum:
                         - Leaving
                         - Deleting
                         - Returning
                         type: string
                       podUid:
-                        description: The UID of the Pod that is being replaced.
                         type: string
                       pool:
-                        description: The member's pool. Empty for a member on claims.
                         type: string
                       since:
-                        description: When this phase started. In `Returning`, when the Pod was deleted.
                         format: date-time
                         type: string
                     required:
@@ -2780,47 +2374,34 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   observedGeneration:
-                    description: The newest `metadata.generation` seen. A newer `status.observedGeneration` is from another release or operator.
                     format: int64
                     type: integer
                   preparedImage:
-                    description: The image with another Garage version that may enter the Pod templates, because the members have their snapshots.
                     type: string
                   restartAt:
-                    description: The latest time in the annotation `restart-at` that has come. Members with older Pods are restarted.
                     format: date-time
                     type: string
                   settledGeneration:
-                    description: Spec changes up to this `metadata.generation` are not rolled out automatically.
                     format: int64
                     type: integer
                   settledNodes:
-                    description: A digest of the hand-written GarageNodes' generations. A change starts a rollout.
                     type: string
                   settledTokens:
-                    description: A keyed digest of the tokens, or `Changed` during their rollout.
                     type: string
                   since:
-                    description: When the rollout started or last finished a member. Unset if there is no rollout.
                     format: date-time
                     type: string
                   snapshots:
-                    description: The latest metadata snapshot of each member that has yet to start another Garage version.
                     items:
-                      description: The metadata snapshot of one member.
                       properties:
                         completedAt:
-                          description: When the snapshot completed.
                           format: date-time
                           type: string
                         confirmed:
-                          description: Garage reported success. False if the snapshot outlasted Garage's RPC timeout, so that only its end was observed.
                           type: boolean
                         member:
-                          description: The member, as `pool/kubernetes-node`.
                           type: string
                         nodeId:
-                          description: The identity whose database the snapshot contains.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                       required:
@@ -2837,48 +2418,35 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               nodeLocalService:
-                description: The current or last hold or replacement of a pool member.
                 properties:
                   activationReturns:
-                    description: How often another client restored the activation label.
                     format: int32
                     minimum: 0.0
                     type: integer
                   activationSeen:
-                    description: |-
-                      Whether the activation label was present at any time since the hold was requested. If so, the operator restores it if it
-                      disappears before the hold begins.
                     type: boolean
                   bootId:
-                    description: The boot ID of the Node while that process ran.
                     type: string
                   garageNode:
-                    description: The GarageNode of a member on claims.
                     type: string
                   garageNodeId:
-                    description: The member's identity.
                     pattern: '^[0-9a-f]{64}$'
                     type: string
                   kubernetesNode:
-                    description: The member's Kubernetes Node. For a member on claims, the Node on which its process last ran, if that is known.
                     type: string
                   missedAt:
-                    description: When another member last showed signs of missing data. The disk is not safe to touch until some time after this.
                     format: date-time
                     type: string
                   missedWrites:
-                    description: The number of writes that the other members had missed at the last poll, as counted by them since each started.
                     format: int64
                     minimum: 0.0
                     type: integer
                   operation:
-                    description: 'The operation: a hold (`OutOfService`) or a replacement (`ReplaceIdentity`).'
                     enum:
                     - OutOfService
                     - ReplaceIdentity
                     type: string
                   phase:
-                    description: The current phase of the operation.
                     enum:
                     - Waiting
                     - Deactivating
@@ -2892,51 +2460,37 @@ spec:
                     - Completed
                     type: string
                   phaseStartedAt:
-                    description: When this phase started.
                     format: date-time
                     type: string
                   podUid:
-                    description: The UID of the member's Pod.
                     type: string
                   pool:
-                    description: The member's pool. Empty for a member on claims.
                     type: string
                   processEndedAt:
-                    description: When the process was confirmed to have ended, by its kubelet's report or by a reboot of its machine.
                     format: date-time
                     type: string
                   proven:
-                    description: |-
-                      Whether the hold began with a valid proof and the member has not served requests since. The disk is never safe to touch
-                      otherwise.
                     type: boolean
                   replacement:
-                    description: The details of a replacement.
                     properties:
                       baseLayoutVersion:
-                        description: The layout version before the replacement.
                         format: int64
                         minimum: 0.0
                         type: integer
                       completedAt:
-                        description: When the replacement completed.
                         format: date-time
                         type: string
                       layoutVersion:
-                        description: The layout version that applies the replacement.
                         format: int64
                         minimum: 0.0
                         type: integer
                       newNodeId:
-                        description: The new identity.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       oldNodeId:
-                        description: The identity that is being replaced.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       skippedAt:
-                        description: When the dead identity was skipped.
                         format: date-time
                         type: string
                     required:
@@ -2944,30 +2498,23 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   returnedAs:
-                    description: The different identity that the member started with, on a disk that is not its own.
                     pattern: '^[0-9a-f]{64}$'
                     type: string
                   returnedAt:
-                    description: Since when every node has reported the returned member as up.
                     format: date-time
                     type: string
                   safeSince:
-                    description: When the disk became safe to touch.
                     format: date-time
                     type: string
                   startedAt:
-                    description: When the request was accepted.
                     format: date-time
                     type: string
                   successorNode:
-                    description: The Kubernetes Node of the same pool that takes over the role, if the member's own Node is gone.
                     type: string
                   terminationUnconfirmedSince:
-                    description: When the Pod was first seen gone while its Node was not Ready.
                     format: date-time
                     type: string
                   unverified:
-                    description: Whether the hold began with an acknowledgement instead of a proof.
                     type: boolean
                 required:
                 - kubernetesNode
@@ -2977,74 +2524,57 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               nodes:
-                description: 'Deprecated: never populated.'
                 items:
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                 type: array
               observedGeneration:
-                description: The generation that this status describes.
                 format: int64
                 type: integer
               phase:
-                description: '`Pending`, `Creating`, `Running`, `Ready`, `Degraded`, `Updating`, `Deleting`, `Failed` or `Unknown`.'
                 type: string
               readyReplicas:
-                description: The number of ready nodes in all tiers.
                 format: int32
                 type: integer
               redundancy:
-                description: The proof that every object is on every node that should hold it.
                 properties:
                   coordination:
-                    description: Repairs observed on other sites. Set only on federated sites.
                     properties:
                       lastRemoteRepairAt:
-                        description: When another site's proof was last active. Updated at most every 60 seconds.
                         format: date-time
                         type: string
                       lastRemoteRepairNodeId:
-                        description: The node on which that activity was observed.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       remoteRepairWorkerIds:
                         additionalProperties:
                           format: int64
                           type: integer
-                        description: Highest `Block repair worker` ID seen per remote storage node.
                         maxProperties: 256
                         type: object
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   databases:
-                    description: Each local storage node's metadata database, sorted by node ID. No blocks repair starts while one has `suspectedLoss`.
                     items:
-                      description: One local storage node's metadata database.
                       properties:
                         dataUsed:
-                          description: Bytes in use on its data disk at that time.
                           format: int64
                           minimum: 0.0
                           type: integer
                         intact:
-                          description: Its last intact state, with approximate counts.
                           properties:
                             blockRefs:
-                              description: References to blocks, including those deleted within the last day.
                               format: int64
                               minimum: 0.0
                               type: integer
                             blocks:
-                              description: The number of blocks that the database knows.
                               format: int64
                               minimum: 0.0
                               type: integer
                             engine:
-                              description: '`lmdb`, `sqlite` or `fjall`.'
                               maxLength: 16
                               type: string
                             process:
-                              description: Identifies the Garage process.
                               maxLength: 16
                               type: string
                           required:
@@ -3053,35 +2583,27 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         latest:
-                          description: The exact counts as last seen.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         nodeId:
-                          description: The node's identity.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                         suspectedLoss:
-                          description: Set while its metadata may be lost.
                           properties:
                             seen:
-                              description: The database as last seen.
                               properties:
                                 blockRefs:
-                                  description: References to blocks, including those deleted within the last day.
                                   format: int64
                                   minimum: 0.0
                                   type: integer
                                 blocks:
-                                  description: The number of blocks that the database knows.
                                   format: int64
                                   minimum: 0.0
                                   type: integer
                                 engine:
-                                  description: '`lmdb`, `sqlite` or `fjall`.'
                                   maxLength: 16
                                   type: string
                                 process:
-                                  description: Identifies the Garage process.
                                   maxLength: 16
                                   type: string
                               required:
@@ -3090,7 +2612,6 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             sign:
-                              description: The evidence of the loss.
                               enum:
                               - EngineChanged
                               - Shrunk
@@ -3099,7 +2620,6 @@ spec:
                               - RolledBack
                               type: string
                             since:
-                              description: When the loss was first suspected.
                               format: date-time
                               type: string
                           required:
@@ -3118,27 +2638,21 @@ spec:
                     - nodeId
                     x-kubernetes-list-type: map
                   deferredNodes:
-                    description: Nodes that the proof has deferred.
                     items:
-                      description: A node that the proof has deferred.
                       properties:
                         nodeId:
-                          description: The node's identity.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                         reason:
-                          description: Why the node is deferred.
                           enum:
                           - Down
                           - NotReporting
                           - RepairFailed
                           type: string
                         retryAfter:
-                          description: The earliest time of the next attempt. Unset for `RepairFailed`, which only a new token retries.
                           format: date-time
                           type: string
                         since:
-                          description: When the node was deferred.
                           format: date-time
                           type: string
                       required:
@@ -3153,59 +2667,45 @@ spec:
                     - nodeId
                     x-kubernetes-list-type: map
                   lastProgressAt:
-                    description: When the remaining work last decreased. Updated at most every 60 seconds.
                     format: date-time
                     type: string
                   nodes:
-                    description: Progress per node, sorted by node ID.
                     items:
-                      description: The progress of one node. A counter that was never observed is unset, not 0.
                       properties:
                         blockErrors:
-                          description: The number of blocks with resync errors.
                           format: int32
                           minimum: 0.0
                           type: integer
                         blockRepairProgress:
-                          description: The progress that Garage reports for this proof's blocks repair. Set only while the repair runs.
                           maxLength: 64
                           type: string
                         fetchedBlocks:
-                          description: The number of missing blocks that the node has fetched since it started.
                           format: int64
                           minimum: 0.0
                           type: integer
                         metadataQueueLength:
-                          description: The total length of the five tables' Merkle and insert queues.
                           format: int64
                           minimum: 0.0
                           type: integer
                         metadataSyncPartitions:
-                          description: The total length of the five tables' sync queues. It is 0 between syncs and on an idle site.
                           format: int32
                           minimum: 0.0
                           type: integer
                         missedWrites:
-                          description: The number of writes that the node missed, as counted by this site's nodes since each started.
                           format: int64
                           minimum: 0.0
                           type: integer
                         noRoomSeenAt:
-                          description: When this node, running Garage older than 2.3.0, was last seen without free space. A later scrub clears it.
                           format: date-time
                           type: string
                         nodeId:
-                          description: The node's identity.
                           pattern: '^[0-9a-f]{64}$'
                           type: string
                         observed:
-                          description: Whether the node responded to the last poll. If not, its counters keep their previous values.
                           type: boolean
                         resyncIdle:
-                          description: Whether every enabled resync worker is idle.
                           type: boolean
                         resyncQueueLength:
-                          description: The number of blocks in the resync queue, including delayed rechecks.
                           format: int64
                           minimum: 0.0
                           type: integer
@@ -3220,61 +2720,47 @@ spec:
                     - nodeId
                     x-kubernetes-list-type: map
                   progressObservedAt:
-                    description: When `nodes` was last updated.
                     format: date-time
                     type: string
                   schedule:
-                    description: The state of automatic proofs. Set only if the spec has an interval, a schedule or `afterOutage`.
                     properties:
                       cadence:
-                        description: The interval or schedule from which `nextAt` was computed.
                         type: string
                       error:
-                        description: Why the interval or schedule cannot be used. It then starts no proof.
                         type: string
                       nextAt:
-                        description: When the next scheduled proof is due. A time that has passed stays until a proof completes.
                         format: date-time
                         type: string
                       outageAt:
-                        description: When an outage invalidated the last proof. A proof is due until one completes.
                         format: date-time
                         type: string
                       steadySince:
-                        description: Since when every storage node has been up, without a restart, maintenance or an unmet precondition.
                         format: date-time
                         type: string
                       waitsFor:
-                        description: Why a proof that is due does not start.
                         type: string
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   scope:
-                    description: '`status.redundancy.scope`.'
                     enum:
                     - Cluster
                     - Local
                     type: string
                   storageNodes:
-                    description: Counts of the current layout's storage roles.
                     properties:
                       local:
-                        description: The number of storage roles on this site.
                         format: int32
                         minimum: 0.0
                         type: integer
                       remote:
-                        description: The number of storage roles on other sites.
                         format: int32
                         minimum: 0.0
                         type: integer
                       total:
-                        description: Storage roles of the current layout.
                         format: int32
                         minimum: 0.0
                         type: integer
                       verified:
-                        description: The number of local nodes that the current or last proof has finished.
                         format: int32
                         minimum: 0.0
                         type: integer
@@ -3286,10 +2772,8 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   verification:
-                    description: The proof. Unset while the reason is `SiteRoleUnset`.
                     properties:
                       completedNodeIds:
-                        description: Nodes that have completed both the tables repair and the blocks repair.
                         items:
                           pattern: '^[0-9a-f]{64}$'
                           type: string
@@ -3297,73 +2781,55 @@ spec:
                         type: array
                         x-kubernetes-list-type: set
                       currentNodeId:
-                        description: The node that is being repaired.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       evidence:
-                        description: The internal state of the running proof. If its format is not recognized, the proof restarts.
                         properties:
                           blockErrorsBaseline:
-                            description: The number of block errors at the start of the 30-minute window.
                             format: int32
                             type: integer
                           blockErrorsBaselineAt:
-                            description: When that window started.
                             format: date-time
                             type: string
                           blocksLaunches:
                             additionalProperties:
                               format: int64
                               type: integer
-                            description: For each node whose blocks repair was interrupted, the number of launches already used.
                             maxProperties: 256
                             type: object
                           idleSince:
-                            description: The time of the first of the two clean observations that end a tables stage.
                             format: date-time
                             type: string
                           incarnations:
                             additionalProperties:
-                              description: The state of a node at the end of its repair.
                               properties:
                                 dataTotal:
-                                  description: The size of the data file system in bytes.
                                   format: int64
                                   type: integer
                                 highestWorkerId:
-                                  description: Highest worker ID.
                                   format: int64
                                   type: integer
                                 metadataTotal:
-                                  description: The size of the metadata file system in bytes.
                                   format: int64
                                   type: integer
                                 podUid:
-                                  description: The UID of the node's Pod.
                                   type: string
                                 restartCount:
-                                  description: The restart count of the `garage` container.
                                   format: int32
                                   type: integer
                                 syncErrors:
-                                  description: The total errors of the five sync workers. It rises only when the node reaches too few peers. Unset if unknown.
                                   format: int64
                                   type: integer
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
-                            description: For each finished node, the values that would reveal a restart between two polls.
                             maxProperties: 256
                             type: object
                           launches:
-                            description: How often this stage's repair was launched (0 to 3).
                             format: int32
                             maximum: 3.0
                             minimum: 0.0
                             type: integer
                           missedNodeIds:
-                            description: |-
-                              Nodes that may have missed items from another node's tables repair. Their blocks repair waits until no node needs a
-                              recheck.
                             items:
                               pattern: '^[0-9a-f]{64}$'
                               type: string
@@ -3371,50 +2837,35 @@ spec:
                             type: array
                             x-kubernetes-list-type: set
                           missedWritesNodeId:
-                            description: |-
-                              A local node that missed writes which no remaining tables repair delivers. The quiet period waits for Garage's periodic
-                              table sync.
                             pattern: '^[0-9a-f]{64}$'
                             type: string
                           nodeStage:
-                            description: '`evidence.nodeStage`.'
                             enum:
                             - Tables
                             - Blocks
                             - Pause
                             type: string
                           passesWithoutWorker:
-                            description: The number of polls after a blocks launch in which the node reported no new worker (0 to 3).
                             format: int32
                             type: integer
                           pauseUntil:
-                            description: When the pause after a blocks repair ends.
                             format: date-time
                             type: string
                           peerDownSeen:
-                            description: Whether a peer was down during this tables stage.
                             type: boolean
                           quietSince:
-                            description: When the quiet period started.
                             format: date-time
                             type: string
                           remotePassesSeenAt:
-                            description: |-
-                              When the awaited sync workers were first observed idle together, at least one anti-entropy interval after `quietSince`.
-                              Each has then completed a full sync. The proof awaits the nodes of other sites, or all nodes if a local node missed
-                              writes.
                             format: date-time
                             type: string
                           repairDoneSeenAt:
-                            description: When the tracked repair was first observed as complete.
                             format: date-time
                             type: string
                           repairWorkerId:
-                            description: The ID of the `Block repair worker` that the proof tracks.
                             format: int64
                             type: integer
                           resyncBusyNodeIds:
-                            description: Local nodes whose block resync was busy at every poll since the quiet period ended.
                             items:
                               pattern: '^[0-9a-f]{64}$'
                               type: string
@@ -3425,31 +2876,24 @@ spec:
                             additionalProperties:
                               format: int64
                               type: integer
-                            description: '`persistentErrors` per `<nodeId>/<workerId>`; kept only in `Settling` with empty lists.'
                             type: object
                           silentSince:
-                            description: Since when the current node (or, between repairs, any node) has been up but not responding.
                             format: date-time
                             type: string
                           stageLaunchedAt:
-                            description: When the stage's repair was launched.
                             format: date-time
                             type: string
                           syncErrorBaselines:
                             additionalProperties:
                               format: int64
                               type: integer
-                            description: '`errors` of the five sync workers before the launch, by worker name.'
                             type: object
                           syncMetricsUnread:
-                            description: Whether a tables stage of this proof ended while its counter of failed sync calls was unreadable.
                             type: boolean
                           syncRpcErrorBaseline:
-                            description: The number of failed table sync calls of the current node before the stage.
                             format: int64
                             type: integer
                           tablesDoneNodeIds:
-                            description: Nodes whose tables repair completed without errors.
                             items:
                               pattern: '^[0-9a-f]{64}$'
                               type: string
@@ -3457,7 +2901,6 @@ spec:
                             type: array
                             x-kubernetes-list-type: set
                           tablesRecheckNodeIds:
-                            description: Nodes whose tables repair must be repeated.
                             items:
                               pattern: '^[0-9a-f]{64}$'
                               type: string
@@ -3465,34 +2908,25 @@ spec:
                             type: array
                             x-kubernetes-list-type: set
                           workerBaseline:
-                            description: The highest worker ID before the repair was launched.
                             format: int64
                             type: integer
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       expired:
-                        description: This proof made no progress for a day, so it starts again when it can continue.
                         type: boolean
                       layoutVersion:
-                        description: The layout version that the proof or baseline applies to.
                         format: int64
                         minimum: 0.0
                         type: integer
                       oldestScanAt:
-                        description: No block scan of this proof began before this time.
                         format: date-time
                         type: string
                       othersVerifiedAt:
-                        description: When all other members were verified to have all data that any of them references.
                         format: date-time
                         type: string
                       othersWereWhole:
-                        description: |-
-                          Whether every storage node was verified when that maintenance began, and no other member was refilled since. If so, the
-                          others lack nothing that only its disk references.
                         type: boolean
                       phase:
-                        description: The current phase of the proof.
                         enum:
                         - Idle
                         - Pending
@@ -3503,29 +2937,21 @@ spec:
                         - Verified
                         type: string
                       phaseStartedAt:
-                        description: When this phase started.
                         format: date-time
                         type: string
                       requestToken:
-                        description: The last `verify-redundancy` token that the operator handled.
                         maxLength: 253
                         type: string
                       servicedNodeId:
-                        description: The member that was last under maintenance or suspected of lost metadata.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       startedAt:
-                        description: When the proof started.
                         format: date-time
                         type: string
                       topologyHash:
-                        description: |-
-                          Two hashes of 32 hex characters: one of the storage node IDs, and one that also covers zones, capacities and layout
-                          parameters.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                       trigger:
-                        description: '`verification.trigger`.'
                         enum:
                         - Requested
                         - NodeChanged
@@ -3535,14 +2961,11 @@ spec:
                         - Content
                         type: string
                       verifiedAt:
-                        description: When a proof last completed. It is kept when the proof becomes invalid.
                         format: date-time
                         type: string
                       wasWhole:
-                        description: Whether every storage node was verified since the last layout change or maintenance.
                         type: boolean
                       withoutNodeId:
-                        description: The out-of-service member that this proof excludes. Such a proof never sets `FullyReplicated` to True.
                         pattern: '^[0-9a-f]{64}$'
                         type: string
                     required:
@@ -3552,26 +2975,20 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               replicas:
-                description: The number of nodes in all tiers.
                 format: int32
                 type: integer
               resyncQueueLength:
-                description: The number of blocks in resync queues. Set only if every storage node responded.
                 format: int64
                 type: integer
               runningConfig:
-                description: The database engine, replication factor and consistency modes that the pools' members run with.
                 properties:
                   consistencyModes:
-                    description: Every consistency mode that a member runs with.
                     items:
                       type: string
                     type: array
                   databaseEngine:
-                    description: The database engine of the member that has run longest. On a partly rebuilt site, the one that differs from the spec.
                     type: string
                   replicationFactor:
-                    description: The replication factor of the member that has run longest.
                     format: int64
                     type: integer
                 required:
@@ -3581,47 +2998,30 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               runsClaimMembers:
-                description: Whether the operator runs the default storage group and the hand-written GarageNodes of this site.
                 type: boolean
               scaleReplicas:
-                description: The replica count for the scale subresource.
                 format: int32
                 type: integer
               scaleSelector:
-                description: The label selector for the scale subresource.
                 type: string
               scrubStatus:
-                description: 'Deprecated: never populated.'
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               selector:
-                description: Label selector of the Pods.
                 type: string
               spentRequests:
-                description: Requests that have no effect although their annotation may remain.
                 properties:
                   completedReplacement:
-                    description: The last completed replacement, as `pool/kubernetes-node/old-id`.
                     type: string
                   outOfService:
-                    description: |-
-                      The value of `node-local-out-of-service` that the cluster was created with. Cleared when the annotation is changed or
-                      removed.
                     type: string
                   rebuilds:
-                    description: The last tokens of `rebuild` that are complete, or that the cluster was created with.
                     items:
                       type: string
                     type: array
                   replaceIdentity:
-                    description: |-
-                      The value of `node-local-replace-identity` that the cluster was created with. Cleared when the annotation is changed or
-                      removed.
                     type: string
                   replacedIdentities:
-                    description: |-
-                      Identities whose role moved to a member on another Node. Their disks are outdated, so they never get a role again
-                      automatically.
                     items:
                       pattern: '^[0-9a-f]{64}$'
                       type: string
@@ -3629,60 +3029,48 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               storageDrain:
-                description: Another operator's drain. This operator only reads it.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               storageReadyReplicas:
-                description: The number of ready storage nodes.
                 format: int32
                 type: integer
               storageReplicas:
-                description: The number of storage nodes.
                 format: int32
                 type: integer
               storageRollout:
-                description: Another operator's rollout. This operator only reads it.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               storageStats:
-                description: Disk usage.
                 properties:
                   availableCapacity:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Free bytes.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   totalCapacity:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Total bytes.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                   usedCapacity:
                     anyOf:
                     - type: integer
                     - type: string
-                    description: Used bytes.
                     pattern: '^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$'
                     x-kubernetes-int-or-string: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               totalNodes:
-                description: 'Deprecated: never populated.'
                 type: integer
               workerCount:
-                description: 'Deprecated: never populated.'
                 format: int32
                 type: integer
               workers:
-                description: 'Deprecated: never populated.'
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               workersFailed:
-                description: 'Deprecated: never populated.'
                 format: int32
                 type: integer
             type: object
