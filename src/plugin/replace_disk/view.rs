@@ -1,4 +1,7 @@
-//! Shows the progress of a replacement: one view on a terminal, and a line for each change in a log.
+//! Shows the progress of a replacement. A terminal gets one view that is redrawn. A log gets a line when the step changes, when an
+//! administrator must act, and now and then while a step takes long.
+
+use holdfast_crds::status::Time;
 
 use super::next::Facts;
 use super::record::Step;
@@ -6,7 +9,8 @@ use super::{estimate, text};
 use crate::nodes::node_table;
 use crate::refill::Refill;
 use crate::report::report;
-use crate::screen::{self, Screen};
+use crate::screen::Screen;
+use crate::style::span;
 
 /// The view cuts lines at the edge of the terminal, so a message is broken into lines of at most this many characters.
 const WIDTH: usize = 79;
@@ -22,12 +26,42 @@ fn wrapped(message: &str) -> String {
     lines.into_iter().map(|line| line + "\n").collect()
 }
 
+/// Decides when a log says what a step is waiting for. The pauses double, so a refill of days prints about one line an hour.
+#[derive(Debug)]
+struct Reminders {
+    step: Step,
+    since: Time,
+    /// The seconds after `since` at which the next line is due.
+    due: i64,
+}
+
+impl Reminders {
+    const FIRST: i64 = 120;
+    const LONGEST_PAUSE: i64 = 3600;
+
+    const fn new(step: Step, since: Time) -> Self {
+        Self { step, since, due: Self::FIRST }
+    }
+
+    /// Whether a line is due now. If so, it counts as printed.
+    fn take(&mut self, now: Time) -> bool {
+        let waited = now.seconds_since(self.since);
+        let is_due = waited >= self.due;
+        if is_due {
+            self.due = waited + waited.min(Self::LONGEST_PAUSE);
+        }
+        is_due
+    }
+}
+
 #[derive(Default)]
 pub struct View {
     screen: Screen,
     refill: Refill,
-    /// The step that the log has announced.
-    step: Option<Step>,
+    /// For the step that was last observed.
+    reminders: Option<Reminders>,
+    /// What the step is waiting for, if the log does not say so yet.
+    unlogged: Option<String>,
     /// The last message that was printed permanently.
     said: String,
     /// The cursor is behind a prompt.
@@ -38,13 +72,13 @@ impl View {
     /// Takes new facts. A log gets a line when the step changes.
     pub fn observe(&mut self, facts: &Facts) {
         let Facts { site, record, now, .. } = facts;
-        if self.step.replace(record.step) != Some(record.step)
-            && record.step < Step::Done
-            && !self.screen.live
-        {
-            let line =
-                format!("{} (time left: {})", text::position(record), estimate::text(site, record, *now));
-            self.say(&line);
+        if self.reminders.as_ref().is_none_or(|it| it.step != record.step) {
+            self.reminders = Some(Reminders::new(record.step, *now));
+            self.unlogged = None;
+            if record.step < Step::Done && !self.screen.live {
+                let left = estimate::text(site, record, *now);
+                self.say(&format!("{} (time left: {left})", text::position(record)));
+            }
         }
         if let Some(status) = site.cluster.status.as_ref().and_then(|status| status.redundancy.as_ref())
             && matches!(record.step, Step::Verify | Step::Refill)
@@ -57,29 +91,34 @@ impl View {
     pub fn progress(&mut self, facts: &Facts, message: &str) {
         let Facts { site, record, now, .. } = facts;
         self.end_prompt();
-        let is_proof = matches!(record.step, Step::Verify | Step::Refill);
-        let nodes = if is_proof { report(&site.cluster, &site.nodes).nodes } else { Vec::new() };
-        let (style, at) = (self.screen.style, now.timestamp());
-        let picture = if self.screen.live {
-            let table = if nodes.is_empty() { String::new() } else { node_table(&nodes, style, at) };
-            format!("{}{}{table}", text::steps(site, record, style, *now), wrapped(message))
-        } else if message.is_empty() {
-            return;
-        } else {
-            screen::picture(&format!("  {message}"), None, &nodes, style, false, at)
-        };
         if !message.is_empty() {
             self.said.clear();
         }
-        if is_proof {
-            self.refill.progress.show(&mut self.screen, picture, now.as_second());
-        } else {
+        let is_proof = matches!(record.step, Step::Verify | Step::Refill);
+        let refill = if is_proof { self.refill.progress.lines() } else { Vec::new() };
+        if self.screen.live {
+            let nodes = if is_proof { report(&site.cluster, &site.nodes).nodes } else { Vec::new() };
+            let style = self.screen.style;
+            let table =
+                if nodes.is_empty() { String::new() } else { node_table(&nodes, style, now.timestamp()) };
+            let mut picture =
+                format!("{}{}{table}", text::steps(site, record, style, *now), wrapped(message));
+            picture.extend(refill.into_iter().map(|line| line + "\n"));
             self.screen.show(picture);
+        } else if !message.is_empty() {
+            let waited = span(now.seconds_since(record.step_since));
+            let parts: Vec<String> =
+                [format!("  after {waited}: {message}")].into_iter().chain(refill).collect();
+            self.unlogged = Some(parts.join("; "));
+            if self.reminders.as_mut().is_some_and(|it| it.take(*now)) {
+                self.screen.say(self.unlogged.take());
+            }
         }
     }
 
     /// Prints a message in full, unless it was the last one.
     pub fn say(&mut self, message: &str) {
+        self.unlogged = None;
         if self.said != message {
             self.end_prompt();
             self.screen.say(Some(message.to_owned()));
@@ -117,5 +156,37 @@ impl View {
     /// What the members fetched while this process ran.
     pub fn repaired(&self) -> String {
         self.refill.repaired().unwrap_or_default()
+    }
+}
+
+/// A timeout or Ctrl-C drops the view in the middle of a wait. The log then ends with what it was waiting for.
+impl Drop for View {
+    fn drop(&mut self) {
+        self.screen.say(self.unlogged.take());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use jiff::Timestamp;
+
+    use super::*;
+
+    fn minutes_with_a_line(polls: impl Iterator<Item = i64>) -> Vec<i64> {
+        let at = |second| Time::new(Timestamp::from_second(second).unwrap());
+        let mut reminders = Reminders::new(Step::Refill, at(0));
+        polls.filter(|second| reminders.take(at(*second))).map(|second| second / 60).collect()
+    }
+
+    #[test]
+    fn a_log_gets_no_line_for_a_short_wait_and_at_least_one_an_hour_for_a_long_one() {
+        assert_eq!(minutes_with_a_line((0..119).step_by(2)), [0; 0]);
+        assert_eq!(minutes_with_a_line((0..4 * 3600).step_by(2)), [2, 4, 8, 16, 32, 64, 124, 184]);
+    }
+
+    #[test]
+    fn lines_that_were_due_while_the_computer_slept_are_not_printed_afterwards() {
+        assert_eq!(minutes_with_a_line((36_000..36_600).step_by(2)), [600]);
     }
 }
