@@ -13,7 +13,6 @@ RUN rustup component add llvm-tools && CARGO_BUILD="cargo auditable build" image
 FROM gcr.io/distroless/cc-debian12:nonroot
 ARG VERSION=0.1.0
 LABEL org.opencontainers.image.title="garage-holdfast" \
-      org.opencontainers.image.source="https://github.com/garage-holdfast/garage-holdfast" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}"
 COPY --from=build /src/LICENSE /usr/share/doc/garage-holdfast/LICENSE

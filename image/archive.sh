@@ -78,7 +78,6 @@ cat >"$work/config.json" <<EOF
     "Entrypoint": ["/usr/bin/garage-holdfast"],
     "Labels": {
       "org.opencontainers.image.title": "garage-holdfast",
-      "org.opencontainers.image.source": "https://github.com/garage-holdfast/garage-holdfast",
       "org.opencontainers.image.licenses": "Apache-2.0",
       "org.opencontainers.image.version": "$version"
     }

@@ -5,7 +5,7 @@
 #
 #   PROGRAMS     has a directory OS-ARCH for each platform, such as linux-amd64, with garage-holdfast and kubectl-holdfast
 #   OUT          receives the files; whatever it holds already, such as an SBOM, gets a checksum too
-#   REPOSITORY   the GitHub repository that publishes them (default: garage-holdfast/garage-holdfast)
+#   REPOSITORY   the GitHub repository that publishes them, as OWNER/NAME
 set -euo pipefail
 [ $# = 2 ] || { echo "usage: $0 PROGRAMS OUT" >&2; exit 2; }
 fail() { echo "$0: $1" >&2; exit 1; }
@@ -14,7 +14,7 @@ mkdir -p "$2"
 out=$(realpath "$2")
 cd "$(dirname "$0")/.."
 
-home=https://github.com/${REPOSITORY:-garage-holdfast/garage-holdfast}
+home=https://github.com/${REPOSITORY:?set it to the GitHub repository that publishes the release, as OWNER/NAME}
 version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml | head -n 1)
 for key in version appVersion; do
   grep -qxF "$key: $version" charts/garage-holdfast/Chart.yaml || fail "$key in Chart.yaml is not $version, the version in Cargo.toml"

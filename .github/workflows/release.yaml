@@ -90,6 +90,7 @@ jobs:
         with:
           context: .
           build-args: VERSION=${{ env.VERSION }}
+          labels: org.opencontainers.image.source=${{ github.server_url }}/${{ github.repository }}
           platforms: linux/${{ matrix.architecture }}
           # The signed SBOM is attested below, so the index contains only the two platforms.
           provenance: false

@@ -6,5 +6,4 @@ version: 0.1.0
 appVersion: 0.1.0
 # matchConditions of webhooks are stable since 1.30.
 kubeVersion: ">=1.30.0-0"
-home: https://github.com/garage-holdfast/garage-holdfast
 keywords: [garage, s3, storage]

@@ -1,7 +1,8 @@
 # README.md lists all values. values.schema.json validates them and rejects unknown ones.
 
 image:
-  # No release is published yet: set this to the registry that you pushed the image to.
+  # This default is not published, and the project does not control its address. Build the image with `make image`, and set this to
+  # the repository that you pushed it to.
   repository: ghcr.io/garage-holdfast/garage-holdfast
   # Defaults to the chart's appVersion.
   tag: ""
@@ -108,8 +109,9 @@ metrics:
     diskFullDays: 14
     # Alert when this share of a bucket's quota is used. 0 disables the alert.
     quotaUsedPercent: 90
-    # The location of the manual, and the extension of its pages (.html for a built book), for each alert's runbook_url.
-    runbookBaseUrl: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src
+    # The address of your copy of the manual, and the extension of its pages (.html for a built book). With an address, each alert
+    # gets a runbook_url.
+    runbookBaseUrl: ""
     runbookExtension: .md
     # Labels added to every alert.
     additionalLabels: {}

@@ -33,7 +33,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/scrub.md#corrupt-blocks
+          runbook: docs/src/scrub.md#corrupt-blocks
           summary: >-
             Garage found {{ $value }} corrupt blocks on node {{ $labels.node_id }} within a day.
           description: >-
@@ -45,7 +45,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/scrub.md#an-overdue-scrub
+          runbook: docs/src/scrub.md#an-overdue-scrub
           summary: >-
             The scrub of node {{ $labels.node_id }} is overdue.
           description: >-
@@ -57,7 +57,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/scrub.md#a-failing-worker
+          runbook: docs/src/scrub.md#a-failing-worker
           summary: >-
             {{ $value }} background workers of node {{ $labels.node_id }} keep failing.
           description: >-
@@ -70,7 +70,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/full-disk.md#before-a-disk-is-full
+          runbook: docs/src/full-disk.md#before-a-disk-is-full
           summary: >-
             The {{ $labels.disk }} disk of node {{ $labels.node_id }} is {{ $value | humanizePercentage }} full.
           description: >-
@@ -89,7 +89,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/full-disk.md#before-a-disk-is-full
+          runbook: docs/src/full-disk.md#before-a-disk-is-full
           summary: >-
             The {{ $labels.disk }} disk of node {{ $labels.node_id }} will be full within 14 days.
           description: >-
@@ -103,7 +103,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/buckets.md#quotas
+          runbook: docs/src/buckets.md#quotas
           summary: >-
             Bucket {{ $labels.bucket }} uses {{ $value | humanizePercentage }} of its {{ $labels.quota }} quota.
           description: >-
@@ -116,7 +116,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/standalone-reference.md#metrics
+          runbook: docs/src/standalone-reference.md#metrics
           summary: >-
             garage-holdfast status on {{ $labels.instance }} has no current result.
           description: >-

@@ -20,7 +20,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a, type: FullyReplicated, status: "False", reason: Stalled }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/troubleshooting.md#the-proof
+              runbook: docs/src/troubleshooting.md#the-proof
               summary: The proof of objects/site-a is not making progress.
               description: Run kubectl holdfast status to find the node, and kubectl holdfast explain Stalled for the next step.
       # It makes progress.
@@ -38,7 +38,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a, type: FullyReplicated, status: "False", reason: MetadataMayBeLost }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/troubleshooting.md#metadata-may-be-lost
+              runbook: docs/src/troubleshooting.md#metadata-may-be-lost
               summary: The metadata of objects/site-a may be lost.
               description: Do not wipe a disk or run a blocks repair. kubectl holdfast status shows what was seen and how to recover.
 
@@ -57,7 +57,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/missing-block.md#1-list-the-blocks-and-their-objects
+              runbook: docs/src/missing-block.md#1-list-the-blocks-and-their-objects
               summary: Nodes of objects/site-a are missing 3 blocks.
               description: >-
                 Garage retries at intervals of up to an hour. If the errors persist, see "A block missing on every replica"
@@ -79,7 +79,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/troubleshooting.md#the-proof
+              runbook: docs/src/troubleshooting.md#the-proof
               summary: A storage node of objects/site-a has been deferred by the proof for more than an hour.
               description: Bring the node back. If its repair failed three times, set a new verify-redundancy token.
 
@@ -99,7 +99,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/upgrade-garage.md#when-the-new-release-does-not-start
+              runbook: docs/src/upgrade-garage.md#when-the-new-release-does-not-start
               summary: The rollout of objects/site-a has not finished a member for two hours.
               description: The StorageRolloutReady condition shows what the rollout is waiting for.
 
@@ -118,7 +118,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, member: site-a-storage-1 }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/snapshots.md#check-them
+              runbook: docs/src/snapshots.md#check-them
               summary: The metadata snapshots of site-a-storage-1 in objects/site-a fail.
               description: >-
                 Read the member's log, and check the free space of its snapshot directory, which failed attempts can fill.
@@ -150,7 +150,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/replace-steps.md#4-release-the-hold
+              runbook: docs/src/replace-steps.md#4-release-the-hold
               summary: A member of objects/site-a has been out of service for more than a day.
               description: Finish the maintenance and release the hold. Until then, one more failure causes an outage.
 
@@ -181,7 +181,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/troubleshooting.md#disks-and-members
+              runbook: docs/src/troubleshooting.md#disks-and-members
               summary: The layout of objects/site-a has not settled after a replacement.
               description: "Bring every other storage node up immediately. Until the layout settles, one more failure stops reads and writes."
 
@@ -201,7 +201,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a, state: without_room }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/full-disk.md#1-find-the-disk
+              runbook: docs/src/full-disk.md#1-find-the-disk
               summary: 2 storage nodes of objects/site-a have no free space.
               description: Free or add space. A full node misses writes, but Garage acknowledges them and reports no error.
 
@@ -220,7 +220,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a, type: NodeLocalPoolsReady, status: "False", reason: MemberFails }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/troubleshooting.md#disks-and-members
+              runbook: docs/src/troubleshooting.md#disks-and-members
               summary: A member of objects/site-a is running but returns errors to clients.
               description: The NodeLocalPoolsReady condition names the member and the next step. One more failure causes an outage.
 
@@ -245,7 +245,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/troubleshooting.md#disks-and-members
+              runbook: docs/src/troubleshooting.md#disks-and-members
               summary: The members of objects/site-a have not been ready for 30 minutes.
               description: The NodeLocalPoolsReady condition names the member and the next step. One more failure may cause an outage.
 
@@ -263,7 +263,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a, type: QuorumAtRisk, status: "True", reason: PartitionsBelowQuorum }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/troubleshooting.md#disks-and-members
+              runbook: docs/src/troubleshooting.md#disks-and-members
               summary: Partitions of objects/site-a have lost their write quorum.
               description: "Bring the storage nodes back immediately, because client writes are failing. kubectl holdfast status shows which nodes are down."
 
@@ -287,7 +287,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, type: FullyReplicated, status: Unknown, reason: NotVerified }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/wait.md#wait-for-full-redundancy
+              runbook: docs/src/wait.md#wait-for-full-redundancy
               summary: The proof of objects/site-a is no longer valid.
               description: "A change or an outage invalidated it, so redundancy is unknown. When every member is up, request a new proof with kubectl holdfast verify."
 
@@ -331,7 +331,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, pod: holdfast-1 }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/certificates.md#webhook-certificates
+              runbook: docs/src/certificates.md#webhook-certificates
               summary: The webhook certificate expires within a day.
               description: Check the operator's log for certificate errors. With cert-manager, check the Certificate.
 
@@ -357,7 +357,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, pod: holdfast-1 }
             exp_annotations: &failing
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/operating.md#logs
+              runbook: docs/src/operating.md#logs
               summary: A replica of garage-holdfast is failing webhook requests from the API server.
               description: Check its log. With failurePolicy Fail, the API server rejects changes to the operator's annotations until this is fixed.
           - exp_labels: { severity: critical, pod: holdfast-2 }
@@ -379,7 +379,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations: &leaderless
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/operating.md#logs
+              runbook: docs/src/operating.md#logs
               summary: "garage-holdfast has no leader, so no proof, hold or replacement makes progress and no status is updated."
               description: Check the operator's Pods and its Lease. The admission webhook keeps working as long as any replica is ready.
 
@@ -403,7 +403,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/buckets.md#when-garage-has-lost-buckets-or-keys
+              runbook: docs/src/buckets.md#when-garage-has-lost-buckets-or-keys
               summary: "A Garage has lost buckets or keys that it had, so garage-holdfast creates nothing in it."
               description: "Run kubectl get garagebuckets,garagekeys -A -o wide, and follow the message of an object with the reason LossUnconfirmed."
       - { eval_time: 11m, alertname: GarageBucketsVanished, exp_alerts: [] }
@@ -434,12 +434,12 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a, type: AnotherController, status: "True", reason: StatusContested }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/troubleshooting.md#requests
+              runbook: docs/src/troubleshooting.md#requests
               summary: "garage-holdfast has stopped acting on objects/site-a: StatusContested."
               description: Run kubectl holdfast explain StatusContested for the next step.
           - exp_labels: { severity: critical, namespace: objects, cluster: site-b, type: StatusPruned, status: "True", reason: FieldNotStored }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/troubleshooting.md#requests
+              runbook: docs/src/troubleshooting.md#requests
               summary: "garage-holdfast has stopped acting on objects/site-b: FieldNotStored."
               description: Run kubectl holdfast explain FieldNotStored for the next step.
 
@@ -457,7 +457,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, type: MemberRemoved, status: "False", reason: Stalled }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/runbook-remove-a-member.md#the-removal-does-not-progress
+              runbook: docs/src/runbook-remove-a-member.md#the-removal-does-not-progress
               summary: The removal of a member of objects/site-a is not making progress.
               description: Keep the member's disk. The MemberRemoved condition shows what the removal is waiting for.
 
@@ -475,7 +475,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, type: MembersRebuilt, status: "False", reason: Stalled }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/runbook-rebuild-members.md#the-rebuild-does-not-progress
+              runbook: docs/src/runbook-rebuild-members.md#the-rebuild-does-not-progress
               summary: The rolling rebuild of objects/site-a is not making progress.
               description: A member may be out of service. Run kubectl holdfast rebuild, which resumes the rebuild or says what it is waiting for.
 
@@ -495,7 +495,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/runbook-raise-the-factor.md#the-change-has-stalled
+              runbook: docs/src/runbook-raise-the-factor.md#the-change-has-stalled
               summary: The change of the replication factor of objects/site-a is not making progress.
               description: The ReplicationFactorRaised condition shows whether clients are served, and what the change is waiting for.
       - eval_time: 35m
@@ -503,12 +503,12 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: objects, cluster: site-a }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/runbook-raise-the-factor.md#the-change-has-stalled
+              runbook: docs/src/runbook-raise-the-factor.md#the-change-has-stalled
               summary: The change of the replication factor of objects/site-a is not making progress.
               description: The ReplicationFactorRaised condition shows whether clients are served, and what the change is waiting for.
           - exp_labels: { severity: critical, namespace: objects, cluster: site-b }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/runbook-raise-the-factor.md#the-change-has-stalled
+              runbook: docs/src/runbook-raise-the-factor.md#the-change-has-stalled
               summary: The change of the replication factor of objects/site-b is not making progress.
               description: The ReplicationFactorRaised condition shows whether clients are served, and what the change is waiting for.
 
@@ -534,7 +534,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/wait.md#wait-for-full-redundancy
+              runbook: docs/src/wait.md#wait-for-full-redundancy
               summary: The redundancy of objects/site-a has not been verified recently.
               description: "Request a proof with kubectl holdfast verify when traffic is low."
       - eval_time: 81m
@@ -542,11 +542,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/wait.md#wait-for-full-redundancy
+              runbook: docs/src/wait.md#wait-for-full-redundancy
               summary: The redundancy of objects/site-a has not been verified recently.
               description: "Request a proof with kubectl holdfast verify when traffic is low."
           - exp_labels: { severity: warning, namespace: objects, cluster: site-d }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/wait.md#wait-for-full-redundancy
+              runbook: docs/src/wait.md#wait-for-full-redundancy
               summary: The redundancy of objects/site-d has not been verified recently.
               description: "Request a proof with kubectl holdfast verify when traffic is low."

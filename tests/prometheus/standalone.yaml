@@ -34,17 +34,17 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: node, instance: "admin:9100", node_id: rises }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/scrub.md#corrupt-blocks
+              runbook: docs/src/scrub.md#corrupt-blocks
               summary: Garage found 12 corrupt blocks on node rises within a day.
               description: Garage fetches them again from the other nodes. Check the disk, and replace it if the count keeps rising.
           - exp_labels: { severity: warning, job: node, instance: "admin:9100", node_id: moves }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/scrub.md#corrupt-blocks
+              runbook: docs/src/scrub.md#corrupt-blocks
               summary: Garage found 3 corrupt blocks on node moves within a day.
               description: Garage fetches them again from the other nodes. Check the disk, and replace it if the count keeps rising.
           - exp_labels: { severity: warning, job: node, instance: "admin:9100", node_id: again }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/scrub.md#corrupt-blocks
+              runbook: docs/src/scrub.md#corrupt-blocks
               summary: Garage found 3 corrupt blocks on node again within a day.
               description: Garage fetches them again from the other nodes. Check the disk, and replace it if the count keeps rising.
       - { eval_time: 27h, alertname: GarageBlocksCorrupted, exp_alerts: [] }
@@ -67,7 +67,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: node, instance: "admin:9100", node_id: late }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/scrub.md#an-overdue-scrub
+              runbook: docs/src/scrub.md#an-overdue-scrub
               summary: The scrub of node late is overdue.
               description: Corruption on its disk can go unnoticed. Start a scrub, and check that it is not paused or disabled.
       - { eval_time: 4h, alertname: GarageScrubOverdue, exp_alerts: [] }
@@ -76,7 +76,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: node, instance: "admin:9100", node_id: failing }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/scrub.md#a-failing-worker
+              runbook: docs/src/scrub.md#a-failing-worker
               summary: 2 background workers of node failing keep failing.
               description: Run garage-holdfast status to see the worker and its error.
       - { eval_time: 4h, alertname: GarageWorkerFailing, exp_alerts: [] }
@@ -108,12 +108,12 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: node, instance: "admin:9100", node_id: full, disk: data }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/full-disk.md#before-a-disk-is-full
+              runbook: docs/src/full-disk.md#before-a-disk-is-full
               summary: The data disk of node full is 80% full.
               description: Add or free space now. A full node misses writes, but Garage acknowledges them and reports no error.
           - exp_labels: { severity: warning, job: node, instance: "admin:9100", node_id: other, disk: metadata }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/full-disk.md#before-a-disk-is-full
+              runbook: docs/src/full-disk.md#before-a-disk-is-full
               summary: The metadata disk of node other is 95% full.
               description: Add or free space now. A full node misses writes, but Garage acknowledges them and reports no error.
       - { eval_time: 3h, alertname: GarageDiskAlmostFull, exp_alerts: [] }
@@ -178,17 +178,17 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: node, instance: "admin:9100", node_id: steady, disk: data }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/full-disk.md#before-a-disk-is-full
+              runbook: docs/src/full-disk.md#before-a-disk-is-full
               summary: The data disk of node steady will be full within 14 days.
               description: It has 1.133kiB left, and its usage grew on each of the last three days. Add or free space.
           - exp_labels: { severity: warning, job: node, instance: "admin:9100", node_id: moves, disk: metadata }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/full-disk.md#before-a-disk-is-full
+              runbook: docs/src/full-disk.md#before-a-disk-is-full
               summary: The metadata disk of node moves will be full within 14 days.
               description: It has 1.133kiB left, and its usage grew on each of the last three days. Add or free space.
           - exp_labels: { severity: warning, job: node, instance: "admin:9100", node_id: slow, disk: data }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/full-disk.md#before-a-disk-is-full
+              runbook: docs/src/full-disk.md#before-a-disk-is-full
               summary: The data disk of node slow will be full within 14 days.
               description: It has 1.008kiB left, and its usage grew on each of the last three days. Add or free space.
 
@@ -225,17 +225,17 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: node, instance: "admin:9100", bucket: large, quota: size }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/buckets.md#quotas
+              runbook: docs/src/buckets.md#quotas
               summary: Bucket large uses 90% of its size quota.
               description: Raise the quota or delete objects. At the quota, Garage refuses uploads.
           - exp_labels: { severity: warning, job: node, instance: "admin:9100", bucket: backups, quota: size }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/buckets.md#quotas
+              runbook: docs/src/buckets.md#quotas
               summary: Bucket backups uses 78% of its size quota.
               description: Raise the quota or delete objects. At the quota, Garage refuses uploads.
           - exp_labels: { severity: warning, job: node, instance: "admin:9100", bucket: many, quota: objects }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/buckets.md#quotas
+              runbook: docs/src/buckets.md#quotas
               summary: Bucket many uses 100% of its objects quota.
               description: Raise the quota or delete objects. At the quota, Garage refuses uploads.
       - { eval_time: 3h, alertname: GarageBucketNearQuota, exp_alerts: [] }
@@ -258,11 +258,11 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: node, instance: "admin:9100" }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/standalone-reference.md#metrics
+              runbook: docs/src/standalone-reference.md#metrics
               summary: garage-holdfast status on admin:9100 has no current result.
               description: The other alerts cannot fire. Run the command manually, and check its schedule.
           - exp_labels: { severity: warning, job: node, instance: "stale:9100" }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/standalone-reference.md#metrics
+              runbook: docs/src/standalone-reference.md#metrics
               summary: garage-holdfast status on stale:9100 has no current result.
               description: The other alerts cannot fire. Run the command manually, and check its schedule.

@@ -34,17 +34,17 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, member: rises }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/scrub.md#corrupt-blocks
+              runbook: docs/src/scrub.md#corrupt-blocks
               summary: Garage found 12 corrupt blocks on rises in objects/site-a within a day.
               description: Garage fetches them again from the other nodes. Check the disk, and replace it if the count keeps rising.
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, member: moves }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/scrub.md#corrupt-blocks
+              runbook: docs/src/scrub.md#corrupt-blocks
               summary: Garage found 3 corrupt blocks on moves in objects/site-a within a day.
               description: Garage fetches them again from the other nodes. Check the disk, and replace it if the count keeps rising.
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, member: again }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/scrub.md#corrupt-blocks
+              runbook: docs/src/scrub.md#corrupt-blocks
               summary: Garage found 3 corrupt blocks on again in objects/site-a within a day.
               description: Garage fetches them again from the other nodes. Check the disk, and replace it if the count keeps rising.
       - { eval_time: 27h, alertname: GarageBlocksCorrupted, exp_alerts: [] }
@@ -71,7 +71,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, member: late }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/scrub.md#an-overdue-scrub
+              runbook: docs/src/scrub.md#an-overdue-scrub
               summary: The scrub of late in objects/site-a is overdue.
               description: Corruption on its disk can go unnoticed. Start a scrub, and check that it is not paused or disabled.
       - { eval_time: 4h, alertname: GarageScrubOverdue, exp_alerts: [] }
@@ -80,7 +80,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, member: failing }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/scrub.md#a-failing-worker
+              runbook: docs/src/scrub.md#a-failing-worker
               summary: 2 background workers of failing in objects/site-a keep failing.
               description: Run kubectl holdfast status to see the worker and its error.
       - { eval_time: 4h, alertname: GarageWorkerFailing, exp_alerts: [] }
@@ -89,7 +89,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/scrub.md#verify-the-content
+              runbook: docs/src/scrub.md#verify-the-content
               summary: The content of objects/site-a could not be verified, because a scrub failed.
               description: Do not wipe a working disk. The ContentVerified condition names the member and the next step.
       - { eval_time: 4h, alertname: GarageContentProofFailed, exp_alerts: [] }
@@ -121,12 +121,12 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, member: full, disk: data }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/full-disk.md#before-a-disk-is-full
+              runbook: docs/src/full-disk.md#before-a-disk-is-full
               summary: The data disk of full in objects/site-a is 80% full.
               description: Add or free space now. A full node misses writes, but Garage acknowledges them and reports no error.
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, member: other, disk: metadata }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/full-disk.md#before-a-disk-is-full
+              runbook: docs/src/full-disk.md#before-a-disk-is-full
               summary: The metadata disk of other in objects/site-a is 95% full.
               description: Add or free space now. A full node misses writes, but Garage acknowledges them and reports no error.
       - { eval_time: 3h, alertname: GarageDiskAlmostFull, exp_alerts: [] }
@@ -191,17 +191,17 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, member: steady, disk: data }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/full-disk.md#before-a-disk-is-full
+              runbook: docs/src/full-disk.md#before-a-disk-is-full
               summary: The data disk of steady in objects/site-a will be full within 14 days.
               description: It has 1.133kiB left, and its usage grew on each of the last three days. Add or free space.
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, member: moves, disk: metadata }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/full-disk.md#before-a-disk-is-full
+              runbook: docs/src/full-disk.md#before-a-disk-is-full
               summary: The metadata disk of moves in objects/site-a will be full within 14 days.
               description: It has 1.133kiB left, and its usage grew on each of the last three days. Add or free space.
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, member: slow, disk: data }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/full-disk.md#before-a-disk-is-full
+              runbook: docs/src/full-disk.md#before-a-disk-is-full
               summary: The data disk of slow in objects/site-a will be full within 14 days.
               description: It has 1.008kiB left, and its usage grew on each of the last three days. Add or free space.
 
@@ -238,17 +238,17 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, bucket: large, quota: size }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/buckets.md#quotas
+              runbook: docs/src/buckets.md#quotas
               summary: GarageBucket objects/large uses 90% of its size quota.
               description: Raise the quota or delete objects. At the quota, Garage refuses uploads.
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, bucket: backups, quota: size }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/buckets.md#quotas
+              runbook: docs/src/buckets.md#quotas
               summary: GarageBucket objects/backups uses 78% of its size quota.
               description: Raise the quota or delete objects. At the quota, Garage refuses uploads.
           - exp_labels: { severity: warning, namespace: objects, cluster: site-a, bucket: many, quota: objects }
             exp_annotations:
-              runbook_url: https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src/buckets.md#quotas
+              runbook: docs/src/buckets.md#quotas
               summary: GarageBucket objects/many uses 100% of its objects quota.
               description: Raise the quota or delete objects. At the quota, Garage refuses uploads.
       - { eval_time: 3h, alertname: GarageBucketNearQuota, exp_alerts: [] }

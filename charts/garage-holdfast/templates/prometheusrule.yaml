@@ -1,8 +1,11 @@
-{{- /* The link to a section of the manual, from the root context and "PAGE.md#ANCHOR". */}}
-{{- define "holdfast.runbook" }}
-{{- $values := (first .).Values.metrics.prometheusRule }}
-{{- $base := dig "runbookBaseUrl" "https://github.com/garage-holdfast/garage-holdfast/blob/main/docs/src" $values }}
-{{- printf "%s/%s" (trimSuffix "/" $base) (replace ".md#" (print (dig "runbookExtension" ".md" $values) "#") (last .)) | quote }}
+{{- /* The annotations that name a section of the manual, from the root context and "PAGE.md#ANCHOR". Receivers of alerts expect
+runbook_url to be a URL, so it needs the address of the user's own copy. */}}
+{{- define "holdfast.runbook" -}}
+{{- $values := (first .).Values.metrics.prometheusRule -}}
+runbook: {{ print "docs/src/" (last .) | quote }}
+{{- with $values.runbookBaseUrl }}
+runbook_url: {{ printf "%s/%s" (trimSuffix "/" .) (replace ".md#" (print (dig "runbookExtension" ".md" $values) "#") (last $)) | quote }}
+{{- end }}
 {{- end }}
 {{- with .Values.metrics.prometheusRule }}
 {{- if .enabled }}
@@ -30,7 +33,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#the-proof") }}
+            {{- include "holdfast.runbook" (list $ "troubleshooting.md#the-proof") | nindent 12 }}
             summary: >-
               The proof of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is not making progress.
             description: >-
@@ -45,7 +48,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#metadata-may-be-lost") }}
+            {{- include "holdfast.runbook" (list $ "troubleshooting.md#metadata-may-be-lost") | nindent 12 }}
             summary: >-
               The metadata of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} may be lost.
             description: >-
@@ -60,7 +63,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "missing-block.md#1-list-the-blocks-and-their-objects") }}
+            {{- include "holdfast.runbook" (list $ "missing-block.md#1-list-the-blocks-and-their-objects") | nindent 12 }}
             summary: >-
               Nodes of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} are missing {{ `{{ $value }}` }} blocks.
             description: >-
@@ -75,7 +78,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#the-proof") }}
+            {{- include "holdfast.runbook" (list $ "troubleshooting.md#the-proof") | nindent 12 }}
             summary: >-
               A storage node of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has been deferred by the proof for more than an hour.
             description: >-
@@ -90,7 +93,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "replace-steps.md#4-release-the-hold") }}
+            {{- include "holdfast.runbook" (list $ "replace-steps.md#4-release-the-hold") | nindent 12 }}
             summary: >-
               A member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has been out of service for more than a day.
             description: >-
@@ -105,7 +108,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#disks-and-members") }}
+            {{- include "holdfast.runbook" (list $ "troubleshooting.md#disks-and-members") | nindent 12 }}
             summary: >-
               The layout of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not settled after a replacement.
             description: >-
@@ -124,7 +127,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "runbook-raise-the-factor.md#the-change-has-stalled") }}
+            {{- include "holdfast.runbook" (list $ "runbook-raise-the-factor.md#the-change-has-stalled") | nindent 12 }}
             summary: >-
               The change of the replication factor of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is not making progress.
             description: >-
@@ -139,7 +142,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "runbook-remove-a-member.md#the-removal-does-not-progress") }}
+            {{- include "holdfast.runbook" (list $ "runbook-remove-a-member.md#the-removal-does-not-progress") | nindent 12 }}
             summary: >-
               The removal of a member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is not making progress.
             description: >-
@@ -154,7 +157,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "runbook-rebuild-members.md#the-rebuild-does-not-progress") }}
+            {{- include "holdfast.runbook" (list $ "runbook-rebuild-members.md#the-rebuild-does-not-progress") | nindent 12 }}
             summary: >-
               The rolling rebuild of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is not making progress.
             description: >-
@@ -169,7 +172,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "upgrade-garage.md#when-the-new-release-does-not-start") }}
+            {{- include "holdfast.runbook" (list $ "upgrade-garage.md#when-the-new-release-does-not-start") | nindent 12 }}
             summary: >-
               The rollout of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not finished a member for two hours.
             description: >-
@@ -184,7 +187,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "snapshots.md#check-them") }}
+            {{- include "holdfast.runbook" (list $ "snapshots.md#check-them") | nindent 12 }}
             summary: >-
               The metadata snapshots of {{ `{{ $labels.member }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} fail.
             description: >-
@@ -200,7 +203,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "full-disk.md#1-find-the-disk") }}
+            {{- include "holdfast.runbook" (list $ "full-disk.md#1-find-the-disk") | nindent 12 }}
             summary: >-
               {{ `{{ $value }}` }} storage nodes of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have no free space.
             description: >-
@@ -215,7 +218,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#disks-and-members") }}
+            {{- include "holdfast.runbook" (list $ "troubleshooting.md#disks-and-members") | nindent 12 }}
             summary: >-
               A member of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is running but returns errors to clients.
             description: >-
@@ -230,7 +233,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#disks-and-members") }}
+            {{- include "holdfast.runbook" (list $ "troubleshooting.md#disks-and-members") | nindent 12 }}
             summary: >-
               The members of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have not been ready for 30 minutes.
             description: >-
@@ -245,7 +248,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#disks-and-members") }}
+            {{- include "holdfast.runbook" (list $ "troubleshooting.md#disks-and-members") | nindent 12 }}
             summary: >-
               Partitions of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} have lost their write quorum.
             description: >-
@@ -260,7 +263,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "wait.md#wait-for-full-redundancy") }}
+            {{- include "holdfast.runbook" (list $ "wait.md#wait-for-full-redundancy") | nindent 12 }}
             summary: >-
               The proof of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is no longer valid.
             description: >-
@@ -275,7 +278,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "certificates.md#webhook-certificates") }}
+            {{- include "holdfast.runbook" (list $ "certificates.md#webhook-certificates") | nindent 12 }}
             summary: >-
               The webhook certificate expires within a day.
             description: >-
@@ -290,7 +293,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "operating.md#logs") }}
+            {{- include "holdfast.runbook" (list $ "operating.md#logs") | nindent 12 }}
             summary: >-
               A replica of garage-holdfast is failing webhook requests from the API server.
             description: >-
@@ -305,7 +308,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "operating.md#logs") }}
+            {{- include "holdfast.runbook" (list $ "operating.md#logs") | nindent 12 }}
             summary: >-
               garage-holdfast has no leader, so no proof, hold or replacement makes progress and no status is updated.
             description: >-
@@ -320,7 +323,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "buckets.md#when-garage-has-lost-buckets-or-keys") }}
+            {{- include "holdfast.runbook" (list $ "buckets.md#when-garage-has-lost-buckets-or-keys") | nindent 12 }}
             summary: >-
               A Garage has lost buckets or keys that it had, so garage-holdfast creates nothing in it.
             description: >-
@@ -335,7 +338,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "troubleshooting.md#requests") }}
+            {{- include "holdfast.runbook" (list $ "troubleshooting.md#requests") | nindent 12 }}
             summary: >-
               garage-holdfast has stopped acting on {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }}: {{ `{{ $labels.reason }}` }}.
             description: >-
@@ -351,7 +354,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "wait.md#wait-for-full-redundancy") }}
+            {{- include "holdfast.runbook" (list $ "wait.md#wait-for-full-redundancy") | nindent 12 }}
             summary: >-
               The redundancy of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} has not been verified recently.
             description: >-
@@ -382,7 +385,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "scrub.md#corrupt-blocks") }}
+            {{- include "holdfast.runbook" (list $ "scrub.md#corrupt-blocks") | nindent 12 }}
             summary: >-
               Garage found {{ `{{ $value }}` }} corrupt blocks on {{ `{{ $labels.member }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} within a day.
             description: >-
@@ -397,7 +400,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "scrub.md#an-overdue-scrub") }}
+            {{- include "holdfast.runbook" (list $ "scrub.md#an-overdue-scrub") | nindent 12 }}
             summary: >-
               The scrub of {{ `{{ $labels.member }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is overdue.
             description: >-
@@ -412,7 +415,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "scrub.md#a-failing-worker") }}
+            {{- include "holdfast.runbook" (list $ "scrub.md#a-failing-worker") | nindent 12 }}
             summary: >-
               {{ `{{ $value }}` }} background workers of {{ `{{ $labels.member }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} keep failing.
             description: >-
@@ -427,7 +430,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "scrub.md#verify-the-content") }}
+            {{- include "holdfast.runbook" (list $ "scrub.md#verify-the-content") | nindent 12 }}
             summary: >-
               The content of {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} could not be verified, because a scrub failed.
             description: >-
@@ -444,7 +447,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "full-disk.md#before-a-disk-is-full") }}
+            {{- include "holdfast.runbook" (list $ "full-disk.md#before-a-disk-is-full") | nindent 12 }}
             summary: >-
               The {{ `{{ $labels.disk }}` }} disk of {{ `{{ $labels.member }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} is {{ `{{ $value | humanizePercentage }}` }} full.
             description: >-
@@ -468,7 +471,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "full-disk.md#before-a-disk-is-full") }}
+            {{- include "holdfast.runbook" (list $ "full-disk.md#before-a-disk-is-full") | nindent 12 }}
             summary: >-
               The {{ `{{ $labels.disk }}` }} disk of {{ `{{ $labels.member }}` }} in {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.cluster }}` }} will be full within {{ $diskDays }} days.
             description: >-
@@ -487,7 +490,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           annotations:
-            runbook_url: {{ include "holdfast.runbook" (list $ "buckets.md#quotas") }}
+            {{- include "holdfast.runbook" (list $ "buckets.md#quotas") | nindent 12 }}
             summary: >-
               GarageBucket {{ `{{ $labels.namespace }}` }}/{{ `{{ $labels.bucket }}` }} uses {{ `{{ $value | humanizePercentage }}` }} of its {{ `{{ $labels.quota }}` }} quota.
             description: >-
