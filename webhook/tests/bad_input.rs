@@ -146,14 +146,24 @@ async fn the_budget_of_bytes_answers_429_and_recovers() {
         " ".repeat(60_000)
     );
     holding.write_all(head.as_bytes()).await.unwrap();
-    tokio::time::sleep(Duration::from_millis(100)).await;
     let body = format!("{}{}", " ".repeat(20_000), update(&cluster(json!({})), &cluster(json!({}))));
-    let (status, text) = bed.send(CLUSTER, "application/json", body.clone()).await;
-    assert_eq!(status, 429, "{text}");
+    until_status(&bed, &body, 429).await;
+    bed.wait_for_metric(r#"webhook_overload_refusals_total{limit="bytes"} 1"#).await;
     drop(holding);
-    tokio::time::sleep(Duration::from_millis(100)).await;
-    assert_eq!(bed.send(CLUSTER, "application/json", body).await.0, 200);
-    assert!(bed.metrics().contains(r#"webhook_overload_refusals_total{limit="bytes"} 1"#));
+    until_status(&bed, &body, 200).await;
+}
+
+/// Repeats a request until the server has noticed what another connection did.
+async fn until_status(bed: &Bed, body: &str, wanted: u16) {
+    let begun = std::time::Instant::now();
+    loop {
+        let (status, text) = bed.send(CLUSTER, "application/json", body.to_owned()).await;
+        if status == wanted {
+            return;
+        }
+        assert!(begun.elapsed() < LONG, "{status} instead of {wanted}: {text}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
 }
 
 #[tokio::test]
@@ -164,7 +174,7 @@ async fn requests_over_the_concurrency_limit_get_a_retry_time() {
         "POST {CLUSTER} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 10\r\n\r\n"
     );
     holding.write_all(head.as_bytes()).await.unwrap();
-    tokio::time::sleep(Duration::from_millis(100)).await;
+    until_status(&bed, "{}", 429).await;
     let answer = bed
         .raw(
             format!("POST {CLUSTER} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 2\r\nConnection: close\r\n\r\n{{}}").as_bytes(),
@@ -361,8 +371,7 @@ async fn a_thousand_connections_that_say_nothing_are_ended_and_good_requests_pas
     for stream in &mut silent {
         closes_within(stream, LONG).await;
     }
-    tokio::time::sleep(Duration::from_millis(100)).await;
-    assert!(bed.metrics().contains("webhook_open_connections 0"), "{}", bed.metrics());
+    bed.wait_for_metric("webhook_open_connections 0").await;
     still_serves(&bed).await;
 }
 
@@ -388,7 +397,7 @@ async fn connections_over_the_limit_are_closed_until_a_slot_is_free() {
     for _ in 0..5 {
         silent.push(TcpStream::connect(bed.address).await.unwrap());
     }
-    tokio::time::sleep(Duration::from_millis(50)).await;
+    // The server accepts connections in the order of their arrival.
     let mut extra = TcpStream::connect(bed.address).await.unwrap();
     closes_within(&mut extra, LONG).await;
     for stream in &mut silent {
@@ -402,9 +411,10 @@ async fn connections_over_the_limit_are_closed_until_a_slot_is_free() {
 async fn an_idle_connection_is_closed_after_its_time() {
     let bed = Bed::with(|c| c.idle_timeout = Duration::from_millis(300));
     let body = update(&cluster(json!({})), &cluster(json!({}))).to_string();
-    for mut client in [Client::h1(&bed).await, Client::h2(&bed).await] {
+    for is_h2 in [false, true] {
+        let mut client = if is_h2 { Client::h2(&bed).await } else { Client::h1(&bed).await };
         assert_eq!(client.send(CLUSTER, "application/json", body.clone().into()).await.0, 200);
-        tokio::time::sleep(Duration::from_millis(800)).await;
+        bed.wait_for_metric("webhook_open_connections 0").await;
         assert!(client.try_send(CLUSTER, "application/json", body.clone().into()).await.is_err());
     }
 }

@@ -183,16 +183,12 @@ async fn a_connection_before_the_first_certificate_waits_for_it() {
     let bed = Bed::start();
     // The server's task has not run yet.
     bed.slot.store(None);
-    let (slot, key) = (bed.slot.clone(), bed.cert.key.clone());
-    let filled = tokio::spawn(async move {
-        tokio::time::sleep(Duration::from_millis(300)).await;
-        slot.store(Some(key));
-    });
-    let begun = std::time::Instant::now();
     let body = to_bytes(&update(&cluster(json!({})), &cluster(json!({}))));
-    assert_eq!(bed.post(CLUSTER, body).await.0, 200);
-    assert!(begun.elapsed() >= Duration::from_millis(250));
-    filled.await.unwrap();
+    let mut request = std::pin::pin!(bed.post(CLUSTER, body));
+    let early = tokio::time::timeout(Duration::from_millis(300), &mut request).await;
+    assert!(early.is_err(), "it was answered without a certificate");
+    bed.slot.store(Some(bed.cert.key.clone()));
+    assert_eq!(request.await.0, 200);
 }
 
 #[tokio::test]

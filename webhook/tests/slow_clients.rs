@@ -39,18 +39,9 @@ async fn still_serves(bed: &Bed) {
     assert_eq!((status, &answer["response"]["allowed"]), (200, &json!(true)));
 }
 
-/// Waits for a line of the metrics.
-async fn counts(bed: &Bed, line: &str) {
-    let begun = Instant::now();
-    while !bed.metrics().contains(line) {
-        assert!(begun.elapsed() < PATIENCE, "{}", bed.metrics());
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
 /// Waits until no connection is open, and checks that nothing is held any more: the whole budget can be taken.
 async fn everything_is_given_back(bed: &Bed) {
-    counts(bed, "webhook_open_connections 0").await;
+    bed.wait_for_metric("webhook_open_connections 0").await;
     still_serves(bed).await;
 }
 
@@ -247,7 +238,7 @@ async fn one_address_leaves_the_others_half_of_the_places() {
         stream.write_all(head(CLUSTER, 1000).as_bytes()).await.unwrap();
         slow.push(stream);
     }
-    counts(&bed, r#"webhook_overload_refusals_total{limit="requests"} 2"#).await;
+    bed.wait_for_metric(r#"webhook_overload_refusals_total{limit="requests"} 2"#).await;
     still_serves(&bed).await;
 }
 
@@ -318,11 +309,11 @@ async fn requests_are_rejected_only_while_slow_ones_fill_the_slots_of_their_addr
         stream.write_all(head(CLUSTER, 1000).as_bytes()).await.unwrap();
         slow.push(stream);
     }
-    counts(&bed, r#"webhook_overload_refusals_total{limit="requests"} 10"#).await;
+    bed.wait_for_metric(r#"webhook_overload_refusals_total{limit="requests"} 10"#).await;
     let body = update(&cluster(json!({})), &cluster(json!({}))).to_string();
     let ask = async || Client::h1(&bed).await.send(CLUSTER, "application/json", body.clone().into()).await.0;
     assert_eq!(ask().await, 429);
     drop(slow);
-    counts(&bed, "webhook_open_connections 0").await;
+    bed.wait_for_metric("webhook_open_connections 0").await;
     assert_eq!(ask().await, 200);
 }

@@ -107,6 +107,15 @@ impl Bed {
         text
     }
 
+    /// Waits for a line of the metrics.
+    pub async fn wait_for_metric(&self, line: &str) {
+        let begun = std::time::Instant::now();
+        while !self.metrics().contains(line) {
+            assert!(begun.elapsed() < Duration::from_secs(60), "no {line} in {}", self.metrics());
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
     pub fn tls(&self, alpn: &[&str]) -> rustls::ClientConfig {
         client_config(&[&self.cert], alpn)
     }
